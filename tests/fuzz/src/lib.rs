@@ -9,7 +9,9 @@ mod dns;
 mod mutate;
 mod proxies;
 mod replicas;
+mod requests;
 mod resources;
+mod reviews;
 mod tokens;
 
 pub use campaign::{Length, run_for};
@@ -35,6 +37,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "bootstrap", run: proxies::bootstrap, seeds: proxies::bootstrap_requests },
     Target { name: "replicas", run: replicas::ask, seeds: replicas::questions },
     Target { name: "dns", run: dns::ask, seeds: dns::queries },
+    Target { name: "requests", run: requests::ask, seeds: requests::requests },
+    Target { name: "reviews", run: reviews::review, seeds: reviews::reviews },
 ];
 
 /// Runs a target by name.

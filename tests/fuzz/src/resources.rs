@@ -1,9 +1,11 @@
 //! Bodies of requests to the API, and names in them.
 
 use model::document::Submission;
+use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::registry::KINDS;
 use model::{Document, Kind, Kri, yaml};
 use serde_json::Value;
+use xds::policies::mesh_proxy_patch;
 
 /// A resource of any kind as the API takes it. The first byte tells the kind, the rest is YAML or JSON.
 pub(crate) fn submit(data: &[u8]) {
@@ -20,7 +22,10 @@ pub(crate) fn submit(data: &[u8]) {
 /// What the API does with a document that has the right shape.
 fn check(submission: Option<Submission>, kind: Kind) {
     let Some(Submission { mesh, name, labels, spec, .. }) = submission else { return };
-    let violations = (kind.codec.validate)(&Document { mesh: &mesh, name: &name, labels: &labels, spec: &spec });
+    let mut violations = (kind.codec.validate)(&Document { mesh: &mesh, name: &name, labels: &labels, spec: &spec });
+    if let Some(patch) = spec.get::<MeshProxyPatch>() {
+        violations.append(mesh_proxy_patch::faults(patch));
+    }
     // The answer is made of them.
     let _ = violations.into_result().map_err(|violations| violations.to_string());
 }

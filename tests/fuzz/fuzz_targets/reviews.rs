@@ -1,0 +1,5 @@
+//! The target `reviews` for libFuzzer.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| fuzz::run("reviews", data));
