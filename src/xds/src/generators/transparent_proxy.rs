@@ -71,7 +71,7 @@ pub fn generate(inputs: &TransparentProxyInputs) -> ResourceSet {
         set.add_cluster(ClusterResource::new(Origin::Transparent, outbound));
         set.add_cluster(ClusterResource::new(Origin::Transparent, inbound));
         set.add_listener(outbound_listener(family, inputs.redirect_port_outbound));
-        set.add_listener(inbound_listener(family, inputs));
+        set.add_listener(inbound_listener(family, inputs, &BTreeSet::new()));
     }
     set
 }
@@ -101,10 +101,15 @@ fn outbound_listener(family: IpFamily, port: u16) -> ListenerResource {
 }
 
 /// The inbound passthrough for one address family. It is open, or restricted to `strict_inbound_ports`.
-/// MeshTLS replaces the whole listener.
-pub fn inbound_listener(family: IpFamily, inputs: &TransparentProxyInputs) -> ListenerResource {
+/// Of these, `closed_ports` lead nowhere. MeshTLS replaces the whole listener.
+pub fn inbound_listener(
+    family: IpFamily,
+    inputs: &TransparentProxyInputs,
+    closed_ports: &BTreeSet<u16>,
+) -> ListenerResource {
     let name = passthrough_inbound(family.version());
     let to = |cluster: &str| vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, cluster)))];
+    let is_closed = |port| port == NO_SERVICE_PORT || closed_ports.contains(&port);
     let chains = match &inputs.strict_inbound_ports {
         None => vec![Chain::of(to(&name))],
         Some(ports) => ports
@@ -117,7 +122,7 @@ pub fn inbound_listener(family: IpFamily, inputs: &TransparentProxyInputs) -> Li
                     }),
                     ..Default::default()
                 },
-                filters: to(if port == NO_SERVICE_PORT { NO_DESTINATION_INBOUND } else { &name }),
+                filters: to(if is_closed(port) { NO_DESTINATION_INBOUND } else { &name }),
             })
             .collect(),
     };

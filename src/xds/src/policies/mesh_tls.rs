@@ -4,6 +4,7 @@
 //!
 //! Without a valid policy, inbounds accept only mTLS.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::kinds::mesh_tls::{TlsConf, TlsMode};
@@ -33,20 +34,18 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 
 fn edit(edit: &mut Edit<'_>) {
     let Some(identity) = edit.proxy.identity else { return };
-    let mut mode = None;
+    let mut strict_ports = BTreeSet::new();
     for inbound in edit.proxy.inbounds {
         let conf = conf_of(edit.rules, inbound, edit.faults);
         let own_mode = conf.mode.clone().unwrap_or(TlsMode::Strict);
         if let Some(listener) = edit.set.listeners.get_mut(&names::inbound(&inbound.section)) {
             protect(listener, &own_mode, identity, edit.proxy.trust_domains, tls_params(&conf).as_ref());
         }
-        // All inbounds share one passthrough. It is open only if all of them are permissive.
-        mode = match (mode, own_mode) {
-            (None | Some(TlsMode::Permissive), TlsMode::Permissive) => Some(TlsMode::Permissive),
-            _ => Some(TlsMode::Strict),
-        };
+        if own_mode != TlsMode::Permissive {
+            strict_ports.insert(inbound.port);
+        }
     }
-    restrict_passthrough(edit, mode.unwrap_or(TlsMode::Strict));
+    restrict_passthrough(edit, &strict_ports);
     if let Some(params) = edit.proxy.upstream_tls {
         set_upstream_params(edit, params);
     }
@@ -106,14 +105,15 @@ fn matching(mut chain: Chain, transport: &str, alpn: &[&str]) -> Chain {
     chain
 }
 
-/// In strict mode the passthrough only accepts ports of inbounds.
-fn restrict_passthrough(edit: &mut Edit<'_>, mode: TlsMode) {
+/// All inbounds share one passthrough. If one of them is strict, it is open only for the ports of the permissive ones.
+/// The port of an inbound arrives there at every other address of the machine, and would skip mTLS and permissions.
+fn restrict_passthrough(edit: &mut Edit<'_>, strict_ports: &BTreeSet<u16>) {
     let Some(inputs) = edit.proxy.passthrough else { return };
-    let strict = edit.proxy.strict_inbound_ports && mode != TlsMode::Permissive && !edit.proxy.inbounds.is_empty();
+    let strict = edit.proxy.strict_inbound_ports && !strict_ports.is_empty();
     let ports = strict.then(|| edit.proxy.inbounds.iter().map(|inbound| inbound.port).collect());
     let inputs = transparent_proxy::TransparentProxyInputs { strict_inbound_ports: ports, ..inputs.clone() };
     for family in [IpFamily::V4, IpFamily::V6] {
-        let listener = transparent_proxy::inbound_listener(family, &inputs);
+        let listener = transparent_proxy::inbound_listener(family, &inputs, strict_ports);
         if edit.set.listeners.contains_key(listener.name()) {
             edit.set.add_listener(listener);
         }

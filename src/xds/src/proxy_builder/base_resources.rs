@@ -1,6 +1,7 @@
 //! Base resources of a proxy: admin, passthrough, zone listeners, DNS names and secrets.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use model::kinds::dataplane::ListenerType;
 use model::{Key, registry};
@@ -98,6 +99,12 @@ impl ProxyContext<'_> {
         }
         let others = self.view.dataplanes().filter(|other| *other.name() != self.inputs.dataplane);
         let peers = others.flat_map(|other| peer_inbounds(&other.spec, other.labels.get(SERVICE).map(String::as_str)));
+        // Peers choose their addresses. A listener for an address of this proxy would let plain text in.
+        let ip = |address: &str| address.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
+        let own = self.inbounds.iter().map(|inbound| inbound.address.as_str()).chain([self.entry.spec.address()]);
+        let own: Vec<_> = own.filter_map(ip).collect();
+        let is_elsewhere = |ip: IpAddr| !ip.is_unspecified() && !ip.is_loopback() && !own.contains(&ip);
+        let peers = peers.filter(|peer| ip(peer.address).is_some_and(is_elsewhere));
         let taken = self.outbounds.list.iter().map(|outbound| (outbound.address.as_str(), outbound.port)).collect();
         direct_access::generate(services, peers, &taken)
     }

@@ -12,6 +12,30 @@ pub(crate) fn expected(mut golden: Value) -> Value {
     golden
 }
 
+/// The golden file of a whole proxy: ports of strict inbounds lead nowhere at other addresses of its machine.
+pub(crate) fn with_closed_passthrough(mut golden: Value) -> Value {
+    close_passthrough(&mut golden);
+    golden
+}
+
+fn close_passthrough(value: &mut Value) {
+    if value["filterChainMatch"]["destinationPort"].is_number()
+        && let Some(Value::String(cluster)) = value.pointer_mut("/filters/0/typedConfig/cluster")
+        && cluster.starts_with("self_transparentproxy_passthrough_inbound")
+    {
+        "self_transparentproxy_no_destination_inbound".clone_into(cluster);
+    }
+    each_child(value, close_passthrough);
+}
+
+fn each_child(value: &mut Value, edit: fn(&mut Value)) {
+    match value {
+        Value::Object(fields) => fields.values_mut().for_each(edit),
+        Value::Array(items) => items.iter_mut().for_each(edit),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
 /// The input of a case as it is accepted here: Envoy refuses tables whose size is no prime number.
 pub(crate) fn input(text: &str) -> String {
     text.replace("tableSize: 27", "tableSize: 29")
@@ -40,11 +64,7 @@ fn edit(value: &mut Value) {
     } else if value["tableSize"] == "27" {
         value["tableSize"] = json!("29");
     }
-    match value {
-        Value::Object(fields) => fields.values_mut().for_each(edit),
-        Value::Array(items) => items.iter_mut().for_each(edit),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
+    each_child(value, edit);
 }
 
 /// Workloads are served HTTP/1.0 and upgrades, and inbounds leave it to callers how long requests take.

@@ -52,6 +52,7 @@ fn folders(dir: &Path) -> Vec<std::path::PathBuf> {
 async fn holds(world: &World, proxy: &str, golden: &Path) -> Result<(), String> {
     let actual = world.config(proxy).await.map_err(|e| format!("{e:#}"))?;
     let expected: Value = serde_json::from_str(&text(golden)).map_err(|e| e.to_string())?;
+    let expected = differences::with_closed_passthrough(expected);
     let (actual, expected) = (normal::normal(&actual), normal::normal(&differences::expected(expected)));
     if actual == expected {
         return Ok(());

@@ -73,12 +73,13 @@ fn one_strict_inbound_keeps_the_passthrough_closed() {
         let world = policies.into_iter().fold(World::new(), |world, spec| world.policy(POLICY.kind, spec));
         let passthrough = listener(&world.edited_by(POLICY).0, "self_transparentproxy_passthrough_inbound_ipv4");
         let chains = passthrough["filterChains"].as_array().expect("chains").clone();
-        chains.iter().map(|chain| chain["filterChainMatch"]["destinationPort"].clone()).collect::<Vec<_>>()
+        let open = chains.iter().filter(|chain| chain["filters"][0]["typedConfig"]["cluster"] == passthrough["name"]);
+        open.map(|chain| chain["filterChainMatch"]["destinationPort"].clone()).collect::<Vec<_>>()
     };
-    assert_eq!(ports(vec![]), [json!(80), json!(81)]);
+    assert_eq!(ports(vec![]), Vec::<Value>::new());
     assert_eq!(ports(vec![rules(json!({"mode": "Permissive"}))]), [Value::Null]);
     let last = json!({"targetRef": {"kind": "Dataplane", "sectionName": "db"}, "rules": [{"default": {"mode": "Permissive"}}]});
-    assert_eq!(ports(vec![last]), [json!(80), json!(81)]);
+    assert_eq!(ports(vec![last]), [json!(81)]);
 }
 
 #[test]
