@@ -36,7 +36,9 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
             {"tagName": "name", "regex": r"^grpc\.((.+)\.)"},
             {"tagName": "status", "regex": r"^grpc.*streams_closed(_([0-9]+))"},
             {"tagName": "worker", "regex": r"(worker_([0-9]+)\.)"},
-            {"tagName": "listener", "regex": r"((.+?)\.)rbac\."},
+            // Kuma's expression has no `^`. It matches the same, but Envoy then tries it from each character of the name
+            // of each statistic, which is most of the time that a new or changed cluster takes.
+            {"tagName": "listener", "regex": r"^((.+?)\.)rbac\."},
         ]},
         "staticResources": {
             "secrets": [validation_secret(params)],

@@ -9,6 +9,7 @@ use model::kinds::dataplane::Dataplane;
 use serde_json::{Value, json};
 use xds::bootstrap::{BootstrapDataplane, BootstrapParams, BootstrapRequest, generate};
 
+use crate::differences;
 use crate::documents::compare;
 
 const FLOOR: usize = 2;
@@ -146,7 +147,7 @@ fn run(dir: &Path, case: &Case) -> Result<(), String> {
     // What a proxy brings along is handed on as it is.
     let resource = expected["node"]["metadata"]["dataplane.resource"].as_str();
     let proxy = BootstrapDataplane { dataplane: &dataplane, workload: Some("backend"), resource };
-    compare(&generate(&request, &proxy, &params), &expected)
+    compare(&generate(&request, &proxy, &params), &differences::bootstrap(expected))
 }
 
 #[test]

@@ -36,6 +36,13 @@ fn each_child(value: &mut Value, edit: fn(&mut Value)) {
     }
 }
 
+/// The golden file of a bootstrap: one expression is anchored, because Envoy needs much less time for it then.
+pub(crate) fn bootstrap(mut golden: Value) -> Value {
+    let regex = &mut golden["statsConfig"]["statsTags"][3]["regex"];
+    *regex = json!(format!("^{}", regex.as_str().unwrap_or_default()));
+    golden
+}
+
 /// The input of a case as it is accepted here: Envoy refuses tables whose size is no prime number.
 pub(crate) fn input(text: &str) -> String {
     text.replace("tableSize: 27", "tableSize: 29")

@@ -25,6 +25,17 @@ async fn nobody_is_let_in_without_a_permission_and_the_permitted_one_is_seen_by_
 }
 
 #[tokio::test]
+async fn denied_requests_are_counted_under_the_name_that_dashboards_know() -> Result<()> {
+    let world = World::start("24h").await?;
+    world.client.call_until(SOON, |status, _| status == 403).await?;
+    let metrics = world.backend.admin("/stats/prometheus?filter=rbac").await?;
+    let is_counter =
+        |line: &str| line.starts_with("envoy_rbac_denied{") && line.contains("listener=\"http.self_inbound");
+    assert!(metrics.lines().any(is_counter), "{metrics}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn plain_text_does_not_pass_a_strict_inbound() -> Result<()> {
     let world = World::permitted("24h").await?;
     let port = world.backend.inbound_port();
