@@ -3,6 +3,7 @@
 //!
 //! A modification that fails is reported and ignored; the others are applied.
 
+mod budget;
 mod check;
 mod filters;
 mod patch;
@@ -22,8 +23,9 @@ use crate::envoy::route::VirtualHost;
 use crate::envoy::value;
 use crate::protocol::Protocol;
 use crate::resource_set::{ClusterResource, ListenerResource, Origin, ResourceSet, route_config_mut};
+use budget::Budget;
 pub use check::faults;
-use patch::{Change, read};
+use patch::Change;
 
 pub(super) const POLICY: PolicyPlugin =
     PolicyPlugin { kind: registry::MESH_PROXY_PATCH, edits: &[(Part::Whole, &[Reads::ProxyConf])], edit };
@@ -34,8 +36,9 @@ const TAGS_NAMESPACE: &str = "io.kuma.tags";
 fn edit(edit: &mut Edit<'_>) {
     let Some(rules) = &edit.rules.proxy else { return };
     let Some(conf) = edit.faults.read::<ProxyPatchConf>(&rules.conf, rules.origin.last()) else { return };
+    let budget = Budget::default();
     for (i, modification) in conf.append_modifications.iter().flatten().enumerate() {
-        if let Err(why) = modify(modification, edit.set) {
+        if let Err(why) = modify(modification, edit.set, &budget) {
             edit.faults.blame(rules.origin.last(), &format!("could not apply {i} modification: {why}"));
         }
     }
@@ -51,21 +54,21 @@ fn keep_last_upgrades(hcm: &mut HttpConnectionManager) {
     hcm.upgrade_configs.reverse();
 }
 
-fn modify(modification: &Modification, set: &mut ResourceSet) -> Result<(), String> {
+fn modify(modification: &Modification, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
     if let Some(cluster) = &modification.cluster {
-        modify_clusters(cluster, set)?;
+        modify_clusters(cluster, set, budget)?;
     }
     if let Some(listener) = &modification.listener {
-        modify_listeners(listener, set)?;
+        modify_listeners(listener, set, budget)?;
     }
     if let Some(filter) = &modification.network_filter {
-        filters::modify_network(filter, set)?;
+        filters::modify_network(filter, set, budget)?;
     }
     if let Some(filter) = &modification.http_filter {
-        filters::modify_http(filter, set)?;
+        filters::modify_http(filter, set, budget)?;
     }
     if let Some(host) = &modification.virtual_host {
-        modify_virtual_hosts(host, set)?;
+        modify_virtual_hosts(host, set, budget)?;
     }
     Ok(())
 }
@@ -79,8 +82,8 @@ fn unsupported<T>(operation: &ModOperation) -> Result<T, String> {
     Err(format!("operation {operation} is not supported here"))
 }
 
-fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet) -> Result<(), String> {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref() };
+fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let matched = conf.matched.as_ref();
     let matches = |cluster: &ClusterResource| {
         is(matched.and_then(|m| m.origin.as_deref()), cluster.origin.as_str())
@@ -88,7 +91,7 @@ fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet) -> Result<(), Strin
     };
     match &conf.operation {
         ModOperation::Add => {
-            let cluster: Cluster = read(change.value)?;
+            let cluster: Cluster = change.read()?;
             set.add_cluster(ClusterResource::new(Origin::ProxyTemplateModifications, cluster));
         }
         ModOperation::Remove => set.clusters.retain(|_, cluster| !matches(cluster)),
@@ -107,8 +110,8 @@ fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet) -> Result<(), Strin
     Ok(())
 }
 
-fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet) -> Result<(), String> {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref() };
+fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let wanted = conf.matched.as_ref().map(|m| FilterMatch {
         origin: m.origin.clone(),
         name: None,
@@ -118,7 +121,7 @@ fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet) -> Result<(), Str
     let matches = |listener: &ListenerResource| listener_matches(wanted.as_ref(), listener);
     match &conf.operation {
         ModOperation::Add => {
-            let listener: Listener = read(change.value)?;
+            let listener: Listener = change.read()?;
             set.add_listener(ListenerResource::unpack(Origin::MeshProxyPatch, None, Protocol::default(), listener));
         }
         ModOperation::Remove => set.listeners.retain(|_, listener| !matches(listener)),
@@ -138,8 +141,8 @@ fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet) -> Result<(), Str
     Ok(())
 }
 
-fn modify_virtual_hosts(conf: &VirtualHostMod, set: &mut ResourceSet) -> Result<(), String> {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref() };
+fn modify_virtual_hosts(conf: &VirtualHostMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let matched = &conf.matched;
     let matches = |host: &VirtualHost| is(matched.name.as_deref(), &host.name);
     let listeners = set.listeners.values_mut().filter(|l| is(matched.origin.as_deref(), l.origin.as_str()));
@@ -148,7 +151,7 @@ fn modify_virtual_hosts(conf: &VirtualHostMod, set: &mut ResourceSet) -> Result<
             continue;
         }
         match &conf.operation {
-            ModOperation::Add => config.virtual_hosts.push(read(change.value)?),
+            ModOperation::Add => config.virtual_hosts.push(change.read()?),
             ModOperation::Remove => config.virtual_hosts.retain(|host| !matches(host)),
             ModOperation::Patch => {
                 for host in config.virtual_hosts.iter_mut().filter(|host| matches(host)) {

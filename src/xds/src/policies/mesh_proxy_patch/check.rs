@@ -1,10 +1,10 @@
 //! Finds invalid messages in a patch before it is stored.
 
 use model::Violations;
-use model::kinds::mesh_proxy_patch::{MeshProxyPatch, ModOperation};
+use model::kinds::mesh_proxy_patch::{JsonPatch, MeshProxyPatch, ModOperation};
 use prost::{Message, Name};
 
-use super::patch::read_json;
+use super::patch::{pointer_fault, read_json};
 use crate::constraints;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::hcm::HttpFilter;
@@ -17,26 +17,31 @@ use crate::json::from_json_of_any_version;
 pub fn faults(spec: &MeshProxyPatch) -> Violations {
     let mut faults = Violations::new();
     for (i, modification) in spec.default.append_modifications.iter().flatten().enumerate() {
-        let mut check = |name: &str, fault: Option<String>| {
+        let mut check = |name: &str, patches: &Option<Vec<JsonPatch>>, fault: Option<String>| {
+            let path = format!("spec.default.appendModifications[{i}].{name}");
             if let Some(fault) = fault {
-                let path = format!("spec.default.appendModifications[{i}].{name}.value");
-                faults.add(path, format!("native Envoy resource is not valid: {fault}"));
+                faults.add(format!("{path}.value"), format!("native Envoy resource is not valid: {fault}"));
+            }
+            for (n, patch) in patches.iter().flatten().enumerate() {
+                if let Some((field, why)) = pointer_fault(patch) {
+                    faults.add(format!("{path}.jsonPatches[{n}].{field}"), why);
+                }
             }
         };
         if let Some(one) = &modification.cluster {
-            check("cluster", fault::<Cluster>(&one.operation, one.value.as_deref()));
+            check("cluster", &one.json_patches, fault::<Cluster>(&one.operation, one.value.as_deref()));
         }
         if let Some(one) = &modification.listener {
-            check("listener", fault::<Listener>(&one.operation, one.value.as_deref()));
+            check("listener", &one.json_patches, fault::<Listener>(&one.operation, one.value.as_deref()));
         }
         if let Some(one) = &modification.network_filter {
-            check("networkFilter", fault::<Filter>(&one.operation, one.value.as_deref()));
+            check("networkFilter", &one.json_patches, fault::<Filter>(&one.operation, one.value.as_deref()));
         }
         if let Some(one) = &modification.http_filter {
-            check("httpFilter", fault::<HttpFilter>(&one.operation, one.value.as_deref()));
+            check("httpFilter", &one.json_patches, fault::<HttpFilter>(&one.operation, one.value.as_deref()));
         }
         if let Some(one) = &modification.virtual_host {
-            check("virtualHost", fault::<VirtualHost>(&one.operation, one.value.as_deref()));
+            check("virtualHost", &one.json_patches, fault::<VirtualHost>(&one.operation, one.value.as_deref()));
         }
     }
     faults

@@ -2,19 +2,20 @@
 
 use model::kinds::mesh_proxy_patch::{FilterMod, ModOperation};
 
-use super::patch::{Change, read};
+use super::budget::Budget;
+use super::patch::Change;
 use super::{is, listener_matches, unsupported};
 use crate::envoy::hcm::HttpFilter;
 use crate::envoy::listener::Filter;
 use crate::resource_set::{ListenerResource, NetworkFilter, ResourceSet};
 
 /// Modifies the network filters of all matching listeners.
-pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet) -> Result<(), String> {
+pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
     for listener in matching(conf, set) {
         for chain in &mut listener.chains {
             let mut filters: Vec<Filter> =
                 std::mem::take(&mut chain.filters).into_iter().map(NetworkFilter::pack).collect();
-            let outcome = modify(conf, &mut filters, |filter| &filter.name);
+            let outcome = modify(conf, budget, &mut filters, |filter| &filter.name);
             chain.filters = filters.into_iter().map(NetworkFilter::unpack).collect();
             outcome?;
         }
@@ -23,10 +24,10 @@ pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet) -> Result<
 }
 
 /// Modifies the HTTP filters of all matching listeners.
-pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet) -> Result<(), String> {
+pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
     for listener in matching(conf, set) {
         for hcm in listener.hcms_mut() {
-            modify(conf, &mut hcm.http_filters, |filter: &HttpFilter| &filter.name)?;
+            modify(conf, budget, &mut hcm.http_filters, |filter: &HttpFilter| &filter.name)?;
         }
     }
     Ok(())
@@ -36,25 +37,25 @@ fn matching<'a>(conf: &'a FilterMod, set: &'a mut ResourceSet) -> impl Iterator<
     set.listeners.values_mut().filter(|listener| listener_matches(conf.matched.as_ref(), listener))
 }
 
-fn modify<T>(conf: &FilterMod, filters: &mut Vec<T>, name_of: fn(&T) -> &String) -> Result<(), String>
+fn modify<T>(conf: &FilterMod, budget: &Budget, filters: &mut Vec<T>, name_of: fn(&T) -> &String) -> Result<(), String>
 where
     T: prost::Message + prost::Name + Default,
 {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref() };
+    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let name = conf.matched.as_ref().and_then(|matched| matched.name.as_deref());
     let matches = |filter: &T| is(name, name_of(filter));
     let position = |filters: &[T]| filters.iter().position(&matches);
     match &conf.operation {
-        ModOperation::AddFirst => filters.insert(0, read(change.value)?),
-        ModOperation::AddLast => filters.push(read(change.value)?),
+        ModOperation::AddFirst => filters.insert(0, change.read()?),
+        ModOperation::AddLast => filters.push(change.read()?),
         ModOperation::AddBefore => {
             if let Some(at) = position(filters) {
-                filters.insert(at, read(change.value)?);
+                filters.insert(at, change.read()?);
             }
         }
         ModOperation::AddAfter => {
             if let Some(at) = position(filters) {
-                filters.insert(at + 1, read(change.value)?);
+                filters.insert(at + 1, change.read()?);
             }
         }
         ModOperation::Remove => filters.retain(|filter| !matches(filter)),

@@ -5,8 +5,14 @@ use model::kinds::mesh_proxy_patch::{JsonPatch, PatchOp};
 use prost::{Message, Name};
 use serde_json::{Value, json};
 
+use super::budget::{Budget, DEPTH_MAX, levels};
 use crate::constraints;
 use crate::json::{from_json, to_json};
+
+/// Fields with keys and with other values of Secrets. Answers of the API hide these values where they belong, but could
+/// not in a name or in an error.
+const SECRET_FIELDS: [&str; 2] = ["privateKey", "inlineBytes"];
+const NO_SECRETS: &str = "must not lead to keys or certificates: they cannot be copied or moved";
 
 /// A modification of a message.
 #[derive(Clone, Copy, Debug)]
@@ -15,18 +21,7 @@ pub(super) struct Change<'a> {
     pub(super) value: Option<&'a str>,
     /// Or JSON Patch operations.
     pub(super) json_patches: Option<&'a [JsonPatch]>,
-}
-
-/// Reads a whole message from YAML, which must keep the constraints of Envoy.
-pub(super) fn read<T: Message + Name + Default>(yaml: Option<&str>) -> Result<T, String> {
-    let message = parse(yaml)?;
-    constraints::check(&message).map_err(|broken| broken.to_string())?;
-    Ok(message)
-}
-
-/// A message from YAML, perhaps only the part of it that changes.
-fn parse<T: Message + Name + Default>(yaml: Option<&str>) -> Result<T, String> {
-    from_json(&read_json(yaml)?).map_err(|e| e.to_string())
+    pub(super) budget: &'a Budget,
 }
 
 pub(super) fn read_json(yaml: Option<&str>) -> Result<Value, String> {
@@ -35,13 +30,27 @@ pub(super) fn read_json(yaml: Option<&str>) -> Result<Value, String> {
 }
 
 impl Change<'_> {
+    /// Reads the value as a whole message, which must keep the constraints of Envoy.
+    pub(super) fn read<T: Message + Name + Default>(&self) -> Result<T, String> {
+        let message = self.parse()?;
+        constraints::check(&message).map_err(|broken| broken.to_string())?;
+        Ok(message)
+    }
+
+    /// The value as a message, perhaps only the part of it that changes.
+    fn parse<T: Message + Name + Default>(&self) -> Result<T, String> {
+        let json = read_json(self.value)?;
+        self.budget.add("", &json)?;
+        from_json(&json).map_err(|e| e.to_string())
+    }
+
     /// The modified message.
     pub(super) fn apply<T: Message + Name + Default>(&self, message: &T) -> Result<T, String> {
         let mut json = to_json(message).map_err(|e| e.to_string())?;
         match self.json_patches {
-            Some(patches) => apply_patches(&mut json, patches)?,
+            Some(patches) => apply_patches(&mut json, patches, self.budget)?,
             // Converting it to a message first allows both spellings of field names.
-            None => merge(&mut json, to_json(&parse::<T>(self.value)?).map_err(|e| e.to_string())?),
+            None => merge(&mut json, to_json(&self.parse::<T>()?).map_err(|e| e.to_string())?),
         }
         from_json(&json).map_err(|e| e.to_string())
     }
@@ -52,9 +61,9 @@ impl Change<'_> {
         let mut json = to_json(filter).map_err(|e| e.to_string())?;
         let Some(config) = json.get_mut("typedConfig") else { return Err("the filter has no typedConfig".to_owned()) };
         match self.json_patches {
-            Some(patches) => apply_patches(config, patches)?,
+            Some(patches) => apply_patches(config, patches, self.budget)?,
             None => {
-                let mut change = to_json(&parse::<T>(self.value)?).map_err(|e| e.to_string())?;
+                let mut change = to_json(&self.parse::<T>()?).map_err(|e| e.to_string())?;
                 let Some(change) = change.get_mut("typedConfig").map(Value::take) else {
                     return Ok(filter.clone_by_bytes());
                 };
@@ -105,25 +114,57 @@ fn merge_fields(into: &mut Value, change: Value) {
 
 /// Applies JSON Patch with three differences to RFC 6902: removing an absent value does nothing, adding
 /// creates missing parents, and negative indices count from the end.
-fn apply_patches(json: &mut Value, patches: &[JsonPatch]) -> Result<(), String> {
+fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Result<(), String> {
     for patch in patches {
+        if let Some((field, why)) = pointer_fault(patch) {
+            return Err(format!("{field}: {why}"));
+        }
         let path = from_end(json, &patch.path);
+        let from = patch.from.as_ref().map(|from| from_end(json, from));
+        let source = from.as_ref().and_then(|from| json.pointer(from)).unwrap_or(&Value::Null);
+        if has_secret(source) {
+            return Err(format!("from: {NO_SECRETS}"));
+        }
         match patch.op {
             PatchOp::Remove if json.pointer(&path).is_none() => continue,
-            PatchOp::Add => make_parents(json, &path),
-            _ => {}
+            PatchOp::Copy => budget.add_copy(&path, source)?,
+            PatchOp::Move => budget.add(&path, source)?,
+            _ => budget.add(&path, patch.value.as_ref().unwrap_or(&Value::Null))?,
+        }
+        if patch.op == PatchOp::Add {
+            make_parents(json, &path);
         }
         let mut operation = json!({"op": patch.op.as_str(), "path": path});
         if let Some(value) = &patch.value {
             operation["value"] = value.clone();
         }
-        if let Some(from) = &patch.from {
-            operation["from"] = Value::from(from_end(json, from));
+        if let Some(from) = from {
+            operation["from"] = Value::from(from);
         }
         let operation: PatchOperation = serde_json::from_value(operation).map_err(|e| e.to_string())?;
         json_patch::patch(json, &[operation]).map_err(|e| e.to_string())?;
     }
     Ok(())
+}
+
+/// The field of an operation that is wrong for every message, and why.
+pub(super) fn pointer_fault(patch: &JsonPatch) -> Option<(&'static str, String)> {
+    let from = patch.from.as_deref().unwrap_or_default();
+    if from.split('/').any(|part| SECRET_FIELDS.contains(&part)) {
+        return Some(("from", NO_SECRETS.to_owned()));
+    }
+    let too_deep = [("path", &*patch.path), ("from", from)].into_iter().find(|(_, path)| levels(path) > DEPTH_MAX);
+    too_deep.map(|(field, _)| (field, format!("must not have more than {DEPTH_MAX} levels")))
+}
+
+fn has_secret(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => {
+            fields.iter().any(|(name, field)| SECRET_FIELDS.contains(&&**name) || has_secret(field))
+        }
+        Value::Array(items) => items.iter().any(has_secret),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
+    }
 }
 
 /// Resolves negative indices in a path.

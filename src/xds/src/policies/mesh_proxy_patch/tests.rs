@@ -95,3 +95,35 @@ fn a_modification_that_fails_is_reported_and_the_next_applies() {
     assert!(!set.clusters.contains_key("a") && set.clusters.contains_key("b"));
     assert!(faults.0[0].message.starts_with("could not apply 0 modification: "), "{faults:?}");
 }
+
+/// Why these operations are not applied to clusters.
+fn fault_of(operations: &[Value]) -> String {
+    let (_, faults) = patched(json!([{"cluster": {"operation": "Patch", "jsonPatches": operations}}]));
+    faults.0.first().map(|fault| fault.message.clone()).unwrap_or_default()
+}
+
+#[test]
+fn short_patches_make_no_large_or_deep_messages() {
+    let add = |path: &str, value| json!({"op": "add", "path": path, "value": value});
+    let copies = |path: &str, count| vec![json!({"op": "copy", "from": "/x", "path": path}); count];
+    for (first, rest, text) in [
+        (add(&"/a".repeat(20_000), json!(1)), vec![], "path: must not have more than 48 levels"),
+        (add("/x", json!({})), copies("/x/a", 100), "result must not have more than 48 levels"),
+        (add("/x", json!([])), copies("/x/-", 40), "a copy must not be larger"),
+        (add("/x", json!("a".repeat(200_000))), copies("/y", 400), "must not add more than 64 MiB"),
+    ] {
+        let fault = fault_of(&[vec![first], rest].concat());
+        assert!(fault.contains(text), "{text}: {fault}");
+    }
+}
+
+#[test]
+fn patches_do_not_copy_keys() {
+    let key = json!({"op": "add", "path": "/tls", "value": [{"privateKey": {"inlineBytes": "a2V5"}}]});
+    for op in ["copy", "move"] {
+        for from in ["", "/tls", "/tls/-1", "/tls/0/privateKey", "/tls/0/privateKey/inlineBytes"] {
+            let fault = fault_of(&[key.clone(), json!({"op": op, "from": from, "path": "/type"})]);
+            assert!(fault.contains("cannot be copied or moved"), "{op} {from}: {fault}");
+        }
+    }
+}
