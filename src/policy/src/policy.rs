@@ -106,7 +106,7 @@ impl Policy {
             kri: Kri::of(resource),
             origin: PolicyOrigin::of(resource),
             role,
-            is_confined: role == PolicyRole::Producer && producer::is_confined(resource.key.kind, &resource.spec),
+            is_confined: role == PolicyRole::Producer && producer::is_confined(resource),
             shadow: resource.label("kuma.io/effect") == Some("shadow"),
             resource: Arc::clone(resource),
         }

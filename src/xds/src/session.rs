@@ -38,6 +38,9 @@ use type_state::{Part, TypeState};
 /// Maximum number of names of one type that a proxy may have or subscribe to.
 const NAMES_LEN_MAX: usize = 1 << 17;
 
+/// Maximum size of these names together, in bytes.
+const NAME_BYTES_MAX: usize = 8 << 20;
+
 /// The order in which new and changed resources are sent.
 const ADDITION_ORDER: [ResourceType; 5] = [Cluster, Endpoint, Secret, Listener, Route];
 
@@ -118,7 +121,8 @@ impl Session {
     /// # Errors
     /// The stream must be closed for this reason.
     pub fn request(&mut self, request: &DeltaRequest) -> Result<RequestKind, CloseReason> {
-        if request.initial_versions.len() > NAMES_LEN_MAX {
+        let named = request.initial_versions.len().max(request.subscribe.len()).max(request.unsubscribe.len());
+        if named > NAMES_LEN_MAX {
             return Err(CloseReason::TooManyNames);
         }
         let is_reconnect_while_warming =
@@ -127,7 +131,7 @@ impl Session {
         let brings_clusters = request.ty == Cluster && self.brings_clusters(request);
         let type_state = self.type_state(request.ty);
         let kind = type_state.hear(request);
-        if type_state.names_len() > NAMES_LEN_MAX {
+        if named > 0 && type_state.has_more_names_than(NAMES_LEN_MAX, NAME_BYTES_MAX) {
             return Err(CloseReason::TooManyNames);
         }
         if is_reconnect_while_warming {

@@ -21,7 +21,7 @@ const TARGET_LABELS: [&str; 3] = [DISPLAY_NAME, NAMESPACE, ZONE];
 pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
     // The label alone is not believed, so the rest is checked as well.
     let namespace = policy.label(NAMESPACE).filter(|_| policy.label(POLICY_ROLE) == Some(PRODUCER))?;
-    if producer::is_confined(policy.key.kind, &policy.spec) {
+    if producer::is_confined(policy) {
         return None;
     }
     let mut spec: Map<String, Value> = serde_json::from_str(policy.spec.json()).ok()?;

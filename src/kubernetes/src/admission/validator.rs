@@ -64,6 +64,13 @@ pub fn check_resource(
             request.namespace
         ));
     }
+    if is_for_clients && producer::leads_elsewhere(&resource.spec, &request.namespace) {
+        warnings.push(format!(
+            "applies only to clients in namespace {:?}: for clients in other namespaces, all backends must be MeshServices \
+             of this namespace",
+            request.namespace
+        ));
+    }
     Ok(Allowance { warnings, patch: Vec::new() })
 }
 

@@ -9,6 +9,23 @@ use crate::identifiers::kri::Kri;
 use crate::identifiers::sni::{SniError, server_name};
 use crate::key::Key;
 use crate::resource::{Resource, Spec};
+use crate::violation::Violations;
+
+/// Maximum number of ports of a service or Dataplane. Each is a listener and a cluster in every proxy that can reach it.
+pub const PORTS_MAX: usize = 256;
+
+/// Maximum length of the name of a port, in bytes. It is a part of the names of hundreds of statistics in these proxies.
+pub const PORT_NAME_LEN_MAX: usize = 253;
+
+/// Checks the number and the names of the ports in the list at `path`.
+pub(crate) fn check<'a>(faults: &mut Violations, path: &str, names: impl ExactSizeIterator<Item = &'a str>) {
+    if names.len() > PORTS_MAX {
+        faults.add(path, format!("must have at most {PORTS_MAX} items"));
+    }
+    for (i, _) in names.enumerate().filter(|(_, name)| name.len() > PORT_NAME_LEN_MAX) {
+        faults.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
+    }
+}
 
 /// The server name of a destination's port.
 #[derive(Clone, Debug, PartialEq, Eq)]

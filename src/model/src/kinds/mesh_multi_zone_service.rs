@@ -136,6 +136,8 @@ impl SpecType for MeshMultiZoneService {
         if self.ports.is_empty() {
             faults.add("spec.ports", "cannot be empty");
         }
+        let names = self.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());
+        destination_ports::check(faults, "spec.ports", names);
         for (i, port) in self.ports.iter().enumerate() {
             if port.name.as_deref() == Some("") {
                 faults.add(format!("spec.ports[{i}].name"), MUST_NOT_BE_EMPTY);

@@ -30,7 +30,16 @@ fn a_producer_learns_nothing_but_calls_of_clients_elsewhere() {
     let target = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "api"}});
     let log = |backend| json!({"to": [{"targetRef": target, "default": {"backends": [backend]}}]});
     let header = json!({"set": [{"name": "x", "value": "%ENVIRONMENT(TOKEN)%"}]});
+    let route = |kind: &str, labels| {
+        let default = json!({"backendRefs": [{"kind": kind, "labels": labels, "port": 80}]});
+        json!({"to": [{"targetRef": target, "rules": [{"default": default}]}]})
+    };
     for (kind, spec, is_confined) in [
+        (registry::MESH_TCP_ROUTE, route("MeshService", json!({"kuma.io/display-name": "v2"})), false),
+        (registry::MESH_TCP_ROUTE, route("MeshService", json!({"k8s.kuma.io/namespace": "a"})), false),
+        (registry::MESH_TCP_ROUTE, route("MeshService", json!({"k8s.kuma.io/namespace": "bank"})), true),
+        (registry::MESH_TCP_ROUTE, route("MeshService", json!({"app": "bank"})), true),
+        (registry::MESH_TCP_ROUTE, route("MeshExternalService", json!({"kuma.io/display-name": "bank"})), true),
         (registry::MESH_ACCESS_LOG, log(json!({"type": "OpenTelemetry"})), false),
         (registry::MESH_ACCESS_LOG, log(json!({"type": "Tcp", "tcp": {"address": "10.0.0.1:1"}})), true),
         (registry::MESH_ACCESS_LOG, log(json!({"type": "File", "file": {"path": "/log"}})), true),

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::metadata::OtelEnvInventory;
 use super::transparent_proxy::{TransparentProxyConfig, nullable};
@@ -61,8 +60,6 @@ pub struct BootstrapRequest {
     /// Feature flags.
     #[serde(deserialize_with = "nullable")]
     pub features: Vec<String>,
-    /// Resource limits of the proxy's machine; accepted but unused.
-    pub resources: Value,
     /// Directory of the unix sockets.
     #[serde(deserialize_with = "nullable")]
     pub workdir: String,

@@ -94,6 +94,12 @@ impl InFlight {
         self.0.iter().flat_map(SentResponse::upserts).map(|(name, _)| Arc::clone(name)).collect()
     }
 
+    /// The names that unanswered responses remove.
+    pub(super) fn removed(&self) -> impl Iterator<Item = &Arc<str>> {
+        let changes = self.0.iter().flat_map(|sent| &sent.changes);
+        changes.filter(|change| change.after == ProxyHas::Nothing).map(|change| &change.name)
+    }
+
     /// Whether a response with new resources is unanswered and not overdue.
     pub(super) fn is_waited_for(&self) -> bool {
         self.0.iter().any(|sent| !sent.is_overdue && sent.upserts().next().is_some())

@@ -462,3 +462,14 @@ fn flood_of_names_closes_the_stream() {
     let flood = DeltaRequest { subscribe, ..DeltaRequest::of(Endpoint) };
     assert_eq!(session.request(&flood), Err(CloseReason::TooManyNames));
 }
+
+#[test]
+fn long_names_close_the_stream() {
+    let names = |n: usize| vec![Arc::from(n.to_string().repeat(1 << 20))];
+    let subscribe = |n| DeltaRequest { subscribe: names(n), ..DeltaRequest::of(Endpoint) };
+    let unsubscribe = |n| DeltaRequest { unsubscribe: names(n), ..DeltaRequest::of(Cluster) };
+    for request in [&subscribe as &dyn Fn(usize) -> DeltaRequest, &unsubscribe] {
+        let mut session = Session::new();
+        assert_eq!((0..10).find(|n| session.request(&request(*n)).is_err()), Some(8));
+    }
+}

@@ -114,8 +114,15 @@ impl TypeState {
         self.answered
     }
 
-    pub(super) fn names_len(&self) -> usize {
-        self.subscription.names().len().max(self.known.differences().len())
+    /// Whether one of the places that keep names for the proxy has too many of them, or too many bytes.
+    pub(super) fn has_more_names_than(&self, count: usize, bytes: usize) -> bool {
+        let exceeds = |names: &mut dyn Iterator<Item = &Arc<str>>| {
+            let (seen, len) = names.fold((0, 0), |(seen, len), name| (seen + 1, len + name.len()));
+            seen > count || len > bytes
+        };
+        exceeds(&mut self.subscription.names().iter())
+            || exceeds(&mut self.known.differences().keys())
+            || exceeds(&mut self.in_flight.removed().chain(&self.refused_removals))
     }
 
     /// The configuration of this type was changed by these revisions. If they bring back a rejected version, they are

@@ -76,8 +76,11 @@ impl Destination {
         } else {
             multi_zone(resource)
         };
-        let Parts { ports, vips, hostnames, details } =
+        let Parts { mut ports, vips, hostnames, details } =
             read.ok_or_else(|| format!("its spec is not that of a {kind}"))?;
+        // Two listeners can share neither an address nor a name.
+        let (mut numbers, mut sections) = (BTreeSet::new(), BTreeSet::new());
+        ports.retain(|port| numbers.insert(port.number) && sections.insert(Arc::clone(&port.section)));
         Ok(Self {
             key: resource.key.clone(),
             kri: Kri::of(resource),

@@ -1,5 +1,6 @@
 //! The endpoints of each port of a destination, and their SPIFFE IDs.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
@@ -24,6 +25,11 @@ const SERVICE: &str = "kuma.io/service";
 /// Tag with the protocol of an endpoint.
 const PROTOCOL: &str = "kuma.io/protocol";
 
+/// So many inbounds of one Dataplane become endpoints of one port, and so many addresses of another zone. Their owners
+/// also choose the ports, and memory grows with the product of both numbers.
+const INBOUNDS_OF_PORT_MAX: usize = 4;
+const ZONE_ADDRESSES_MAX: usize = 64;
+
 /// The endpoints of a destination port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointSet {
@@ -34,10 +40,10 @@ pub struct EndpointSet {
 }
 
 impl EndpointSet {
-    fn new(endpoints: Vec<Endpoint>) -> Self {
+    fn new(endpoints: Vec<Endpoint>) -> Arc<Self> {
         let mut hasher = xxhash_rust::xxh3::Xxh3::new();
         endpoints.hash(&mut hasher);
-        Self { hash: ContentHash(hasher.finish()), endpoints }
+        Arc::new(Self { hash: ContentHash(hasher.finish()), endpoints })
     }
 }
 
@@ -75,34 +81,31 @@ impl MeshView {
     /// Determines the endpoints of a destination. Those of the MeshServices in a MeshMultiZoneService
     /// must be current.
     pub(super) fn resolve_endpoints(&self, destination: &Destination) -> DestinationEndpoints {
+        let none = EndpointSet::new(Vec::new());
+        let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(destination)));
         let ports = destination.ports.iter().map(|port| {
             let kri = destination.port_kri(port);
             let (spiffe_ids, endpoints, local) = match &destination.details {
                 Details::Service { selector, tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
-                    let endpoints = self.local_endpoints(selector, port);
-                    (ids, endpoints.clone(), endpoints)
+                    let endpoints = EndpointSet::new(self.local_endpoints(selector, port));
+                    (ids, Arc::clone(&endpoints), endpoints)
                 }
                 Details::Service { spiffe_ids, .. } => {
-                    (Some(Arc::clone(spiffe_ids)), self.remote_endpoints(destination), Vec::new())
+                    (Some(Arc::clone(spiffe_ids)), Arc::clone(&remote), Arc::clone(&none))
                 }
                 Details::External(spec) => {
                     let ids: BTreeSet<_> = self.zone_egresses.iter().filter_map(|e| e.spiffe_id.clone()).collect();
                     let ids = (!ids.is_empty()).then(|| Arc::new(ids));
-                    (ids, self.egress_endpoints(destination, spec), Vec::new())
+                    (ids, EndpointSet::new(self.egress_endpoints(destination, spec)), Arc::clone(&none))
                 }
                 Details::MultiZone(members) => {
                     let (ids, endpoints, local) = self.member_endpoints(members, port);
-                    (Some(Arc::new(ids)), endpoints, local)
+                    (Some(Arc::new(ids)), EndpointSet::new(endpoints), EndpointSet::new(local))
                 }
             };
             let port = DestinationPort { kri, protocol: port.protocol, spiffe_ids };
-            Arc::new(PortEndpoints {
-                client_hash: client_hash(&port),
-                port,
-                endpoints: Arc::new(EndpointSet::new(endpoints)),
-                local: Arc::new(EndpointSet::new(local)),
-            })
+            Arc::new(PortEndpoints { client_hash: client_hash(&port), port, endpoints, local })
         });
         DestinationEndpoints { ports: ports.collect() }
     }
@@ -113,7 +116,8 @@ impl MeshView {
         let mut endpoints = Vec::new();
         for entry in self.selected_dataplanes(selector) {
             let Some(networking) = &entry.spec.networking else { continue };
-            for inbound in networking.inbound.iter().filter(|i| i.is_ready() && i.is_target_port(target)) {
+            let inbounds = networking.inbound.iter().filter(|i| i.is_ready() && i.is_target_port(target));
+            for inbound in inbounds.take(INBOUNDS_OF_PORT_MAX) {
                 let address = networking.inbound_address(inbound);
                 let Ok(port) = u16::try_from(inbound.port) else { continue };
                 if address.parse::<IpAddr>().is_err() {
@@ -167,7 +171,7 @@ impl MeshView {
             tags: tags.clone(),
             locality: Some(Locality { zone: zone.to_string(), priority: 1, ..Locality::default() }),
         };
-        addresses.into_iter().map(endpoint).collect()
+        addresses.into_iter().take(ZONE_ADDRESSES_MAX).map(endpoint).collect()
     }
 
     /// The zone egresses, which alone can call external services. An external service without its TLS

@@ -214,3 +214,34 @@ fn resources_of_other_meshes_and_insights_are_left_out() {
     assert!(MeshView::holds("m", &model::Key::global(model::registry::MESH, "m")));
     assert!(!MeshView::holds("m", &model::Key::global(model::registry::MESH, "other")));
 }
+
+#[test]
+fn ports_and_addresses_do_not_multiply() {
+    let mut backend = dataplane("backend", "10.0.1.1");
+    let inbounds = &mut backend["spec"]["networking"]["inbound"];
+    *inbounds = json!(vec![inbounds[0].clone(); 100]);
+    let mut local = service("backend", "backend", "241.0.0.1");
+    local["spec"]["ports"] = json!(vec![local["spec"]["ports"][0].clone(); 100]);
+    let mut remote = service("far", "far", "241.0.0.2");
+    remote["labels"] = json!({"kuma.io/zone": "west", "kuma.io/origin": "global"});
+    let address = |port: u16| {
+        json!({"type": "MeshZoneAddress", "name": format!("a{port}"), "labels": remote["labels"],
+            "spec": {"address": "10.9.0.1", "port": port}})
+    };
+    let documents: Vec<_> = (1..100).map(address).chain([backend, local, remote.clone(), identity()]).collect();
+    let view = World::new(&documents).view;
+    let ports = view.destinations().flat_map(|destination| &view.endpoints_of(&destination.key).unwrap().ports);
+    assert_eq!(ports.map(|port| port.endpoints.endpoints.len()).collect::<Vec<_>>(), [4, 64]);
+}
+
+#[test]
+fn direct_access_leads_to_no_address_of_the_proxy_itself() {
+    let mut web = dataplane("web", "10.0.0.1");
+    web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
+    let mut other = dataplane("other", "10.0.0.2");
+    let addresses = ["10.0.0.1", "::ffff:10.0.0.1", "0.0.0.0", "::", "127.0.0.1", "10.0.0.2"];
+    other["spec"]["networking"]["inbound"] = json!(addresses.map(|address| json!({"address": address, "port": 22})));
+    let mut listeners = World::new(&[web, other]).names("web", crate::ResourceType::Listener);
+    listeners.retain(|name| name.starts_with("direct_access"));
+    assert_eq!(listeners, ["direct_access_10.0.0.2:22"]);
+}

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use super::{Dataplane, Gateway, Inbound, ListenerType, Networking, Outbound, ReachableBackendRef, ServiceProbe};
 use crate::identifiers::names::{check_name, is_dns_name, is_ip, is_unspecified};
+use crate::kinds::destination_ports;
 use crate::kinds::duration::ProtoDuration;
 use crate::kinds::protocol::Protocol;
 use crate::kinds::registered::SpecType;
@@ -75,6 +76,8 @@ impl Networking {
         if let Some(fault) = address_fault(&self.address) {
             faults.add("address", fault);
         }
+        destination_ports::check(&mut faults, "inbound", self.inbound.iter().map(|inbound| &*inbound.name));
+        destination_ports::check(&mut faults, "listeners", self.listeners.iter().map(|listener| &*listener.name));
         for (i, inbound) in self.inbound.iter().enumerate() {
             if faults.is_full() {
                 return faults;
