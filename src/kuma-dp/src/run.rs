@@ -272,12 +272,16 @@ impl Proxy {
         } else {
             Ipv4Addr::UNSPECIFIED.into()
         };
-        let listener = tokio::net::TcpListener::bind((any, port)).await.with_context(|| {
+        let server = crate::health::server::bind("probes", (any, port).into()).await.with_context(|| {
             format!("could not listen on port {port} for probes (KUMA_APPLICATION_PROBE_PROXY_PORT); is it taken?")
         })?;
         let probes = Probes::read(&self.settings.application_probes);
         let target = probes::Target::of(&self.bootstrap.dataplane_address, probes)?;
-        components.add("application-probe-proxy", probes::serve(listener, target, components.stop_token()));
+        let stop = components.stop_token();
+        components.add("application-probe-proxy", async move {
+            probes::serve(server, target, stop).await;
+            Ok(())
+        });
         Ok(())
     }
 

@@ -18,16 +18,16 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
+use http_server::HttpServer;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use identity::client_tls::{Trust, client_config};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 
-use super::limited_listener::LimitedListener;
 use crate::machine::is_ipv6;
 use crate::version::VERSION;
 
@@ -108,13 +108,8 @@ impl Target {
 }
 
 /// Serves probes until `stop`.
-///
-/// # Errors
-/// When the server ends.
-pub(crate) async fn serve(listener: TcpListener, target: Target, stop: CancellationToken) -> Result<()> {
-    let app = Router::new().fallback(answer).with_state(Arc::new(target));
-    let listener = LimitedListener::new("probes", listener);
-    axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await.context("application probe proxy")
+pub(crate) async fn serve(server: HttpServer, target: Target, stop: CancellationToken) {
+    server.run(Router::new().fallback(answer).with_state(Arc::new(target)), stop).await;
 }
 
 async fn answer(State(target): State<Arc<Target>>, request: Request) -> Answer {
@@ -231,7 +226,8 @@ async fn serves(target: &Target, port: u16, headers: &HeaderMap) -> Result<bool>
         request.headers_mut().insert(name, value);
     }
     let answer = sender.send_request(request).await?;
-    let body = answer.into_body().collect().await?.to_bytes();
+    let body =
+        Limited::new(answer.into_body(), BODY_LEN_MAX).collect().await.map_err(anyhow::Error::from_boxed)?.to_bytes();
     let message = crate::otel::unframe(&body)?;
     Ok(HealthCheckResponse::decode(message)?.status == SERVING)
 }
@@ -239,6 +235,7 @@ async fn serves(target: &Target, port: u16, headers: &HeaderMap) -> Result<bool>
 #[cfg(test)]
 mod tests {
     use axum::routing::get;
+    use tokio::net::TcpListener;
 
     use super::*;
 
@@ -258,10 +255,10 @@ mod tests {
             )
             .route("/bad", get(async || StatusCode::IM_A_TEAPOT));
         tokio::spawn(async move { axum::serve(workload, app).await });
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let base = format!("http://{}", listener.local_addr().unwrap());
+        let server = crate::health::server::bind("probes", ([127, 0, 0, 1], 0).into()).await.unwrap();
+        let base = format!("http://{}", server.address().unwrap());
         let target = Target::of("127.0.0.1", Probes::read(&probes(port))).unwrap();
-        tokio::spawn(serve(listener, target, CancellationToken::new()));
+        tokio::spawn(serve(server, target, CancellationToken::new()));
         (base, port)
     }
 

@@ -14,7 +14,7 @@ use axum::routing::any;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::limited_listener::LimitedListener;
+use super::server;
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::machine::is_ipv6;
 
@@ -134,14 +134,14 @@ pub(crate) fn bind_address(
 /// # Errors
 /// When the port cannot be bound.
 pub(crate) async fn serve(readiness: Arc<Readiness>, address: SocketAddr, stop: CancellationToken) -> Result<()> {
-    let listener = tokio::net::TcpListener::bind(address).await.with_context(|| {
+    let server = server::bind("readiness", address).await.with_context(|| {
         format!("could not listen on {address} for readiness (KUMA_READINESS_PORT); is the port taken?")
     })?;
     let app = Router::new()
         .route("/ready", any(|State(readiness): State<Arc<Readiness>>| async move { readiness.answer().await }))
         .with_state(readiness);
-    let listener = LimitedListener::new("readiness", listener);
-    axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await.context("readiness reporter")
+    server.run(app, stop).await;
+    Ok(())
 }
 
 #[cfg(test)]
