@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use limits::OpenCalls;
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -18,6 +19,9 @@ use crate::mesh::publisher::MeshPublisher;
 use crate::propagation::commit_latency::CommitLatency;
 use crate::settings::ActorSettings;
 
+/// A proxy has two streams, ADS and HDS. Those of its former connections may not have ended yet.
+const STREAMS_OF_PROXY_MAX: usize = 8;
+
 pub(crate) struct SharedContext {
     pub(crate) settings: ActorSettings,
     pub(crate) store: Arc<dyn Store>,
@@ -27,6 +31,8 @@ pub(crate) struct SharedContext {
     pub(crate) insights: InsightRecorder,
     pub(crate) certificate_issuer: CertificateIssuer,
     pub(crate) watchers: Watchers,
+    /// The streams of tokens that are bound to a name, admitted or not.
+    pub(crate) streams_by_name: OpenCalls,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
     /// Cancelled when insights receive no further changes.
@@ -63,6 +69,7 @@ impl SharedContext {
             insights: InsightRecorder::default(),
             certificate_issuer,
             watchers: Watchers::default(),
+            streams_by_name: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
             draining: CancellationToken::new(),
             last_write: CancellationToken::new(),
             all_written: CancellationToken::new(),

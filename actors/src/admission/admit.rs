@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
-use http::HeaderMap;
 use jiff::SignedDuration;
 use model::kinds::mesh_identity::{self, MeshIdentity};
 use model::labels::{NAMESPACE, WORKLOAD};
@@ -20,10 +18,11 @@ use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::header_token::{HeaderToken, require_token_of_mesh};
 use super::inline_dataplane::InlineDataplane;
+use super::presented_token::PresentedToken;
 use super::register;
 use super::service_account::ReviewedAccount;
 use super::stream_token::StreamToken;
-use crate::ads::request::json_object;
+use crate::ads::request::WireRequest;
 use crate::context::SharedContext;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
@@ -49,18 +48,17 @@ pub(crate) struct Admitted {
 /// connection slot of the proxy.
 pub(crate) async fn admit(
     shared: &Arc<SharedContext>,
-    headers: &HeaderMap,
-    first: &DeltaDiscoveryRequest,
+    credential: Arc<PresentedToken>,
+    first: &WireRequest,
     token: &HeaderToken,
 ) -> Result<Admitted, AdmissionError> {
-    let credential = credential(headers)?;
     let node = first.node.as_ref();
     let node_id = ProxyId::parse(node.map_or("", |node| &node.id));
     if let HeaderToken::Invalid = token {
         // Metadata of a client without a valid token is not parsed.
-        require_token_of_mesh(shared, headers, &node_id.as_ref().map_err(|e| AdmissionError::Node(*e))?.mesh)?;
+        require_token_of_mesh(shared, &credential, &node_id.as_ref().map_err(|e| AdmissionError::Node(*e))?.mesh)?;
     }
-    let raw = node.and_then(|node| node.metadata.as_ref()).map(json_object);
+    let raw = first.metadata()?;
     let metadata = ProxyMetadata::parse(&raw.clone().map_or(Value::Null, Value::Object))?;
     let inline = match &metadata.dataplane_resource {
         Some(text) => Some(InlineDataplane::parse(text)?),
@@ -82,6 +80,7 @@ pub(crate) async fn admit(
         if inline.id != id {
             return Err(RegistrationError::Mismatch { id, resource: inline.id.clone() }.into());
         }
+        inline.check_metadata(&shared.settings)?;
     }
     let raw = raw.ok_or(AdmissionError::NoMetadata)?;
     let mut slot = ConnectionSlot::take(shared, id).await.ok_or(AdmissionError::Duplicate)?;
@@ -92,11 +91,11 @@ pub(crate) async fn admit(
         grants
     } else {
         let state = shared.store.snapshot();
-        let account = account(shared, &state, &credential, &slot.id).await?;
+        let account = account(shared, &state, &credential.text, &slot.id).await?;
         let presented = Credential { token: &credential, account: account.as_ref() };
         authenticate(shared, &state, &presented, Ok(&slot.id), None)?
     };
-    let token = StreamToken { id: slot.id.clone(), token: credential, accepted: Timestamp::now() };
+    let token = StreamToken { id: slot.id.clone(), token: credential };
     Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, token })
 }
 
@@ -118,33 +117,22 @@ async fn account(
 /// report theirs to Kubernetes, so tokens of service accounts are refused.
 pub(crate) fn admit_reporter(
     shared: &SharedContext,
-    headers: &HeaderMap,
+    token: Arc<PresentedToken>,
     id: &ProxyId,
 ) -> Result<(StreamToken, Grants), AdmissionError> {
-    let token = credential(headers)?;
     let presented = Credential { token: &token, account: None };
     let grants = authenticate(shared, &shared.store.snapshot(), &presented, Ok(id), None)?;
-    Ok((StreamToken { id: id.clone(), token, accepted: Timestamp::now() }, grants))
+    Ok((StreamToken { id: id.clone(), token }, grants))
 }
 
 /// Checks that a later request of the stream comes from the same proxy.
-pub(crate) fn check_node(authenticated: &ProxyId, request: &DeltaDiscoveryRequest) -> Result<(), AdmissionError> {
+pub(crate) fn check_node(authenticated: &ProxyId, request: &WireRequest) -> Result<(), AdmissionError> {
     let received = request.node.as_ref().map_or("", |node| &node.id);
     let is_same = received.is_empty() || received.split_once('.') == Some((&*authenticated.mesh, &*authenticated.name));
     if is_same {
         return Ok(());
     }
     Err(AdmissionError::NodeChanged { authenticated: authenticated.clone(), received: received.to_owned() })
-}
-
-/// The token; empty when the request has none.
-pub(super) fn credential(headers: &HeaderMap) -> Result<String, AdmissionError> {
-    let mut values = headers.get_all(http::header::AUTHORIZATION).iter();
-    let first = values.next();
-    match values.count() {
-        0 => Ok(first.and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned()),
-        more => Err(AdmissionError::Credentials(more + 1)),
-    }
 }
 
 /// Checks the token against the inline Dataplane, or else against the stored one. Returns what it grants.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use identity::token::{DataplaneClaims, KeyRing, PublicKeyEntry, TokenError, Validator, secret_data};
-use model::{Key, Timestamp};
+use identity::token::PublicKeyEntry;
 use store::State;
 
 use super::error::AdmissionError;
 use super::grants::{Claimant, Grants, NotGranted, Proof};
+use super::presented_token::PresentedToken;
 use super::service_account::{ReviewedAccount, TokenReviewer};
 use crate::settings::ActorSettings;
 
@@ -32,8 +32,7 @@ pub enum Authentication {
 /// What a proxy presents.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Credential<'a> {
-    /// The token; may be empty.
-    pub(crate) token: &'a str,
+    pub(crate) token: &'a PresentedToken,
     /// Who it belongs to, where the cluster was asked.
     pub(crate) account: Option<&'a ReviewedAccount>,
 }
@@ -46,43 +45,25 @@ pub(super) fn check_claimant(
     credential: &Credential<'_>,
     claimant: Claimant<'_>,
 ) -> Result<Grants, AdmissionError> {
-    let proof = settings.authentication.prove(state, credential, claimant, Timestamp::now())?;
+    let proof = prove(settings, state, credential, claimant)?;
     let grants = Grants::of(proof, settings);
     grants.check(state, settings, claimant).map_err(|error| AdmissionError::Authentication(error.to_string()))?;
     Ok(grants)
 }
 
-impl Authentication {
-    /// Checks that the credential is valid. Whether it belongs to the Dataplane is up to [`Grants`].
-    fn prove(
-        &self,
-        state: &State,
-        credential: &Credential<'_>,
-        claimant: Claimant<'_>,
-        now: Timestamp,
-    ) -> Result<Proof, AdmissionError> {
-        if let Self::ServiceAccount(_) = self {
-            let account = credential.account.ok_or(NotGranted::Account);
-            let account = account.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
-            return Ok(Proof::Account(account.clone(), claimant.created));
-        }
-        let claims = self.validate(state, credential.token, &claimant.id.mesh, now);
-        let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
-        Ok(claims.map_or(Proof::Unneeded, |claims| Proof::Token(Arc::new(claims))))
+/// Checks that the credential is valid. Whether it belongs to the Dataplane is up to [`Grants`].
+fn prove(
+    settings: &ActorSettings,
+    state: &State,
+    credential: &Credential<'_>,
+    claimant: Claimant<'_>,
+) -> Result<Proof, AdmissionError> {
+    if let Authentication::ServiceAccount(_) = settings.authentication {
+        let account = credential.account.ok_or(NotGranted::Account);
+        let account = account.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
+        return Ok(Proof::Account(account.clone(), claimant.created));
     }
-
-    /// The claims of a dataplane token; `None` when proxies need none. Tokens of service accounts have others.
-    pub(super) fn validate(
-        &self,
-        state: &State,
-        credential: &str,
-        mesh: &str,
-        now: Timestamp,
-    ) -> Result<Option<DataplaneClaims>, TokenError> {
-        let Self::Token { public_keys, use_secrets, in_memory } = self else { return Ok(None) };
-        let (use_secrets, in_memory) = (*use_secrets, *in_memory);
-        let validator = Validator { ring: KeyRing::dataplane(mesh), public_keys, use_secrets, in_memory };
-        let secret = |key: &Key| state.get(key).and_then(|resource| secret_data(resource));
-        validator.validate(credential, &secret, now).map(Some)
-    }
+    let claims = credential.token.claims(settings, state, &claimant.id.mesh);
+    let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
+    Ok(claims.map_or(Proof::Unneeded, Proof::Token))
 }

@@ -1,14 +1,14 @@
 //! What the token of a stream is worth before anything is read from the stream. Whose stream it is can only be checked
 //! with the first request.
 
-use http::HeaderMap;
 use identity::token::claimed_mesh;
+use limits::OpenCall;
 use model::Timestamp;
 use model::registry::MESH;
 
-use super::admit::credential;
 use super::authenticate::Authentication;
 use super::error::AdmissionError;
+use super::presented_token::PresentedToken;
 use super::service_account::ReviewedAccount;
 use crate::context::SharedContext;
 
@@ -19,7 +19,10 @@ const MESHES_TRIED: usize = 8;
 #[derive(Debug)]
 pub(crate) enum HeaderToken {
     /// A valid token of some Dataplane, or proxies need none.
-    Valid,
+    Valid {
+        /// Counts the stream, see [`require_token_of_mesh`].
+        _call: Option<OpenCall>,
+    },
     /// A token of this service account.
     Account(ReviewedAccount),
     /// Not valid. The client is told the reason after its first request, which must be small.
@@ -30,13 +33,17 @@ impl HeaderToken {
     /// Checks the token. The cluster is asked about tokens of service accounts, which can take a while.
     ///
     /// # Errors
-    /// When the cluster does not accept the token.
-    pub(crate) async fn check(shared: &SharedContext, headers: &HeaderMap) -> Result<Self, AdmissionError> {
+    /// When the cluster does not accept the token, or its proxy has too many streams.
+    pub(crate) async fn check(shared: &SharedContext, token: &PresentedToken) -> Result<Self, AdmissionError> {
         if let Authentication::ServiceAccount(reviewer) = &shared.settings.authentication {
-            let account = reviewer.review(&credential(headers)?, Timestamp::MIN).await;
+            let account = reviewer.review(&token.text, Timestamp::MIN).await;
             return account.map(Self::Account).map_err(AdmissionError::Authentication);
         }
-        Ok(if is_valid(shared, headers) { Self::Valid } else { Self::Invalid })
+        match mesh_of(shared, token) {
+            Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { _call: call }),
+            None if matches!(shared.settings.authentication, Authentication::None) => Ok(Self::Valid { _call: None }),
+            None => Ok(Self::Invalid),
+        }
     }
 
     pub(super) fn account(&self) -> Option<&ReviewedAccount> {
@@ -44,32 +51,32 @@ impl HeaderToken {
     }
 }
 
-/// Whether the headers have a valid token of any Dataplane. True when proxies need no token.
-fn is_valid(shared: &SharedContext, headers: &HeaderMap) -> bool {
-    let token = credential(headers).unwrap_or_default();
-    let Some(mesh) = claimed_mesh(&token) else {
-        return matches!(shared.settings.authentication, Authentication::None);
-    };
-    let (state, now) = (shared.store.snapshot(), Timestamp::now());
-    let is_valid = |mesh: &str| shared.settings.authentication.validate(&state, &token, mesh, now).is_ok();
-    if mesh.is_empty() {
-        state.of_kind(MESH).take(MESHES_TRIED).any(|mesh| is_valid(&mesh.key.name))
+/// The mesh in which a token is valid.
+fn mesh_of(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
+    let claimed = claimed_mesh(&token.text)?;
+    let state = shared.store.snapshot();
+    let is_valid = |mesh: &String| token.claims(&shared.settings, &state, mesh).is_ok();
+    if claimed.is_empty() {
+        state.of_kind(MESH).take(MESHES_TRIED).map(|mesh| mesh.key.name.to_string()).find(is_valid)
     } else {
-        is_valid(&mesh)
+        Some(claimed).filter(is_valid)
     }
 }
 
 /// Refuses a client without a valid dataplane token of this mesh. Tokens of service accounts are none.
+///
+/// A token with a name is for one proxy, and may have only a few streams. This one counts until the result is dropped.
 pub(crate) fn require_token_of_mesh(
     shared: &SharedContext,
-    headers: &HeaderMap,
+    token: &PresentedToken,
     mesh: &str,
-) -> Result<(), AdmissionError> {
+) -> Result<Option<OpenCall>, AdmissionError> {
     let settings = &shared.settings;
     if let Authentication::ServiceAccount(_) = settings.authentication {
         return Err(AdmissionError::Authentication("a dataplane token is required".to_owned()));
     }
-    let token = credential(headers)?;
-    let validated = settings.authentication.validate(&shared.store.snapshot(), &token, mesh, Timestamp::now());
-    validated.map(drop).map_err(|error| AdmissionError::Authentication(error.to_string()))
+    let claims = token.claims(settings, &shared.store.snapshot(), mesh);
+    let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
+    let Some(claims) = claims.filter(|claims| !claims.name.is_empty()) else { return Ok(None) };
+    shared.streams_by_name.open(&format!("{mesh}/{}", claims.name)).map(Some).ok_or(AdmissionError::Duplicate)
 }

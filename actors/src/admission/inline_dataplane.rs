@@ -1,9 +1,9 @@
 //! The Dataplane that a proxy sends in its node metadata, and the labels that it is stored with.
 
 use model::kinds::dataplane::Dataplane;
-use model::labels::{self, LabelSubject, ZONE};
+use model::labels::{self, DISPLAY_NAME, LabelSubject, ORIGIN, ZONE};
 use model::registry::DATAPLANE;
-use model::{Document, Labels, Resource, Spec};
+use model::{Document, Labels, Resource, Spec, names};
 use serde_json::{Map, Value};
 use xds::health;
 
@@ -13,6 +13,10 @@ use crate::settings::ActorSettings;
 
 /// Fields of the document that do not belong to the spec.
 const ENVELOPE: [&str; 7] = ["type", "mesh", "name", "labels", "kri", "creationTime", "modificationTime"];
+
+/// Maximum number of labels, and of bytes in their keys and values.
+const LABELS_MAX: usize = 100;
+const LABELS_LEN_MAX: usize = 4096;
 
 #[derive(Clone, Debug)]
 pub(crate) struct InlineDataplane {
@@ -51,6 +55,27 @@ impl InlineDataplane {
             return Err(invalid(violations.to_string()));
         }
         Ok(Self { id, labels, spec })
+    }
+
+    /// Checks the name and the labels as if a user wrote them. Other proxies get the labels with each endpoint, so they
+    /// must also be short.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    pub(crate) fn check_metadata(&self, settings: &ActorSettings) -> Result<(), RegistrationError> {
+        if settings.trust_inline_dataplanes {
+            return Ok(());
+        }
+        let mut faults = names::check_name(&self.id.name);
+        let mut own = self.labels.clone();
+        // The control plane replaces these.
+        own.retain(|key, _| key != ORIGIN && key != DISPLAY_NAME);
+        faults.append(labels::check_write(DATAPLANE, &self.id.mesh, &own, &settings.site(), false));
+        let len: usize = own.iter().map(|(key, value)| key.len() + value.len()).sum();
+        if own.len() > LABELS_MAX || len > LABELS_LEN_MAX {
+            faults.add("labels", format!("must be at most {LABELS_MAX}, with at most {LABELS_LEN_MAX} bytes together"));
+        }
+        faults.into_result().map_err(|faults| RegistrationError::Invalid(faults.to_string()))
     }
 
     /// The spec as it is stored: a delegated gateway gets the tag of its zone. Inbounds with health

@@ -7,6 +7,7 @@ mod error;
 mod grants;
 mod header_token;
 mod inline_dataplane;
+mod presented_token;
 mod register;
 mod service_account;
 mod stream_token;
@@ -18,6 +19,7 @@ pub(crate) use connection_slot::ConnectionSlot;
 pub use error::{AdmissionError, RegistrationError};
 pub(crate) use grants::{Claimant, Grants};
 pub(crate) use header_token::{HeaderToken, require_token_of_mesh};
+pub(crate) use presented_token::PresentedToken;
 pub use service_account::{ReviewedAccount, TokenReviewer};
 pub(crate) use token_secrets::follow as follow_token_secrets;
 

@@ -12,6 +12,7 @@ use super::authenticate::{Credential, check_claimant};
 use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::inline_dataplane::InlineDataplane;
+use super::presented_token::PresentedToken;
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
@@ -24,7 +25,7 @@ const ATTEMPTS_MAX: usize = 5;
 pub(crate) async fn register(
     shared: &SharedContext,
     inline: &InlineDataplane,
-    credential: &str,
+    credential: &PresentedToken,
 ) -> Result<Grants, AdmissionError> {
     let settings = &shared.settings;
     let key = inline.id.dataplane();
@@ -43,7 +44,7 @@ pub(crate) async fn register(
             None => Txn::new().require_absent(key.clone()),
             Some(stored) => {
                 let claimant = Claimant::stored(&inline.id, stored);
-                check_claimant(settings, &state, &presented, claimant).map_err(|_| RegistrationError::Override)?;
+                grants.check(&state, settings, claimant).map_err(|_| RegistrationError::Override)?;
                 if stored.meta.labels == labels && stored.spec == spec {
                     return Ok(grants);
                 }

@@ -1,5 +1,6 @@
 //! How long an open stream may go on with the token that it began with.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use identity::token::{JwtError, TokenError, expiry};
@@ -10,6 +11,7 @@ use tracing::warn;
 
 use super::authenticate::Authentication;
 use super::error::AdmissionError;
+use super::presented_token::PresentedToken;
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
@@ -22,10 +24,7 @@ const MISSING_KEY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct StreamToken {
     /// The proxy that presented it.
     pub(super) id: ProxyId,
-    /// May be empty when proxies need none.
-    pub(super) token: String,
-    /// When it was accepted.
-    pub(super) accepted: Timestamp,
+    pub(super) token: Arc<PresentedToken>,
 }
 
 impl StreamToken {
@@ -65,7 +64,7 @@ impl StreamToken {
     /// Why the token would not be accepted again, if it had not expired.
     fn fault(&self, shared: &SharedContext) -> Option<TokenError> {
         let state = shared.store.snapshot();
-        let checked = shared.settings.authentication.validate(&state, &self.token, &self.id.mesh, self.accepted);
+        let checked = self.token.claims(&shared.settings, &state, &self.id.mesh);
         // A key that cannot be read was stored by mistake. That must not end all streams of a mesh.
         checked.err().filter(|fault| !matches!(fault, TokenError::Key(_)))
     }
@@ -75,7 +74,7 @@ impl StreamToken {
     /// lose their streams at the same time.
     async fn long_expired(&self, shared: &SharedContext) {
         let settings = &shared.settings;
-        let token = self.token.strip_prefix("Bearer ").unwrap_or(&self.token);
+        let token = self.token.text.strip_prefix("Bearer ").unwrap_or(&self.token.text);
         let needs_token = !matches!(settings.authentication, Authentication::None);
         let (Some(grace_period), Some(expiry), true) =
             (settings.expired_token_grace_period, expiry(token), needs_token)

@@ -20,12 +20,14 @@ use identity::token::{DataplaneClaims, SigningKey, issue, secret_spec};
 use jiff::SignedDuration;
 use model::registry::{DATAPLANE, MESH, SECRET};
 use model::{Key, Kind, Labels, Timestamp};
+use prost::Message;
 use serde_json::json;
 use store::{MemoryStore, Txn};
 use tokio::task::LocalSet;
 
 use super::inline_dataplane::InlineDataplane;
 use super::*;
+use crate::ads::request::WireRequest;
 use crate::arbiters::Arbiters;
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
@@ -64,6 +66,10 @@ impl World {
         world
     }
 
+    fn token(&self) -> Arc<PresentedToken> {
+        PresentedToken::of(&self.headers, self.issued).unwrap()
+    }
+
     async fn put(&self, key: Key, labels: Labels, spec: serde_json::Value) {
         let spec = key.kind.codec.admit(spec).unwrap();
         self.shared.store.commit(Txn::new().put(key, labels, spec)).await.unwrap();
@@ -98,8 +104,10 @@ impl World {
         let metadata = Struct { fields: fields.into_iter().collect() };
         let node = Node { id: WEB.to_owned(), metadata: Some(metadata), ..Node::default() };
         let first = DeltaDiscoveryRequest { node: Some(node), ..DeltaDiscoveryRequest::default() };
+        let first = WireRequest::decode(first.encode_to_vec().as_slice()).unwrap();
+        let token = HeaderToken::Valid { _call: None };
         let former = ConnectionSlot::take(&self.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
-        let mut admission = pin!(admit(&self.shared, &self.headers, &first, &HeaderToken::Valid));
+        let mut admission = pin!(admit(&self.shared, self.token(), &first, &token));
         assert!(poll!(&mut admission).is_pending(), "it waits for the slot");
         meanwhile.await;
         drop(former);
@@ -152,4 +160,29 @@ async fn a_token_that_is_revoked_while_its_proxy_waits_opens_no_stream() {
         let refused = world.refusal_after(inline.as_deref(), world.revoke()).await;
         assert_eq!(refused.as_deref(), Some("authentication failed: token is revoked"));
     }
+}
+
+#[tokio::test]
+async fn a_signature_is_verified_again_only_for_other_secrets() {
+    let world = World::new().await;
+    let token = world.token();
+    let claims = |mesh| token.claims(&world.shared.settings, &world.shared.store.snapshot(), mesh).map(Option::unwrap);
+    let first = claims("default").unwrap();
+    world.put_secret("unrelated", b"a").await;
+    assert!(Arc::ptr_eq(&first, &claims("default").unwrap()));
+    assert!(claims("other").is_err());
+    world.revoke().await;
+    assert!(claims("default").is_err());
+}
+
+#[tokio::test]
+async fn a_token_with_a_name_has_few_streams() {
+    let world = World::new().await;
+    let mut streams = Vec::new();
+    for _ in 0..20 {
+        streams.extend(HeaderToken::check(&world.shared, &world.token()).await);
+    }
+    assert_eq!(streams.len(), 8);
+    streams.pop();
+    assert!(HeaderToken::check(&world.shared, &world.token()).await.is_ok());
 }

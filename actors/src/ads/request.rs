@@ -1,14 +1,71 @@
 //! Converts Envoy's requests into those of the session, and protobuf `Struct`s into JSON.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use envoy_types::pb::google::protobuf::{Struct, Value, value::Kind};
+use prost::Message;
+use xds::bootstrap::MetadataError;
 use xds::session::{DeltaRequest, Nonce};
 use xds::{ContentHash, ResourceType};
 
+/// Maximum size of node metadata, in bytes: the longest inline Dataplane and 64 KiB more. It is stored in the insight.
+const METADATA_LEN_MAX: usize = 320 << 10;
+
+/// The fields of `DeltaDiscoveryRequest` that are used. Others are skipped: in a list of messages, such as the extensions
+/// of a node, two bytes become hundreds when they are decoded.
+#[derive(Message)]
+pub(crate) struct WireRequest {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) node: Option<WireNode>,
+    #[prost(string, tag = "2")]
+    type_url: String,
+    #[prost(string, repeated, tag = "3")]
+    resource_names_subscribe: Vec<String>,
+    #[prost(string, repeated, tag = "4")]
+    resource_names_unsubscribe: Vec<String>,
+    #[prost(btree_map = "string, string", tag = "5")]
+    initial_resource_versions: BTreeMap<String, String>,
+    #[prost(string, tag = "6")]
+    response_nonce: String,
+    #[prost(message, optional, tag = "7")]
+    error_detail: Option<WireStatus>,
+}
+
+/// The same for `Node`.
+#[derive(Message)]
+pub(crate) struct WireNode {
+    #[prost(string, tag = "1")]
+    pub(crate) id: String,
+    /// An encoded `Struct`.
+    #[prost(bytes = "vec", optional, tag = "3")]
+    metadata: Option<Vec<u8>>,
+}
+
+/// The same for `google.rpc.Status`.
+#[derive(Message)]
+struct WireStatus {
+    #[prost(string, tag = "2")]
+    message: String,
+}
+
+impl WireRequest {
+    /// The metadata of its node as JSON.
+    ///
+    /// # Errors
+    /// When it is too long, or no `Struct`.
+    pub(crate) fn metadata(&self) -> Result<Option<serde_json::Map<String, serde_json::Value>>, MetadataError> {
+        let Some(encoded) = self.node.as_ref().and_then(|node| node.metadata.as_deref()) else { return Ok(None) };
+        let invalid = |why| MetadataError::Shape { field: "as a whole", why };
+        if encoded.len() > METADATA_LEN_MAX {
+            return Err(invalid(format!("expected at most {METADATA_LEN_MAX} bytes, got {}", encoded.len())));
+        }
+        Ok(Some(json_object(&Struct::decode(encoded).map_err(|error| invalid(error.to_string()))?)))
+    }
+}
+
 /// Converts a request; `None` when its resource type is not served.
-pub(crate) fn delta_request(request: DeltaDiscoveryRequest) -> Option<DeltaRequest> {
+pub(crate) fn delta_request(request: WireRequest) -> Option<DeltaRequest> {
     let ty = ResourceType::from_type_url(&request.type_url)?;
     let versions = request.initial_resource_versions.into_iter();
     Some(DeltaRequest {
@@ -77,16 +134,16 @@ mod tests {
 
     #[test]
     fn nonce_that_is_no_number_answers_nothing_that_was_sent() {
-        let request = DeltaDiscoveryRequest {
+        let request = WireRequest {
             type_url: ResourceType::Cluster.type_url().to_owned(),
             response_nonce: "mine".to_owned(),
-            ..DeltaDiscoveryRequest::default()
+            ..WireRequest::default()
         };
         assert_eq!(delta_request(request).unwrap().nonce, Some(Nonce(u64::MAX)));
     }
 
     #[test]
     fn type_that_is_not_served_has_no_request() {
-        assert_eq!(delta_request(DeltaDiscoveryRequest::default()), None);
+        assert_eq!(delta_request(WireRequest::default()), None);
     }
 }

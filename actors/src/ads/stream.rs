@@ -2,24 +2,27 @@
 
 use std::sync::Arc;
 
-use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use limits::{Client, Unauthenticated};
+use limits::{Client, LogLimit, Unauthenticated};
+use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::codec::BufferSettings;
 use tonic::{Status, Streaming};
 use tonic_prost::ProstCodec;
 use tracing::{info, warn};
 
+use super::request::WireRequest;
 use super::response_body::Outgoing;
-use crate::admission::{AdmissionError, HeaderToken, admit};
+use crate::admission::{AdmissionError, HeaderToken, PresentedToken, admit};
 use crate::context::SharedContext;
 use crate::dataplane::DataplaneActor;
 use crate::proxy_id::ProxyId;
 
 /// Maximum size of a request in bytes: enough for the initial versions of 50,000 resources.
 const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
+
+static REFUSALS: LogLimit = LogLimit::for_refusals();
 
 /// A stream that has sent its headers.
 pub(super) struct Opened<B> {
@@ -36,8 +39,12 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let Opened { client, headers, requests } = opened;
+    let presented = match PresentedToken::of(&headers, Timestamp::now()) {
+        Ok(presented) => presented,
+        Err(error) => return refuse(&out, "", error).await,
+    };
     // Requests can be large, so none is decoded while the cluster is asked about the token.
-    let token = match client.in_time(HeaderToken::check(&shared, &headers)).await {
+    let token = match client.in_time(HeaderToken::check(&shared, &presented)).await {
         Ok(Ok(token)) => token,
         Ok(Err(error)) => return refuse(&out, "", error).await,
         Err(why) => return end(&out, unauthenticated(why)).await,
@@ -47,11 +54,11 @@ where
         Some(Ok(None)) | None => return,
         Some(Err(status)) => return end(&out, status).await,
     };
-    match admit(&shared, &headers, &first, &token).await {
+    match admit(&shared, presented, &first, &token).await {
         Ok(admitted) => {
-            client.authenticated();
+            let counted = (token, client.authenticated_stream());
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
-            DataplaneActor::start(&shared, admitted, first, requests, out);
+            DataplaneActor::start(&shared, admitted, first, requests, out, counted);
         }
         Err(error) => refuse(&out, first.node.as_ref().map_or("", |node| &node.id), error).await,
     }
@@ -62,7 +69,7 @@ async fn read_first<B>(
     client: &Client,
     token: &HeaderToken,
     body: B,
-) -> Result<Option<(Streaming<DeltaDiscoveryRequest>, DeltaDiscoveryRequest)>, Status>
+) -> Result<Option<(Streaming<WireRequest>, WireRequest)>, Status>
 where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -71,7 +78,7 @@ where
     // receive the reason when they are rejected.
     let is_stranger = matches!(token, HeaderToken::Invalid);
     let length_max = if is_stranger { client.message_bytes() } else { REQUEST_LEN_MAX };
-    let decoder = ProstCodec::<DeltaDiscoveryRequest, DeltaDiscoveryRequest>::raw_decoder(BufferSettings::default());
+    let decoder = ProstCodec::<WireRequest, WireRequest>::raw_decoder(BufferSettings::default());
     let mut requests = Streaming::new_request(decoder, body, None, Some(length_max));
     let read = requests.message();
     let first = if is_stranger { client.first_message(read).await } else { client.in_time(read).await };
@@ -81,7 +88,9 @@ where
 /// Ends the stream of a proxy that is not admitted.
 async fn refuse(out: &mpsc::Sender<Outgoing>, node: &str, error: AdmissionError) {
     let proxy = ProxyId::parse(node).map_or_else(|_| String::new(), |id| id.to_string());
-    warn!(proxy, %error, "stream rejected");
+    if REFUSALS.allows() {
+        warn!(proxy, %error, "stream rejected");
+    }
     metrics::counter!(crate::metrics::STREAMS_REFUSED).increment(1);
     end(out, error.into()).await;
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::prelude::*;
-use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use futures::StreamExt;
+use limits::AuthenticatedStream;
 use model::Timestamp;
 use store::Revision;
 use tokio::sync::mpsc;
@@ -25,8 +25,8 @@ use super::exchange_log::ExchangeLog;
 use super::nacks::Nacks;
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
-use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, check_node};
-use crate::ads::request::delta_request;
+use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, HeaderToken, check_node};
+use crate::ads::request::{WireRequest, delta_request};
 use crate::ads::response_body::Outgoing;
 use crate::context::SharedContext;
 use crate::identities::{AdminCertificate, CertificateState};
@@ -45,6 +45,9 @@ struct Draining;
 
 /// The proxy's token no longer counts.
 struct TokenEnded(AdmissionError);
+
+/// What counts a stream among those of its token and of its connection, until it is dropped.
+type CountedStream = (HeaderToken, AuthenticatedStream);
 
 pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,
@@ -69,6 +72,7 @@ pub(crate) struct DataplaneActor {
     propagation_timer: PropagationTimer,
     /// What the proxy's token grants.
     grants: Grants,
+    _counted: CountedStream,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
 }
@@ -78,9 +82,10 @@ impl DataplaneActor {
     pub(crate) fn start(
         shared: &Arc<SharedContext>,
         admitted: Admitted,
-        first: DeltaDiscoveryRequest,
-        requests: Streaming<DeltaDiscoveryRequest>,
+        first: WireRequest,
+        requests: Streaming<WireRequest>,
         out: mpsc::Sender<Outgoing>,
+        counted: CountedStream,
     ) {
         let actor_shared = Arc::clone(shared);
         shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
@@ -113,6 +118,7 @@ impl DataplaneActor {
                 rejections: Nacks::default(),
                 propagation_timer: PropagationTimer::default(),
                 grants: admitted.grants,
+                _counted: counted,
                 slot: admitted.slot,
             }
         });
@@ -214,7 +220,7 @@ impl DataplaneActor {
         }
     }
 
-    fn receive(&mut self, request: DeltaDiscoveryRequest, ctx: &mut Context<Self>) {
+    fn receive(&mut self, request: WireRequest, ctx: &mut Context<Self>) {
         if let Err(refusal) = check_node(&self.slot.id, &request) {
             return self.end(refusal.into(), ctx);
         }
@@ -266,8 +272,8 @@ impl Drop for DataplaneActor {
     }
 }
 
-impl StreamHandler<Result<DeltaDiscoveryRequest, Status>> for DataplaneActor {
-    fn handle(&mut self, request: Result<DeltaDiscoveryRequest, Status>, ctx: &mut Self::Context) {
+impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
+    fn handle(&mut self, request: Result<WireRequest, Status>, ctx: &mut Self::Context) {
         match request {
             Ok(request) => self.receive(request, ctx),
             Err(status) => self.end(status, ctx),

@@ -12,6 +12,7 @@ use envoy_types::pb::envoy::service::health::v3::{
 };
 use http::HeaderMap;
 use limits::Client;
+use model::Timestamp;
 use model::kinds::dataplane::Dataplane;
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -22,7 +23,7 @@ use xds::health::{after_report, has_probes, specifier};
 
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{admit_reporter, require_token_of_mesh};
+use crate::admission::{PresentedToken, admit_reporter, require_token_of_mesh};
 use crate::ads::request::json_object;
 use crate::ads::unauthenticated;
 use crate::context::SharedContext;
@@ -99,7 +100,8 @@ async fn serve(
     };
     let (id, metadata) = who(&request)?;
     // A stranger cannot make the control plane keep this while it waits for the Dataplane.
-    require_token_of_mesh(shared, headers, &id.mesh)?;
+    let token = PresentedToken::of(headers, Timestamp::now())?;
+    let _call = require_token_of_mesh(shared, &token, &id.mesh)?;
     drop(request);
     let watcher = Watcher::new(shared, id.dataplane());
     let exists = async {
@@ -111,8 +113,8 @@ async fn serve(
     waited.map_err(|_| {
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
-    let (token, grants) = admit_reporter(shared, headers, &id)?;
-    client.authenticated();
+    let (token, grants) = admit_reporter(shared, token, &id)?;
+    let _authenticated = client.authenticated_stream();
     metrics::gauge!("hds_streams_active").increment(1.0);
     let _active = Active;
     let reporter = Reporter { id: &id, grants };

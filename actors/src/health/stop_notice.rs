@@ -2,10 +2,11 @@
 //! its Dataplane stays for a while after its stream has ended.
 
 use http::HeaderMap;
+use model::Timestamp;
 use xds::health::stopping;
 
 use super::update::{Reporter, update};
-use crate::admission::{AdmissionError, admit_reporter};
+use crate::admission::{AdmissionError, PresentedToken, admit_reporter};
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
@@ -16,7 +17,7 @@ pub(crate) async fn take_from_service(
     headers: &HeaderMap,
     id: &ProxyId,
 ) -> Result<(), AdmissionError> {
-    let (_, grants) = admit_reporter(shared, headers, id)?;
+    let (_, grants) = admit_reporter(shared, PresentedToken::of(headers, Timestamp::now())?, id)?;
     update(shared, &Reporter { id, grants }, stopping).await;
     Ok(())
 }

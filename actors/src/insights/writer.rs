@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use store::CommitError;
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
@@ -149,6 +150,10 @@ async fn commit(shared: &SharedContext, batch: &[StreamInsight]) -> Result<(), V
             metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "failed").increment(count as u64);
             if batch.len() == 1 {
                 warn!(proxy = %batch[0].id, %error, "could not write an insight");
+                // It would be refused each time, and delay those of all other proxies.
+                if matches!(error, CommitError::Refused(_)) {
+                    return Ok(());
+                }
             }
             Err(batch.to_vec())
         }

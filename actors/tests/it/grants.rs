@@ -95,6 +95,26 @@ async fn roles_of_zone_proxies_must_be_granted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_brings_nothing_that_burdens_others() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let token = issue(claims(|_| ()));
+    let many_labels: Labels = (0..101).map(|n| (format!("l{n}"), String::new())).collect();
+    for (field, value, text) in [
+        ("/labels", json!({"kuma.io/zone": "other", "kuma.io/origin": "global"}), "kuma.io/zone label should have"),
+        ("/labels", json!({"app": "\0"}), "a valid label must be"),
+        ("/labels", json!(many_labels), "labels: must be at most 100"),
+        ("/labels", json!({"app": "a".repeat(400_000)}), "expected at most 327680 bytes"),
+        ("/networking/inbound", json!([{"port": 80, "name": "a".repeat(254)}]), "inbound[0].name: must not be longer"),
+        ("/networking/inbound", (1..=257).map(|port| json!({"port": port})).collect(), "must have at most 256"),
+    ] {
+        let mut document: Value = serde_json::from_str(&dataplane_document("web", &[])).unwrap();
+        *document.pointer_mut(field).unwrap() = value;
+        let refused = refusal(&world, &token, &document.to_string()).await;
+        assert!(refused.as_ref().is_some_and(|refused| refused.contains(text)), "{text}: {refused:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_user_who_stores_a_dataplane_grants_its_labels_to_the_token_with_its_name() {
     let (world, issue) = world_with_tokens(settings()).await;
     world.put(MESH_IDENTITY, "all", identity(json!({}), json!({"path": r#"/app/{{ label "app" }}"#}))).await;

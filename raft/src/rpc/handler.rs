@@ -88,7 +88,10 @@ impl RaftStore {
 
     fn answer_join(&self, secret: &[u8]) -> Result<Reply, Status> {
         let Some(pki) = self.pki().filter(|pki| pki.admits(secret)) else {
-            tracing::warn!("rejected a join request with a wrong token");
+            static REFUSALS: limits::LogLimit = limits::LogLimit::for_refusals();
+            if REFUSALS.allows() {
+                tracing::warn!("rejected a join request with a wrong token");
+            }
             let mut status = Status::permission_denied("join token is not valid");
             status.metadata_mut().insert(INVALID_TOKEN, MetadataValue::from_static("true"));
             return Err(status);

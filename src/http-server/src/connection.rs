@@ -37,6 +37,10 @@ pub struct Connection {
     pub tls: bool,
 }
 
+/// The name that the client asked for in its TLS handshake (SNI), in the extensions of its requests.
+#[derive(Clone, Debug)]
+pub struct TlsServerName(pub Arc<str>);
+
 /// What all connections of a server share.
 #[derive(Clone, Debug)]
 pub(crate) struct Shared {
@@ -54,10 +58,13 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
     }
     let client = stream.client().clone();
     let Some(config) = shared.settings.tls.clone() else {
-        return serve_http(stream, peer, client, shared).await;
+        return serve_http(stream, peer, None, client, shared).await;
     };
     match tokio::time::timeout(shared.settings.tls_timeout, TlsAcceptor::from(config).accept(stream)).await {
-        Ok(Ok(stream)) => serve_http(stream, peer, client, shared).await,
+        Ok(Ok(stream)) => {
+            let server_name = stream.get_ref().1.server_name().map(|name| TlsServerName(name.into()));
+            serve_http(stream, peer, server_name, client, shared).await;
+        }
         Ok(Err(error)) => shared.handshakes.failed(shared.settings.name, peer, &error),
         Err(_) => {
             client.late();
@@ -66,7 +73,7 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
     }
 }
 
-async fn serve_http<S>(stream: S, peer: SocketAddr, client: Client, shared: Shared)
+async fn serve_http<S>(stream: S, peer: SocketAddr, server_name: Option<TlsServerName>, client: Client, shared: Shared)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -74,7 +81,7 @@ where
     let entered = settings.connections.enter();
     let drain = &entered.drain;
     let connection = Connection { peer, tls: settings.tls.is_some() };
-    let requests = Requests { router, connection, client, drain: drain.clone() };
+    let requests = Requests { router, connection, server_name, client, drain: drain.clone() };
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).max_buf_size(HEADERS_LEN_MAX);
     let served = match settings.versions {
@@ -88,11 +95,13 @@ where
             let served = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
             until_drained(served, drain, &stopping).await
         }
-        HttpVersions::Http1And2(Http2Settings { read_header_timeout, ping_interval, pong_timeout, windows }) => {
+        HttpVersions::Http1And2(conf) => {
+            let Http2Settings { read_header_timeout, ping_interval, pong_timeout, windows, streams_max } = conf;
             builder.http1().header_read_timeout(Some(read_header_timeout));
             let mut http2 = builder.http2();
             http2.timer(TokioTimer::new()).keep_alive_interval(Some(ping_interval)).keep_alive_timeout(pong_timeout);
             http2.initial_stream_window_size(windows.0).initial_connection_window_size(windows.1);
+            http2.max_concurrent_streams(streams_max);
             let service = tower::service_fn(move |request| requests.clone().answer(request));
             let service = TowerToHyperService::new(service);
             let served = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
@@ -130,6 +139,7 @@ async fn until_drained<C: GracefulConnection>(
 struct Requests {
     router: Router,
     connection: Connection,
+    server_name: Option<TlsServerName>,
     client: Client,
     drain: ConnectionDrain,
 }
@@ -139,6 +149,9 @@ impl Requests {
     async fn answer(self, mut request: Request<Incoming>) -> Result<Response, Infallible> {
         let extensions = request.extensions_mut();
         extensions.insert(self.connection);
+        if let Some(name) = self.server_name {
+            extensions.insert(name);
+        }
         extensions.insert(self.client);
         extensions.insert(self.drain);
         self.router.oneshot(request).await

@@ -13,13 +13,15 @@ mod handshake_log;
 mod open_connections;
 mod server;
 mod settings;
+mod strangers;
 mod timed_stream;
 mod unread;
 
-pub use connection::Connection;
+pub use connection::{Connection, TlsServerName};
 pub use connection_drain::ConnectionDrain;
 pub use open_connections::OpenConnections;
 pub use server::HttpServer;
 pub use settings::{Http2Settings, HttpServerSettings, HttpVersions};
+pub use strangers::for_strangers;
 pub use timed_stream::ClientTimeouts;
-pub use unread::{keep, keep_all};
+pub use unread::keep;

@@ -84,10 +84,18 @@ impl HttpServer {
                 }
             };
             let Some(stream) = shared.settings.gate.admit(stream, peer.ip()) else { continue };
+            // While a request waits for its answer, nobody may read the stream and notice that it is closed.
+            let closed = stream.client().clone().closed();
             // The future is large. On the heap it is not copied from task to task.
             let connection = Box::pin(connection::serve(stream, peer, shared.clone()));
-            let abort = abort.clone();
-            tasks.spawn(async move { abort.run_until_cancelled(connection).await });
+            let abort = abort.child_token();
+            tasks.spawn(async move {
+                tokio::select! {
+                    () = connection => {}
+                    () = closed => {}
+                    () = abort.cancelled() => {}
+                }
+            });
         }
         drop(listener);
         tasks.close();
@@ -179,5 +187,26 @@ mod tests {
     async fn a_request_that_takes_too_long_is_aborted_when_the_server_stops() {
         let (is_drained, answer) = stopped_during_a_request(Duration::from_millis(10), false).await;
         assert_eq!((is_drained, answer.as_str()), (false, ""));
+    }
+
+    #[tokio::test]
+    async fn a_connection_gives_way_while_its_request_waits() {
+        let mut bound = bound(Duration::ZERO).await;
+        bound.settings.gate = Gate::new("test", GateLimits { unauthenticated: 1, ..GateLimits::default() });
+        let address = bound.address().unwrap();
+        let entered = Arc::new(Notify::new());
+        let entered_in = Arc::clone(&entered);
+        let handler = get(async move || {
+            entered_in.notify_one();
+            std::future::pending::<()>().await;
+        });
+        tokio::spawn(bound.run(Router::new().route("/", handler), CancellationToken::new()));
+        let mut first = TcpStream::connect(address).await.unwrap();
+        // With a byte of the next request in its buffer, hyper stops reading.
+        first.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\nG").await.unwrap();
+        entered.notified().await;
+        let _second = TcpStream::connect(address).await.unwrap();
+        let ended = tokio::time::timeout(Duration::from_secs(20), first.read_u8()).await;
+        assert!(ended.expect("the first one ends").is_err());
     }
 }

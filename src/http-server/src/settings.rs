@@ -48,4 +48,6 @@ pub struct Http2Settings {
     pub pong_timeout: Duration,
     /// Flow control windows of a stream and of a connection, in bytes.
     pub windows: (u32, u32),
+    /// Maximum number of open streams of a connection.
+    pub streams_max: u32,
 }

@@ -1,8 +1,6 @@
 //! Counts answers until their clients have read them.
 
 use axum::body::{Body, HttpBody, to_bytes};
-use axum::extract::Request;
-use axum::middleware::Next;
 use axum::response::Response;
 use http::StatusCode;
 use limits::Client;
@@ -22,15 +20,5 @@ pub async fn keep(client: &Client, response: Response) -> Response {
             *failed.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
             failed
         }
-    }
-}
-
-/// A layer for servers whose clients are all strangers.
-pub async fn keep_all(request: Request, next: Next) -> Response {
-    let client = request.extensions().get::<Client>().cloned();
-    let response = next.run(request).await;
-    match client {
-        Some(client) => keep(&client, response).await,
-        None => response,
     }
 }

@@ -26,13 +26,15 @@ pub struct LocalRequest<'a> {
     pub peer: SocketAddr,
     /// `Host` or `:authority`.
     pub host: &'a str,
+    /// The name in the TLS handshake. A zone ingress passes TLS on without adding headers, but only for names of services.
+    pub server_name: Option<&'a str>,
     /// Returns all values of a header by lower-case name. A value that is not text counts as present.
     pub header: &'a dyn Fn(&str) -> Vec<String>,
 }
 
 /// The administrator if the request can only come from this machine; `None` means anonymous.
 ///
-/// All conditions must hold: a loopback peer, no forwarding header, a loopback `Host`, no cross-site
+/// All conditions must hold: a loopback peer, no forwarding header, a loopback `Host` and server name, no cross-site
 /// `Sec-Fetch-Site`, and an `Origin`, if any, equal to the requested host.
 pub fn local_admin(request: &LocalRequest<'_>) -> Option<User> {
     let header = |name: &str| (request.header)(name);
@@ -40,6 +42,9 @@ pub fn local_admin(request: &LocalRequest<'_>) -> Option<User> {
     let forwarded = FORWARDING_HEADERS.into_iter().any(|name| header(name).iter().any(|v| !v.is_empty()));
     let fetch_is_harmless = header("sec-fetch-site").iter().all(|v| matches!(v.as_str(), "" | "same-origin" | "none"));
     let host = loopback_host(request.host)?;
+    if let Some(name) = request.server_name {
+        loopback_host(name)?;
+    }
     let origin_matches = header("origin").iter().all(|origin| same_origin(origin, &host));
     (peer_is_local && !forwarded && fetch_is_harmless && origin_matches).then(|| User::admin().authenticated())
 }
@@ -108,7 +113,7 @@ mod tests {
     fn is_admin(peer: &str, host: &str, headers: &[(&str, &str)]) -> bool {
         let header =
             |name: &str| headers.iter().filter(|(n, _)| *n == name).map(|(_, v)| (*v).to_owned()).collect::<Vec<_>>();
-        local_admin(&LocalRequest { peer: peer.parse().unwrap(), host, header: &header }).is_some()
+        local_admin(&LocalRequest { peer: peer.parse().unwrap(), host, server_name: None, header: &header }).is_some()
     }
 
     #[test]

@@ -10,6 +10,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get};
 use axum::{Json, Router, middleware};
+use limits::ParsingRoom;
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::{Value, json};
 
@@ -18,6 +19,8 @@ use crate::readiness::Readiness;
 
 /// Maximum size of a request body, in bytes.
 const BODY_LEN_MAX: usize = 4096;
+
+static SCRAPES: ParsingRoom = ParsingRoom::new();
 
 /// The components whose state the server shows.
 #[derive(Clone)]
@@ -36,7 +39,7 @@ pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
     Router::new()
         .route("/healthy", get(async || StatusCode::OK))
         .route("/ready", get(ready))
-        .route("/metrics", get(scrape))
+        .route("/metrics", get(scrape).layer(middleware::from_fn_with_state(&SCRAPES, http_server::for_strangers)))
         .merge(guarded)
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"))
         .layer(DefaultBodyLimit::max(BODY_LEN_MAX))

@@ -14,14 +14,18 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, post};
-use limits::Client;
+use limits::{Client, ParsingRoom};
 
 pub(crate) use bootstrap::BootstrapService;
 pub(crate) use server_name::ServerNames;
 
+static BOOTSTRAPS: ParsingRoom = ParsingRoom::new();
+
 /// The routes: bootstrap, and those of connected proxies.
 pub(crate) fn router(bootstrap: Arc<BootstrapService>, proxies: Router) -> Router {
-    let answer = any(bootstrap::answer).layer(middleware::from_fn(read_limited));
+    let answer = any(bootstrap::answer)
+        .layer(middleware::from_fn_with_state(&BOOTSTRAPS, http_server::for_strangers))
+        .layer(middleware::from_fn(read_limited));
     Router::new().route("/bootstrap", answer).with_state(bootstrap).merge(proxies).fallback(not_found)
 }
 
@@ -30,20 +34,23 @@ pub(crate) fn of_proxies(proxies: ControlPlane, grpc: Router) -> Router {
     Router::new().route("/stopping", post(stop_notice::answer)).with_state(proxies).merge(grpc)
 }
 
-/// Reads the body of a request from a client that has not authenticated.
+/// Reads the body of a request from a client that has not authenticated. The message counts until it is answered.
 async fn read_limited(request: Request, next: Next) -> Response {
     let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
     let (parts, body) = request.into_parts();
     // The body contains the Dataplane as a string, where quotes and line breaks take twice the space.
     let limit = client.message_bytes().saturating_mul(2);
-    match client.first_message(axum::body::to_bytes(body, limit)).await {
-        Ok(Ok(body)) => next.run(Request::from_parts(parts, Body::from(body))).await,
-        Ok(Err(error)) => {
-            let text = format!("the request could not be read (at most {limit} bytes are): {error}\n");
-            (StatusCode::PAYLOAD_TOO_LARGE, text).into_response()
+    let answer = async {
+        match axum::body::to_bytes(body, limit).await {
+            Ok(body) => next.run(Request::from_parts(parts, Body::from(body))).await,
+            Err(error) => {
+                let text = format!("the request could not be read (at most {limit} bytes are): {error}\n");
+                (StatusCode::PAYLOAD_TOO_LARGE, text).into_response()
+            }
         }
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
-    }
+    };
+    let answer = client.first_message(answer).await;
+    answer.unwrap_or_else(|why| (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response())
 }
 
 /// Unknown gRPC methods get a gRPC status, everything else a 404.

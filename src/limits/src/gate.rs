@@ -1,20 +1,18 @@
 //! Admits connections to a server, and limits clients that have not authenticated.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use metrics::{Counter, Gauge, counter, gauge};
 use tokio_util::sync::CancellationToken;
 
+use crate::log_limit::LogLimit;
 use crate::stream::LimitedStream;
 use crate::unread::{Kept, Unread};
 use crate::waiting::{Source, Ticket, Waiting};
-
-/// Minimum time between two warnings about the same limit.
-const REMINDER: Duration = Duration::from_secs(60);
 
 /// Answers up to this length do not count as long, in bytes.
 const ANSWER_LEN_SHORT: usize = 16 << 10;
@@ -73,13 +71,13 @@ struct Inner {
     messages: Mutex<Waiting>,
     answers: Arc<Mutex<Unread>>,
     metrics: Metrics,
+    warnings: LogLimit,
 }
 
 #[derive(Debug, Default)]
 struct Connections {
     unauthenticated: Waiting,
     authenticated: usize,
-    told: Option<Instant>,
 }
 
 /// Why a connection was closed: a label in metrics.
@@ -137,7 +135,8 @@ impl Gate {
     /// `server` is the label of its metrics.
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
         let (connections, messages, answers) = (Mutex::default(), Mutex::default(), Arc::default());
-        Self(Arc::new(Inner { server, limits, connections, messages, answers, metrics: Metrics::of(server) }))
+        let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
+        Self(Arc::new(Inner { server, limits, connections, messages, answers, metrics, warnings }))
     }
 
     pub fn limits(&self) -> &GateLimits {
@@ -148,7 +147,7 @@ impl Gate {
     /// there are too many connections that have not authenticated, the oldest of them is closed.
     pub fn admit<S>(&self, stream: S, peer: IpAddr) -> Option<LimitedStream<S>> {
         let client = self.client(peer)?;
-        Some(LimitedStream::new(stream, client, self.0.limits.authentication_timeout))
+        Some(LimitedStream::new(stream, client))
     }
 
     fn client(&self, peer: IpAddr) -> Option<Client> {
@@ -159,27 +158,25 @@ impl Gate {
         let is_full = count >= limits.unauthenticated || count + connections.authenticated >= limits.connections;
         if of_source >= limits.unauthenticated_by_address {
             connections.unauthenticated.end_oldest_of(source);
-            self.closed(Closed::Displaced, &mut connections);
+            self.closed(Closed::Displaced, &connections);
         } else if is_full && connections.unauthenticated.end_oldest() {
-            self.closed(Closed::Displaced, &mut connections);
+            self.closed(Closed::Displaced, &connections);
         } else if is_full {
-            self.closed(Closed::Full, &mut connections);
+            self.closed(Closed::Full, &connections);
             return None;
         }
         let (ticket, end) = connections.unauthenticated.enter(source);
         metrics.accepted.increment(1);
         self.show(&connections);
-        let authenticated = AtomicBool::new(false);
-        Some(Client(Arc::new(Connection { gate: self.clone(), source, ticket, end, authenticated })))
+        Some(Client(Arc::new(Connection { gate: self.clone(), source, ticket, end, proofs: AtomicUsize::new(0) })))
     }
 
-    fn closed(&self, why: Closed, connections: &mut Connections) {
+    fn closed(&self, why: Closed, connections: &Connections) {
         let Inner { server, limits, .. } = &*self.0;
         self.count(why);
-        if connections.told.is_some_and(|at| at.elapsed() < REMINDER) {
+        if !self.0.warnings.allows() {
             return;
         }
-        connections.told = Some(Instant::now());
         let (authenticated, unauthenticated) = (connections.authenticated, connections.unauthenticated.count());
         let (limit, limit_of_all) = (limits.unauthenticated, limits.connections);
         tracing::warn!(
@@ -217,10 +214,10 @@ struct Connection {
     gate: Gate,
     source: Source,
     ticket: Ticket,
-    /// Cancelled when a newer connection takes its place.
+    /// Cancelled when the connection must be closed.
     end: CancellationToken,
-    /// Only changed while the list of connections is locked.
-    authenticated: AtomicBool,
+    /// How many credentials count for the connection now. Only changed while the list of connections is locked.
+    proofs: AtomicUsize,
 }
 
 impl Default for Client {
@@ -229,26 +226,44 @@ impl Default for Client {
         let gate = Gate::new("none", GateLimits::default());
         let source = Source::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let (ticket, end) = lock(&gate.0.connections).unauthenticated.enter(source);
-        Self(Arc::new(Connection { gate, source, ticket, end, authenticated: AtomicBool::new(false) }))
+        Self(Arc::new(Connection { gate, source, ticket, end, proofs: AtomicUsize::new(0) }))
     }
 }
 
 impl Client {
-    /// Records that the client has authenticated. The limits no longer apply to it.
+    /// Records that the client has authenticated for the whole connection. The limits no longer apply to it.
     pub fn authenticated(&self) {
-        if self.is_authenticated() {
-            return;
-        }
-        let mut connections = lock(&self.0.gate.0.connections);
-        if connections.unauthenticated.leave(self.0.ticket) {
-            connections.authenticated += 1;
-            self.0.authenticated.store(true, Ordering::Release);
-            self.0.gate.show(&connections);
+        if !self.is_authenticated() {
+            self.add_proof();
         }
     }
 
+    /// Records that a stream has authenticated. After the last such stream the connection gives way to newer ones again.
+    /// Otherwise one token could fill the server with idle connections.
+    pub fn authenticated_stream(&self) -> AuthenticatedStream {
+        self.add_proof();
+        AuthenticatedStream(self.clone())
+    }
+
+    fn add_proof(&self) {
+        let mut connections = lock(&self.0.gate.0.connections);
+        if !self.is_authenticated() {
+            if !connections.unauthenticated.leave(self.0.ticket) {
+                // The connection is being closed.
+                return;
+            }
+            connections.authenticated += 1;
+            self.0.gate.show(&connections);
+        }
+        self.0.proofs.fetch_add(1, Ordering::AcqRel);
+    }
+
     pub fn is_authenticated(&self) -> bool {
-        self.0.authenticated.load(Ordering::Acquire)
+        self.0.proofs.load(Ordering::Acquire) > 0
+    }
+
+    pub(crate) fn source(&self) -> Source {
+        self.0.source
     }
 
     /// Maximum size of a message before authentication, in bytes.
@@ -296,9 +311,18 @@ impl Client {
         Bytes::from_owner(Kept::new(answer, &gate.0.answers, *source, end, closed))
     }
 
-    /// Waits until a newer connection takes the place of this one.
-    pub(crate) fn displaced(&self) -> impl Future<Output = ()> + Send + 'static {
-        self.0.end.clone().cancelled_owned()
+    /// Waits until the connection must be closed: it has not authenticated in time, or it must give way to others. The
+    /// time begins with this call.
+    pub async fn closed(self) {
+        let end = &self.0.end;
+        if let Some(timeout) = self.0.gate.0.limits.authentication_timeout
+            && tokio::time::timeout(timeout, end.cancelled()).await.is_err()
+            && !self.is_authenticated()
+        {
+            self.late();
+            end.cancel();
+        }
+        end.cancelled().await;
     }
 
     /// Counts a connection that is closed because the client took too long.
@@ -308,12 +332,29 @@ impl Client {
 
     pub(crate) fn leave(&self) {
         let mut connections = lock(&self.0.gate.0.connections);
-        if self.is_authenticated() {
+        if self.0.proofs.swap(0, Ordering::AcqRel) > 0 {
             connections.authenticated -= 1;
         } else {
             connections.unauthenticated.leave(self.0.ticket);
         }
         self.0.gate.show(&connections);
+    }
+}
+
+/// A stream whose token was accepted. Its connection counts as authenticated until this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct AuthenticatedStream(Client);
+
+impl Drop for AuthenticatedStream {
+    fn drop(&mut self) {
+        let Connection { gate, ticket, end, proofs, .. } = &*self.0.0;
+        let mut connections = lock(&gate.0.connections);
+        if self.0.is_authenticated() && proofs.fetch_sub(1, Ordering::AcqRel) == 1 {
+            connections.authenticated -= 1;
+            connections.unauthenticated.insert(*ticket, end.clone());
+            gate.show(&connections);
+        }
     }
 }
 
@@ -343,49 +384,4 @@ impl Drop for Reading<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn counts(gate: &Gate) -> (usize, usize) {
-        let connections = lock(&gate.0.connections);
-        (connections.authenticated, connections.unauthenticated.count())
-    }
-
-    #[test]
-    fn authenticated_clients_fill_the_server_and_strangers_do_not() {
-        let gate = Gate::new("test", GateLimits { connections: 3, unauthenticated: 2, ..GateLimits::default() });
-        let admit = |last: u8| gate.admit((), [10, 0, 0, last].into());
-        let proxies: Vec<_> = (0..2).map(|_| admit(1).unwrap()).collect();
-        proxies.iter().for_each(|proxy| proxy.client().authenticated());
-        let strangers: Vec<_> = (0..9).map(|_| admit(2).unwrap()).collect();
-        assert_eq!(counts(&gate), (2, 1));
-        strangers[0].client().authenticated();
-        assert_eq!(counts(&gate), (2, 1), "too late: its connection is being closed");
-        strangers[8].client().authenticated();
-        assert!(admit(3).is_none(), "only authenticated clients are left");
-        drop(strangers);
-        assert_eq!(counts(&gate), (2, 0));
-        assert!(admit(3).is_some());
-    }
-
-    #[test]
-    fn one_address_may_have_a_limit_of_its_own() {
-        let gate = Gate::new("test", GateLimits { unauthenticated_by_address: 2, ..GateLimits::default() });
-        let open: Vec<_> = [1, 2, 2, 2].map(|last| gate.admit((), [10, 0, 0, last].into()).unwrap()).into();
-        assert_eq!(counts(&gate), (0, 3));
-        drop(open);
-        assert_eq!(counts(&gate), (0, 0));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn first_messages_have_a_time_and_a_number() {
-        let gate = Gate::new("test", GateLimits { messages: 1, ..GateLimits::default() });
-        let stream = gate.admit((), [10, 0, 0, 1].into()).unwrap();
-        let client = stream.client();
-        let silent = std::future::pending::<()>;
-        assert_eq!(client.first_message(silent()).await, Err(Unauthenticated::Late(Duration::from_secs(30))));
-        assert_eq!(client.first_message(async { 1 }).await, Ok(1));
-        let (first, second) = tokio::join!(client.first_message(silent()), client.first_message(async { 2 }));
-        assert_eq!((first, second), (Err(Unauthenticated::Displaced), Ok(2)));
-    }
-}
+mod tests;

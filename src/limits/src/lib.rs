@@ -6,14 +6,19 @@
 //! because it took too long, or because there are too many such connections. In the second case the gate closes
 //! the oldest connection of the address that has the most, and serves the new one. So a client that only holds
 //! connections open cannot keep others out, not even others behind the same load balancer. After
-//! [`Client::authenticated`] the limits no longer apply.
+//! [`Client::authenticated`] the limits no longer apply, and neither do they while the connection has an
+//! [`AuthenticatedStream`].
 
 mod gate;
+mod log_limit;
+mod open_calls;
 mod parsing;
 mod stream;
 mod unread;
 mod waiting;
 
-pub use gate::{Client, Gate, GateLimits, Unauthenticated};
+pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Unauthenticated};
+pub use log_limit::LogLimit;
+pub use open_calls::{OpenCall, OpenCalls};
 pub use parsing::ParsingRoom;
 pub use stream::LimitedStream;

@@ -4,7 +4,6 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -20,7 +19,8 @@ enum End {
     Never,
 }
 
-/// A connection with limits until its client has authenticated.
+/// A connection with limits until its client has authenticated. They take effect when it is read or written, so a server
+/// that may do neither for a while also waits for [`Client::closed`].
 pub struct LimitedStream<S> {
     inner: S,
     client: Client,
@@ -33,22 +33,9 @@ impl<S> std::fmt::Debug for LimitedStream<S> {
     }
 }
 
-async fn unauthenticated(client: Client, timeout: Option<Duration>) {
-    let late = async {
-        match timeout {
-            Some(timeout) => tokio::time::sleep(timeout).await,
-            None => std::future::pending().await,
-        }
-    };
-    tokio::select! {
-        () = client.displaced() => {}
-        () = late => if !client.is_authenticated() { client.late() },
-    }
-}
-
 impl<S> LimitedStream<S> {
-    pub(crate) fn new(inner: S, client: Client, timeout: Option<Duration>) -> Self {
-        let end = End::When(Box::pin(unauthenticated(client.clone(), timeout)));
+    pub(crate) fn new(inner: S, client: Client) -> Self {
+        let end = End::When(Box::pin(client.clone().closed()));
         Self { inner, client, end }
     }
 
@@ -123,6 +110,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for LimitedStream<S> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
     use tokio::time::Instant;
 

@@ -50,9 +50,15 @@ impl Waiting {
     pub(crate) fn enter(&mut self, source: Source) -> (Ticket, CancellationToken) {
         let (number, end) = (self.next, CancellationToken::new());
         self.next += 1;
+        let ticket = Ticket { source, number };
+        self.insert(ticket, end.clone());
+        (ticket, end)
+    }
+
+    /// Adds a connection that has a ticket, and is not in the list.
+    pub(crate) fn insert(&mut self, ticket: Ticket, end: CancellationToken) {
         self.count += 1;
-        self.by_source.entry(source).or_default().insert(number, end.clone());
-        (Ticket { source, number }, end)
+        self.by_source.entry(ticket.source).or_default().insert(ticket.number, end);
     }
 
     /// Removes a connection. Returns whether it was still in the list.

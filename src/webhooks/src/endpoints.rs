@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
-use limits::{Client, ParsingRoom};
+use limits::{Client, LogLimit, ParsingRoom};
 use serde_json::Value;
 
 use crate::body;
@@ -19,6 +19,7 @@ use crate::webhook::{Webhook, Webhooks};
 const TIMEOUT: Duration = Duration::from_secs(8);
 
 static PARSING: ParsingRoom = ParsingRoom::new();
+static REFUSALS: LogLimit = LogLimit::for_refusals();
 
 /// The paths of some webhooks.
 pub fn router(webhooks: &Arc<Webhooks>, served: &[Webhook]) -> Router {
@@ -35,7 +36,9 @@ async fn answer(webhooks: &Webhooks, webhook: Webhook, request: Request) -> Resp
     let request = match read(request).await {
         Ok(request) => request,
         Err((status, reason)) => {
-            tracing::warn!(path = webhook.path(), reason, "received a request that is not an admission review");
+            if REFUSALS.allows() {
+                tracing::warn!(path = webhook.path(), reason, "received a request that is not an admission review");
+            }
             return (status, reason).into_response();
         }
     };
@@ -61,7 +64,7 @@ async fn answer(webhooks: &Webhooks, webhook: Webhook, request: Request) -> Resp
 fn log(webhook: Webhook, request: &AdmissionRequest, refusal: &Refusal) {
     let (namespace, name, user) = (&request.namespace, &request.name, &request.user_info.username);
     let (kind, path) = (&request.kind.kind, webhook.path());
-    if matches!(refusal, Refusal::Failed { code: 501.., .. }) {
+    if matches!(refusal, Refusal::Failed { code: 501.., .. }) && REFUSALS.allows() {
         tracing::warn!(path, kind, namespace, name, user, %refusal, "could not admit an object");
     } else {
         tracing::debug!(path, kind, namespace, name, user, %refusal, "refused an object");

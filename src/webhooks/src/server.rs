@@ -29,6 +29,7 @@ const HTTP: Http2Settings = Http2Settings {
     ping_interval: Duration::from_secs(30),
     pong_timeout: Duration::from_secs(15),
     windows: (256 << 10, 1 << 20),
+    streams_max: 200,
 };
 /// How long open requests may take when the server stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use actors::Arbiters;
-use limits::Client;
+use limits::{Client, OpenCall, OpenCalls};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status};
 
-use super::admission::{OpenCall, OpenCalls, Refusals, ZoneCredential, ZoneRefused};
+use super::admission::{Refusals, ZoneCredential, ZoneRefused};
 use super::connected_zones::ConnectedZones;
 use super::insight::{GlobalInstances, Holder, is_held_elsewhere};
 use super::settings::GlobalSettings;
@@ -64,10 +64,8 @@ impl GlobalContext {
     pub(super) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
         let admitted = self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls);
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
-        if let Some(client) = call.extensions().get::<Client>() {
-            client.authenticated();
-        }
-        call.extensions_mut().insert(credential);
+        let stream = call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream()));
+        call.extensions_mut().insert(ZoneCredential { _stream: stream, ..credential });
         Ok(call)
     }
 

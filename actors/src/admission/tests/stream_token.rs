@@ -20,8 +20,7 @@ async fn world(is_expired: bool) -> World {
 
 impl World {
     fn stream_token(&self) -> StreamToken {
-        let token = self.headers[AUTHORIZATION].to_str().unwrap().to_owned();
-        StreamToken { id: ProxyId::parse(WEB).unwrap(), token, accepted: self.issued }
+        StreamToken { id: ProxyId::parse(WEB).unwrap(), token: self.token() }
     }
 
     /// Why a stream ends while this happens, and after which time. `None` when it goes on.

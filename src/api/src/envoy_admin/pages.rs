@@ -4,6 +4,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::{HeaderValue, header};
 use identity::Action;
+use limits::ParsingRoom;
 use model::go::boolean;
 use model::{Key, registry};
 use store::State;
@@ -18,6 +19,8 @@ use crate::settings::ApiState;
 use crate::zones::admin::page as of_zone;
 
 const TITLE: &str = "Could not execute admin operation";
+
+static MASKING: ParsingRoom = ParsingRoom::new();
 
 /// `GET /meshes/{mesh}/dataplanes/{name}/{type}`.
 pub(crate) async fn ask(call: Call) -> Answer {
@@ -87,7 +90,7 @@ pub(crate) async fn page(
     }
     let services = state.in_mesh(registry::MESH_EXTERNAL_SERVICE, &key.mesh);
     let secrets = Redactor::of(services, |name| state.get(&Key::new(registry::SECRET, &key.mesh, name)));
-    let masked = tokio::task::spawn_blocking(move || {
+    let masked = MASKING.run(answer.as_ref().len(), move || {
         let masked = redacted(answer.as_ref(), &secrets)?;
         Ok::<_, serde_json::Error>(answer.with_content(masked))
     });

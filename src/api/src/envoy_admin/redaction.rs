@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use aho_corasick::{AhoCorasick, MatchKind};
+use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use xds::Redactor;
 use xds::redact::REDACTED;
@@ -15,7 +15,14 @@ pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde
         return Ok(dump.to_vec());
     }
     let values: Vec<_> = hidden.iter().map(|value| escaped(value)).collect();
+    if values.iter().map(String::len).sum::<usize>() > HIDDEN_LEN_MAX {
+        return Err(serde_json::Error::custom(format_args!("it has more than {HIDDEN_LEN_MAX} bytes of secrets")));
+    }
+    // The proxy chooses the values. The faster automatons need up to a kilobyte for each of their bytes.
     let search = AhoCorasick::builder()
+        .kind(Some(AhoCorasickKind::NoncontiguousNFA))
+        .dense_depth(0)
+        .prefilter(false)
         .match_kind(MatchKind::LeftmostLongest)
         .build(&values)
         .map_err(serde_json::Error::custom)?;
@@ -26,6 +33,9 @@ pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde
     }
     Ok(shown)
 }
+
+/// Maximum size of all different secrets in a dump, in bytes: some hundred keys with their certificates.
+const HIDDEN_LEN_MAX: usize = 2 << 20;
 
 /// No credential is shorter. A mask is never longer than the value that it replaces, so a dump does not grow.
 const CREDENTIAL_LEN_MIN: usize = REDACTED.len();
@@ -140,5 +150,12 @@ mod tests {
         let shown = String::from_utf8(redacted(dump, &secrets).unwrap()).unwrap();
         assert!(!shown.contains("MII") && !shown.contains("LS0t"), "{shown}");
         assert_eq!(shown.matches(REDACTED).count(), 2, "{shown}");
+    }
+
+    #[test]
+    fn a_dump_that_is_full_of_credentials_is_refused() {
+        let dump = serde_json::json!({"key": "authorization", "value": "a".repeat(HIDDEN_LEN_MAX + 1)}).to_string();
+        let error = redacted(dump.as_bytes(), &Redactor::default()).unwrap_err();
+        assert!(error.to_string().contains("bytes of secrets"), "{error}");
     }
 }

@@ -22,9 +22,6 @@ use crate::zones::admin::{ANSWER_MAX, ProxyInZone};
 use crate::zones::ask_zone::ask;
 use crate::zones::zone_question::ZoneQuestion;
 
-/// How long a configuration is, roughly, in bytes. It takes some milliseconds to make it.
-const CONFIG_LEN: usize = 256 * 1024;
-
 const NOT_FOUND: &str = "Could not retrieve Dataplane";
 
 /// `GET …/dataplanes/{name}/_config`. A global control plane asks the zone of the proxy.
@@ -39,12 +36,9 @@ pub(crate) async fn config(call: Call) -> Answer {
     let state = call.state().await?;
     call.mesh(&state)?;
     let key = Key::new(registry::DATAPLANE, call.param("mesh"), call.param("name"));
-    if is_global {
-        let config = in_zone(&call.api, &state, &key, options).await?;
-        return call.write(config.len(), move |_| Ok(json::document(&config))).await;
-    }
-    let write = move |call: Call| here(&call.api, &state, &key, options).map(|config| json::document(&config));
-    call.write(CONFIG_LEN, write).await
+    let api = &call.api;
+    let config = if is_global { in_zone(api, &state, &key, options).await? } else { here(api, &state, &key, options)? };
+    Ok(json::document(&config))
 }
 
 async fn in_zone(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {

@@ -6,45 +6,45 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http::{HeaderMap, Uri, header};
-use http_server::Connection;
+use http_server::{Connection, TlsServerName};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{Action, LocalRequest, User};
+use limits::LogLimit;
 use model::{Kind, Timestamp};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 use crate::settings::ApiState;
 
+static REFUSALS: LogLimit = LogLimit::for_refusals();
+
 /// The user of a request: the administrator if the request can only come from a program on this machine,
 /// otherwise the user of its token, otherwise the anonymous user.
 ///
 /// # Errors
 /// When the bearer token is invalid.
-pub(crate) fn user(
-    api: &ApiState,
-    connection: Option<&Connection>,
-    uri: &Uri,
-    headers: &HeaderMap,
-) -> Result<User, Problem> {
+pub(crate) fn user(api: &ApiState, request: &Request) -> Result<User, Problem> {
     if api.settings.localhost_is_admin
-        && let Some(admin) = local_admin(connection, uri, headers)
+        && let Some(admin) = local_admin(request)
     {
         return Ok(admin);
     }
-    let authorization = headers.get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
+    let authorization = request.headers().get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
     match authorization.and_then(|value| value.strip_prefix("Bearer ")) {
         Some(token) => of_token(api, token),
         None => Ok(User::anonymous()),
     }
 }
 
-fn local_admin(connection: Option<&Connection>, uri: &Uri, headers: &HeaderMap) -> Option<User> {
+fn local_admin(request: &Request) -> Option<User> {
+    let (headers, peer) = (request.headers(), request.extensions().get::<Connection>()?.peer);
+    let server_name = request.extensions().get::<TlsServerName>().map(|name| &*name.0);
     let values = |name: &str| {
         let all = headers.get_all(name).iter();
         all.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect::<Vec<_>>()
     };
-    let host = host(uri, headers).unwrap_or_default();
-    identity::local_admin(&LocalRequest { peer: connection?.peer, host: &host, header: &values })
+    let host = host(request.uri(), headers).unwrap_or_default();
+    identity::local_admin(&LocalRequest { peer, host: &host, server_name, header: &values })
 }
 
 fn of_token(api: &ApiState, token: &str) -> Result<User, Problem> {
@@ -60,7 +60,9 @@ fn of_token(api: &ApiState, token: &str) -> Result<User, Problem> {
     match validator.validate::<UserClaims>(token, &secret, Timestamp::now()) {
         Ok(claims) => Ok(User { name: claims.name, groups: claims.groups.unwrap_or_default() }.authenticated()),
         Err(error) => {
-            tracing::info!(%error, "user token refused");
+            if REFUSALS.allows() {
+                tracing::info!(%error, "user token refused");
+            }
             Err(Problem::unauthenticated())
         }
     }
@@ -85,8 +87,7 @@ pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
 
 /// A layer for other servers that lets only administrators pass.
 pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
-    let connection = request.extensions().get::<Connection>();
-    let user = match user(&api, connection, request.uri(), request.headers()) {
+    let user = match user(&api, &request) {
         Ok(user) => user,
         Err(problem) => return problem.into(),
     };

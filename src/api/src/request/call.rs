@@ -5,17 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
-use limits::ParsingRoom;
 use model::{Key, Resource, registry};
 use store::Snapshot;
 
-use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::settings::{ApiState, Settings};
-
-/// Where long answers are written. Users do not wait for strangers.
-static ANSWERS_FOR_USERS: ParsingRoom = ParsingRoom::new();
-static ANSWERS_FOR_STRANGERS: ParsingRoom = ParsingRoom::new();
 
 /// A request whose route was found.
 #[derive(Clone)]
@@ -52,13 +46,6 @@ impl Call {
             return self.api.store.consistent().await.map_err(|e| Problem::from_read(&e));
         }
         Ok(self.api.store.snapshot())
-    }
-
-    /// Writes an answer of about `len` bytes. A long one delays nobody else.
-    pub(crate) async fn write(self, len: usize, write: impl FnOnce(Self) -> Answer + Send + 'static) -> Answer {
-        let room = if self.user.is_authenticated() { &ANSWERS_FOR_USERS } else { &ANSWERS_FOR_STRANGERS };
-        let written = room.run(len, || write(self)).await;
-        written.map_err(|failed| Problem::internal("Could not write the answer", failed))?
     }
 
     /// The expected revision of the resource: `If-Match` with a value of the header `kuma-revision`.

@@ -14,13 +14,18 @@ use http::request::Parts;
 use http::{HeaderMap, Method, header};
 use http_server::Connection;
 use identity::User;
-use limits::Client;
+use limits::{Client, ParsingRoom};
 
 use crate::request::auth;
 use crate::request::body::{self, Takes};
 use crate::request::call::{Call, Query};
 use crate::response::errors::{Problem, Refusal};
 use crate::settings::ApiState;
+
+/// Where reads are answered. Their cost grows with the mesh, and must not delay proxies and replicas. Users do not wait for
+/// strangers.
+static READS_OF_USERS: ParsingRoom = ParsingRoom::new();
+static READS_OF_STRANGERS: ParsingRoom = ParsingRoom::new();
 
 /// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;
@@ -88,26 +93,28 @@ pub(crate) struct Template(pub(crate) Arc<str>);
 async fn answer<F, Fut>(api: Arc<ApiState>, takes: Takes, request: Request, handler: &F) -> Response
 where
     F: Fn(Call) -> Fut,
-    Fut: Future<Output = Answer>,
+    Fut: Future<Output = Answer> + Send + 'static,
 {
     let (mut parts, body) = request.into_parts();
     let matched = parts.extensions.get::<MatchedPath>().map(|path| template(&api, path.as_str()));
     let template = matched.unwrap_or_default();
     let is_user = parts.extensions.get::<User>().is_some_and(User::is_authenticated);
-    let stranger = parts.extensions.get::<Client>().filter(|_| !is_user).cloned();
+    let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
     let mut response = match receive(api, takes, Arc::clone(&template), &mut parts, body).await {
         Ok(call) => {
-            let answer = AssertUnwindSafe(handler(call)).catch_unwind().await;
-            let answer = answer.unwrap_or_else(|_| Err(Problem::internal("Could not answer", "the handler panicked")));
+            let answer = if parts.method.is_safe() {
+                let room = if is_user { &READS_OF_USERS } else { &READS_OF_STRANGERS };
+                room.run_future_for(&client, handler(call)).await.ok()
+            } else {
+                AssertUnwindSafe(handler(call)).catch_unwind().await.ok()
+            };
+            let answer = answer.unwrap_or_else(|| Err(Problem::internal("Could not answer", "the handler panicked")));
             answer.unwrap_or_else(Response::from)
         }
         Err(refused) => refused,
     };
     response.extensions_mut().insert(Template(template));
-    match stranger {
-        Some(client) => http_server::keep(&client, response).await,
-        None => response,
-    }
+    if is_user { response } else { http_server::keep(&client, response).await }
 }
 
 /// Checks the request and reads its body.

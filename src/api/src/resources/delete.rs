@@ -1,5 +1,7 @@
 //! Deletes a resource and the resources that it owns.
 
+use identity::Action;
+use model::kinds::references::is_own_secret;
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
@@ -27,11 +29,20 @@ pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     if !call.settings().unsafe_delete {
         check_unused(&state, stored)?;
     }
+    if kind == registry::MESH && has_stored_secrets(&state, &key.name) {
+        call.may(Action::Write(registry::SECRET))?;
+    }
     let expected = call.expected_revision()?;
     let txn = Txn::new().require_version(key.clone(), expected.unwrap_or(stored.meta.version)).delete(key.clone());
     let committed = call.api.store.commit(txn.by(&call.user.name)).await;
     let committed = committed.map_err(|e| Problem::from_commit(TITLE, &key, &e).of_precondition(expected))?;
     Ok(with_revision(meta::done(&[]), committed.revision))
+}
+
+/// Whether a mesh has Secrets that the control plane did not make. They would be deleted with it.
+fn has_stored_secrets(state: &State, mesh: &str) -> bool {
+    let mut secrets = state.in_mesh(registry::SECRET, mesh);
+    secrets.any(|secret| !is_own_secret(secret, state.in_mesh(registry::MESH_IDENTITY, mesh)))
 }
 
 /// Refuses to delete a mesh with dataplanes or a zone that is connected.

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use model::{Key, Kind, Resource, document, registry};
 use store::{Query, State};
 
+use super::sources;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::paging;
 
-/// How long a resource is, roughly, in bytes.
-const RESOURCE_LEN: usize = 1024;
+/// A page ends early when it has so many bytes.
+const PAGE_LEN_MAX: usize = 16 << 20;
 
 const TITLE: &str = "Could not retrieve resources";
 
@@ -45,7 +46,7 @@ pub(crate) fn insight_of<'a>(state: &'a State, base: &Resource) -> Option<&'a Ar
     state.get(&Key::new(kind, &base.key.mesh, &base.key.name))
 }
 
-async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> String + Send + 'static) -> Answer {
+async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> String) -> Answer {
     let size = paging::size(&call, TITLE)?;
     let filters = Filters::parse(&call, kind, TITLE)?;
     let state = call.state().await?;
@@ -58,11 +59,16 @@ async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> Stri
     };
     call.may_access(kind)?;
     let query = Query { kind, mesh, offset: paging::offset(&call, TITLE)?, size };
-    let len = state.count(kind) * RESOURCE_LEN;
-    let write = move |call: Call| {
-        let page = state.list(&query, |resource| filters.admit(resource));
-        let items: Vec<_> = page.items.iter().map(|resource| render(&state, resource)).collect();
-        Ok(paging::answer(&call, &items, page.total, page.next))
-    };
-    call.write(len, write).await
+    let page = state.list(&query, |resource| filters.admit(resource));
+    let (mut items, mut len, mut next) = (Vec::new(), 0, page.next);
+    for resource in &page.items {
+        if len >= PAGE_LEN_MAX {
+            next = Some(query.offset + items.len());
+            break;
+        }
+        let item = render(&state, &*sources::shown(&call, resource)?);
+        len += item.len();
+        items.push(item);
+    }
+    Ok(paging::answer(&call, &items, page.total, next))
 }

@@ -8,6 +8,7 @@ use store::{Revision, State};
 
 use super::list::insight_of;
 use super::put::with_revision;
+use super::sources;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
@@ -47,6 +48,7 @@ pub(crate) fn answer(
     title: &str,
     namespace: Option<&str>,
 ) -> Result<Response, Problem> {
+    let resource = &*sources::shown(call, resource)?;
     match call.query.get("format").unwrap_or_default() {
         "" | "universal" => Ok(json::document(&document::render(resource))),
         "k8s" | "kubernetes" => {

@@ -1,12 +1,16 @@
 //! Checks whether the author of a resource may use the sources that it names. The control plane can read its
-//! own files, environment variables and all Secrets; most authors cannot.
+//! own files, environment variables and all Secrets; most authors cannot. Also hides inline keys from readers.
+
+use std::borrow::Cow;
 
 use identity::Action;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
-use model::kinds::references::{authority_secrets_of, has_own_authority, source_fields};
-use model::{Key, Labels, Spec, labels};
+use model::kinds::references::{Material, authority_secrets_of, has_own_authority, source_fields};
+use model::{Key, Labels, Resource, Spec, labels};
+use serde_json::Value;
 use store::State;
+use xds::redact::REDACTED;
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
@@ -30,4 +34,25 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
         call.may(Action::ReferenceSecret("spec.provider.bundled.autogenerate"))?;
     }
     Ok(())
+}
+
+/// A resource as the client may see it. Private keys that stand in it are shown only to those who may write it.
+pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
+    let mut keys = source_fields(&resource.spec);
+    // One file with certificate and key may stand in both fields.
+    keys.retain(|field| {
+        let inline = field.source.insecure_inline.as_ref();
+        inline.is_some_and(|inline| field.takes == Material::PrivateKey || inline.value.contains("PRIVATE KEY"))
+    });
+    if keys.is_empty() || call.may(Action::Write(resource.key.kind)).is_ok() {
+        return Ok(Cow::Borrowed(resource));
+    }
+    const TITLE: &str = "Could not hide the keys of a resource";
+    let mut spec: Value = serde_json::from_str(resource.spec.json()).map_err(|e| Problem::internal(TITLE, e))?;
+    for field in keys {
+        let source = field.path.split('.').skip(1).fold(&mut spec, |parent, name| &mut parent[name]);
+        source["insecureInline"]["value"] = REDACTED.into();
+    }
+    let spec = (resource.key.kind.codec.decode)(spec).map_err(|e| Problem::internal(TITLE, e))?;
+    Ok(Cow::Owned(Resource { spec, ..resource.clone() }))
 }

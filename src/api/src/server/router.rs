@@ -9,7 +9,6 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::Response;
 use http::Method;
-use http_server::Connection;
 use identity::User;
 use tower_http::CompressionLevel;
 use tower_http::compression::CompressionLayer;
@@ -22,8 +21,8 @@ use crate::server::{gui, kuma_paths};
 use crate::settings::ApiState;
 use crate::tokens;
 
-/// The whole REST API. The server adds a [`Connection`] to the extensions of each request; without it a request counts as
-/// remote and unencrypted.
+/// The whole REST API. The server adds a [`crate::Connection`] to the extensions of each request; without it a request
+/// counts as remote and unencrypted.
 pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
     let api = state.into();
     let cors = Arc::new(Cors::new(&api.settings.cors_allowed_domains));
@@ -105,8 +104,7 @@ async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, ne
     let user = if route.as_deref() == Some("/") {
         User::anonymous()
     } else {
-        let connection = request.extensions().get::<Connection>();
-        match auth::user(&api, connection, request.uri(), request.headers()) {
+        match auth::user(&api, &request) {
             Ok(user) => user,
             Err(problem) => return problem.into(),
         }

@@ -17,6 +17,13 @@ async fn with_user_key(server: &Server) {
     with_key(server, "user-token-signing-key-1").await;
 }
 
+/// The header `authorization` of a user who is no administrator.
+async fn bearer_of_john(server: &Server) -> String {
+    with_user_key(server).await;
+    let user = json!({ "name": "john", "groups": ["team-a"], "validFor": "1h" });
+    format!("Bearer {}", server.local("POST /tokens/user", Some(user)).await.text)
+}
+
 async fn with_key(server: &Server, name: &str) {
     let key = identity::RsaPrivateKey::generate().unwrap().to_pem().unwrap();
     let secret = json!({"type": "GlobalSecret", "name": name, "data": STANDARD.encode(key)});
@@ -195,9 +202,7 @@ async fn foreign_pages_read_answers_only_when_allowed() {
 async fn only_administrators_have_the_control_plane_read_files_and_secrets() {
     let server = Server::new();
     server.mesh("default").await;
-    with_user_key(&server).await;
-    let user = json!({ "name": "john", "groups": ["team-a"], "validFor": "1h" });
-    let bearer = format!("Bearer {}", server.local("POST /tokens/user", Some(user)).await.text);
+    let bearer = bearer_of_john(&server).await;
     let john = [("authorization", &*bearer)];
     let identity = |name: &str, source: serde_json::Value| {
         let ca = json!({ "certificate": source, "privateKey": source });
@@ -235,4 +240,47 @@ async fn only_administrators_have_the_control_plane_read_files_and_secrets() {
     let denied = server.remote(request, Some(egress.clone()), &john).await;
     assert_eq!(denied.status, 403, "a zone egress is sent the keys of external services: {}", denied.text);
     assert_eq!(server.local(request, Some(egress)).await.status, 200);
+}
+
+#[tokio::test]
+async fn secrets_are_not_deleted_through_their_mesh() {
+    let server = Server::new();
+    let bearer = bearer_of_john(&server).await;
+    server.mesh("with").await;
+    server.mesh("without").await;
+    let secret = json!({"type": "Secret", "mesh": "with", "name": "key", "data": "YQ=="});
+    assert_eq!(server.local("PUT /meshes/with/secrets/key", Some(secret)).await.status, 201);
+    let john = [("authorization", &*bearer)];
+    assert_eq!(server.remote("DELETE /meshes/with", None, &john).await.status, 403);
+    assert_eq!(server.remote("DELETE /meshes/without", None, &john).await.status, 200);
+    assert_eq!(server.local("DELETE /meshes/with", None).await.status, 200);
+}
+
+#[tokio::test]
+async fn inline_keys_are_shown_only_to_writers() {
+    let server = Server::new();
+    server.mesh("default").await;
+    let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
+    let ca = json!({"certificate": inline("the certificate"), "privateKey": inline("the key")});
+    let identity = json!({"type": "MeshIdentity", "mesh": "default", "name": "a",
+        "spec": {"provider": {"type": "Bundled", "bundled": {"ca": ca}}}});
+    let item = "/meshes/default/meshidentities/a";
+    assert_eq!(server.local(&format!("PUT {item}"), Some(identity)).await.status, 201);
+    for path in [item, &format!("{item}?format=k8s"), "/meshidentities", "/_kri/kri_mid_default___a_"] {
+        let seen = server.remote(&format!("GET {path}"), None, &[]).await.text;
+        assert!(seen.contains("the certificate") && !seen.contains("the key"), "{path}: {seen}");
+        assert!(server.local(&format!("GET {path}"), None).await.text.contains("the key"), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn tls_that_a_zone_ingress_passes_on_is_not_local() {
+    let server = Server::new();
+    for (name, status) in [("localhost", 200), ("sni.msvc.default.east.web.main", 403)] {
+        let request = http::Request::get("/global-secrets")
+            .header("host", "localhost")
+            .extension(api::Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: true })
+            .extension(http_server::TlsServerName(name.into()));
+        assert_eq!(server.raw(request.body(axum::body::Body::empty()).unwrap()).await.status, status, "{name}");
+    }
 }

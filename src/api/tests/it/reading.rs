@@ -142,3 +142,15 @@ async fn unknown_admin_requests_are_not_found() {
     let answer = server.local("GET /meshes/default/dataplanes/dp/stats", None).await;
     assert_eq!(answer.json()["title"], "Could not get dataplane resource");
 }
+
+#[tokio::test]
+async fn a_page_of_large_resources_ends_early() {
+    let server = Server::new();
+    for name in ["a", "b", "c", "d"] {
+        let secret = json!({"type": "GlobalSecret", "name": name, "data": "a".repeat(6 << 20)});
+        assert_eq!(server.local(&format!("PUT /global-secrets/{name}"), Some(secret)).await.status, 201);
+    }
+    let page = server.local("GET /global-secrets", None).await.json();
+    assert_eq!((page["items"].as_array().unwrap().len(), &page["total"]), (3, &json!(4)));
+    assert_eq!(page["next"], "http://localhost:5681/global-secrets?offset=3");
+}

@@ -1,6 +1,6 @@
 //! `POST /bootstrap`: the configuration that `kuma-dp` needs to start Envoy.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use limits::ParsingRoom;
+use limits::LogLimit;
 use model::document::Submission;
 use model::kinds::dataplane::Dataplane;
 use model::labels::WORKLOAD;
@@ -19,6 +19,7 @@ use model::{Document, Key, Resource, Violations};
 use serde_json::json;
 use store::{State as Snapshot, Store};
 use tls_files::ServedCertificate;
+use tokio::sync::Semaphore;
 use xds::bootstrap::{BootstrapDataplane, BootstrapParams, BootstrapRequest, generate};
 
 use super::server_name::{ServerNames, lacks_authority};
@@ -30,7 +31,10 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// client has authenticated.
 const DATAPLANE_LEN_MAX: usize = 256 << 10;
 
-static PARSING: ParsingRoom = ParsingRoom::new();
+/// Limits the threads that resolve the name of the control plane.
+static LOOKUPS: Semaphore = Semaphore::const_new(32);
+
+static REFUSALS: LogLimit = LogLimit::for_refusals();
 
 /// Answers bootstrap requests.
 pub(crate) struct BootstrapService {
@@ -70,8 +74,6 @@ enum BootstrapError {
          the control plane by using 'kuma-dp run --ca-cert-file=file' or via KUMA_CONTROL_PLANE_CA_CERT_FILE"
     )]
     NoAuthority,
-    #[error("reading the request failed: {0}")]
-    Failed(#[from] tokio::task::JoinError),
 }
 
 impl IntoResponse for BootstrapError {
@@ -83,9 +85,7 @@ impl IntoResponse for BootstrapError {
             Self::NoToken | Self::Invalid(_) => (StatusCode::UNPROCESSABLE_ENTITY, text).into_response(),
             Self::WrongHost(_) | Self::NoAuthority => (StatusCode::BAD_REQUEST, text).into_response(),
             Self::NotFound => StatusCode::NOT_FOUND.into_response(),
-            Self::ProxyType(_) | Self::UnreadableDataplane(_) | Self::Failed(_) => {
-                StatusCode::INTERNAL_SERVER_ERROR.into_response()
-            }
+            Self::ProxyType(_) | Self::UnreadableDataplane(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
         }
     }
 }
@@ -106,7 +106,9 @@ pub(super) async fn answer(
         .into_response(),
         Ok(made) => ([(header::CONTENT_TYPE, "text/x-yaml")], made.yaml).into_response(),
         Err(refusal) => {
-            tracing::info!(%refusal, "bootstrap was refused");
+            if REFUSALS.allows() {
+                tracing::info!(%refusal, "bootstrap was refused");
+            }
             refusal.into_response()
         }
     }
@@ -127,19 +129,21 @@ struct Subject {
 
 impl BootstrapService {
     async fn bootstrap(&self, host: &str, body: Bytes) -> Result<Made, BootstrapError> {
-        let len = body.len();
-        let request = PARSING.run(len, move || serde_json::from_slice::<BootstrapRequest>(&body)).await?;
-        let request = Arc::new(request.map_err(BootstrapError::Malformed)?);
+        let xds_host = match self.params.xds_host.as_str() {
+            "" => self.check_host(host).map(|()| host),
+            configured => Ok(configured),
+        };
+        // This is the only wait. It comes first, because a parsed request needs many times the memory of its text.
+        let xds_host_is_ipv4_only = match xds_host {
+            Ok(host) => is_ipv4_only(host).await,
+            Err(_) => false,
+        };
+        let request: BootstrapRequest = serde_json::from_slice(&body).map_err(BootstrapError::Malformed)?;
         let has_token = !request.dataplane_token.is_empty() || !request.dataplane_token_path.is_empty();
         if self.token_required && !has_token {
             return Err(BootstrapError::NoToken);
         }
-        let xds_host = if self.params.xds_host.is_empty() {
-            self.check_host(host)?;
-            host
-        } else {
-            &self.params.xds_host
-        };
+        let xds_host = xds_host?;
         if !["", "dataplane"].contains(&request.proxy_type.as_str()) {
             return Err(BootstrapError::ProxyType(request.proxy_type.clone()));
         }
@@ -147,8 +151,7 @@ impl BootstrapService {
         let subject = if request.dataplane_resource.is_empty() {
             stored(&state, &request)?
         } else {
-            let (state, request) = (Arc::clone(&state), Arc::clone(&request));
-            PARSING.run(request.dataplane_resource.len(), move || brought_along(&state, &request)).await??
+            brought_along(&state, &request)?
         };
         if state.get(&Key::global(MESH, &request.mesh)).is_none() {
             return Err(BootstrapError::NotFound);
@@ -157,12 +160,8 @@ impl BootstrapService {
         if lacks_authority(&ca_pem) {
             return Err(BootstrapError::NoAuthority);
         }
-        let params = BootstrapParams {
-            xds_host: xds_host.to_owned(),
-            xds_host_is_ipv4_only: is_ipv4_only(xds_host).await,
-            ca_pem,
-            ..self.params.clone()
-        };
+        let params =
+            BootstrapParams { xds_host: xds_host.to_owned(), xds_host_is_ipv4_only, ca_pem, ..self.params.clone() };
         let proxy = BootstrapDataplane {
             dataplane: &subject.dataplane,
             workload: subject.workload.as_deref(),
@@ -205,25 +204,31 @@ fn dataplane_of(resource: &Resource) -> Result<Dataplane, BootstrapError> {
     typed.ok_or_else(|| BootstrapError::UnreadableDataplane("the stored spec is of another type".to_owned()))
 }
 
-fn brought_along(state: &Snapshot, request: &BootstrapRequest) -> Result<Subject, BootstrapError> {
+fn check_length(dataplane: &str) -> Result<(), BootstrapError> {
     let mut violations = Violations::new();
-    if request.dataplane_resource.len() > DATAPLANE_LEN_MAX {
+    if dataplane.len() > DATAPLANE_LEN_MAX {
         violations.add("dataplaneResource", format!("must not be longer than {DATAPLANE_LEN_MAX} bytes"));
-        return Err(BootstrapError::Invalid(violations));
     }
+    violations.into_result().map_err(BootstrapError::Invalid)
+}
+
+fn brought_along(state: &Snapshot, request: &BootstrapRequest) -> Result<Subject, BootstrapError> {
+    check_length(&request.dataplane_resource)?;
     let unreadable = |e: &dyn std::fmt::Display| BootstrapError::UnreadableDataplane(e.to_string());
     let document = model::yaml::read(&request.dataplane_resource).map_err(|e| unreadable(&e))?;
     if document.get("type").and_then(|kind| kind.as_str()) != Some(DATAPLANE.name) {
         return Err(unreadable(&"it is not of type Dataplane"));
     }
     let text = document.to_string();
+    // Aliases of YAML make it longer.
+    check_length(&text)?;
     let submission = Submission::read(DATAPLANE, document).map_err(|e| match e {
         model::DecodeError::Invalid(violations) => BootstrapError::Invalid(violations),
         model::DecodeError::Malformed(cause) => unreadable(&cause),
     })?;
     let mesh = if submission.mesh.is_empty() { request.mesh.clone() } else { submission.mesh.clone() };
     let seen = Document { mesh: &mesh, name: &request.name, labels: &submission.labels, spec: &submission.spec };
-    violations.append((DATAPLANE.codec.validate)(&seen));
+    let mut violations = (DATAPLANE.codec.validate)(&seen);
     let dataplane = submission.spec.get::<Dataplane>().cloned().ok_or_else(|| unreadable(&"its spec"))?;
     let redirected = request.dataplane_config.as_ref().is_some_and(|config| config.enabled(dataplane.address()));
     if redirected && !dataplane.outbounds().is_empty() {
@@ -252,13 +257,18 @@ async fn is_ipv4_only(host: &str) -> bool {
     if host == "localhost" || host.parse::<IpAddr>().is_ok() {
         return false;
     }
-    match tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, 0))).await {
-        Ok(Ok(addresses)) => {
-            let mut addresses = addresses.peekable();
-            addresses.peek().is_some() && addresses.all(|address| address.is_ipv4())
-        }
-        Ok(Err(_)) | Err(_) => false,
-    }
+    let host = host.to_owned();
+    let lookup = async {
+        // A lookup cannot be cancelled, so its thread holds the permit.
+        let permit = LOOKUPS.acquire().await;
+        let resolve = move || {
+            let addresses: Vec<_> = (host, 0).to_socket_addrs().into_iter().flatten().collect();
+            drop(permit);
+            !addresses.is_empty() && addresses.iter().all(|address| address.is_ipv4())
+        };
+        tokio::task::spawn_blocking(resolve).await
+    };
+    matches!(tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await, Ok(Ok(true)))
 }
 
 #[cfg(test)]

@@ -3,7 +3,10 @@
 use actors::{ControlPlane, ProxyId};
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use limits::LogLimit;
 use serde::Deserialize;
+
+static REFUSALS: LogLimit = LogLimit::for_refusals();
 
 #[derive(Deserialize)]
 pub(super) struct Stopping {
@@ -19,7 +22,9 @@ pub(super) async fn answer(
     match proxies.stops(&headers, &id).await {
         Ok(()) => Ok(StatusCode::NO_CONTENT),
         Err(error) => {
-            tracing::info!(proxy = %id, %error, "rejected the notice of a proxy that it stops");
+            if REFUSALS.allows() {
+                tracing::info!(proxy = %id, %error, "rejected the notice of a proxy that it stops");
+            }
             Err((StatusCode::FORBIDDEN, format!("{error}\n")))
         }
     }

@@ -8,10 +8,11 @@ use actors::ControlPlane;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Query, State};
 use axum::http::StatusCode;
-use axum::middleware::from_fn;
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use limits::ParsingRoom;
 use model::kinds::duration::GoDuration;
 use model::registry::MESH;
 use serde::Deserialize;
@@ -26,6 +27,8 @@ use super::assignments::of_client;
 const BODY_LEN_MAX: usize = 64 * 1024;
 /// The protobuf type of the resources.
 const TYPE: &str = "type.googleapis.com/kuma.observability.v1.MonitoringAssignment";
+
+static ANSWERS: ParsingRoom = ParsingRoom::new();
 
 /// Answers discovery requests.
 #[derive(Clone)]
@@ -44,7 +47,7 @@ pub(crate) fn router(mads: Mads) -> Router {
     Router::new()
         .route("/v3/discovery:monitoringassignments", post(discover))
         .layer(DefaultBodyLimit::max(BODY_LEN_MAX))
-        .layer(from_fn(http_server::keep_all))
+        .layer(from_fn_with_state(&ANSWERS, http_server::for_strangers))
         .with_state(mads)
 }
 

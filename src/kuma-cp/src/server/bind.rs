@@ -37,6 +37,7 @@ const PROXIES: Http2Settings = Http2Settings {
     ping_interval: Duration::from_secs(300),
     pong_timeout: Duration::from_secs(15),
     windows: (64 * 1024, 128 * 1024),
+    streams_max: 16,
 };
 /// Zones are few and far away, and they send all their resources when they first connect. Until a dead connection of a
 /// zone of Kuma is noticed, its next leader is refused.
@@ -44,6 +45,7 @@ const ZONES: Http2Settings = Http2Settings {
     ping_interval: Duration::from_secs(5),
     pong_timeout: Duration::from_secs(10),
     windows: (1024 * 1024, 1024 * 1024),
+    streams_max: 64,
     ..PROXIES
 };
 

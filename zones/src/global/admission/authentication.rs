@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use identity::token::TokenError;
 use jiff::Timestamp;
+use limits::OpenCalls;
 use model::names;
 use store::State;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::credential::{ZoneCredential, check};
-use super::open_calls::OpenCalls;
 
 /// The metadata with the name of the zone.
 const CLIENT_ID: &str = "client-id";
@@ -129,7 +129,7 @@ impl ZoneAuthentication {
         }
         check(&zone, token.as_deref(), state, Timestamp::now())?;
         let call = calls.open(&zone).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { zone, token, _call: Arc::new(call) })
+        Ok(ZoneCredential { zone, token, _call: Arc::new(call), _stream: None })
     }
 }
 

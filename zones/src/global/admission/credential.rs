@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use identity::token::{self, KeyRing, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
+use limits::{AuthenticatedStream, OpenCall};
 use model::registry::GLOBAL_SECRET;
 use store::{KindFilter, State, Store};
 
 use super::authentication::ZoneRefused;
-use super::open_calls::OpenCall;
 
 /// The scope of tokens with which control planes of zones connect.
 const CONTROL_PLANE: &str = "cp";
@@ -22,6 +22,8 @@ pub(crate) struct ZoneCredential {
     pub(crate) zone: String,
     pub(crate) token: Option<String>,
     pub(crate) _call: Arc<OpenCall>,
+    /// Keeps the connection of the call authenticated.
+    pub(crate) _stream: Option<Arc<AuthenticatedStream>>,
 }
 
 impl ZoneCredential {

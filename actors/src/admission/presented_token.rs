@@ -1,0 +1,83 @@
+//! The token that a proxy has presented. It is checked at each step of admission and while its stream is open, but its
+//! signature is verified again only when a Secret that it depends on has changed.
+
+use std::cell::RefCell;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use http::HeaderMap;
+use identity::token::{DataplaneClaims, KeyRing, TokenError, Validator, secret_data};
+use model::{Key, Resource, Timestamp};
+use store::State;
+
+use super::authenticate::Authentication;
+use super::error::AdmissionError;
+use crate::settings::ActorSettings;
+
+/// The token of one stream or request.
+#[derive(Debug)]
+pub(crate) struct PresentedToken {
+    /// Empty when the proxy sent none.
+    pub(super) text: String,
+    /// It must be valid at this time.
+    presented: Timestamp,
+    verified: Mutex<Option<Verified>>,
+}
+
+/// The last successful check.
+#[derive(Debug)]
+struct Verified {
+    mesh: String,
+    /// The keys and revocation lists that were looked up, and what was found.
+    secrets: Vec<(Key, Option<Arc<Resource>>)>,
+    claims: Arc<DataplaneClaims>,
+}
+
+impl Verified {
+    fn holds(&self, state: &State, mesh: &str) -> bool {
+        let mut secrets = self.secrets.iter();
+        self.mesh == mesh && secrets.all(|(key, was)| state.get(key).map(Arc::as_ptr) == was.as_ref().map(Arc::as_ptr))
+    }
+}
+
+impl PresentedToken {
+    /// The token in the headers of a request.
+    ///
+    /// # Errors
+    /// When there are several.
+    pub(crate) fn of(headers: &HeaderMap, presented: Timestamp) -> Result<Arc<Self>, AdmissionError> {
+        let mut values = headers.get_all(http::header::AUTHORIZATION).iter();
+        let text = values.next().and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
+        match values.count() {
+            0 => Ok(Arc::new(Self { text, presented, verified: Mutex::default() })),
+            more => Err(AdmissionError::Credentials(more + 1)),
+        }
+    }
+
+    /// Its claims as a dataplane token of this mesh; `None` when proxies need no dataplane token.
+    ///
+    /// # Errors
+    /// Why it is not valid.
+    pub(super) fn claims(
+        &self,
+        settings: &ActorSettings,
+        state: &State,
+        mesh: &str,
+    ) -> Result<Option<Arc<DataplaneClaims>>, TokenError> {
+        let &Authentication::Token { ref public_keys, use_secrets, in_memory } = &settings.authentication else {
+            return Ok(None);
+        };
+        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        if !verified.as_ref().is_some_and(|verified| verified.holds(state, mesh)) {
+            let validator = Validator { ring: KeyRing::dataplane(mesh), public_keys, use_secrets, in_memory };
+            let secrets = RefCell::new(Vec::new());
+            let secret = |key: &Key| {
+                let found = state.get(key);
+                secrets.borrow_mut().push((key.clone(), found.cloned()));
+                secret_data(found?)
+            };
+            let claims = Arc::new(validator.validate(&self.text, &secret, self.presented)?);
+            *verified = Some(Verified { mesh: mesh.to_owned(), secrets: secrets.into_inner(), claims });
+        }
+        Ok(verified.as_ref().map(|verified| Arc::clone(&verified.claims)))
+    }
+}
