@@ -256,8 +256,9 @@ impl Session {
                 let has_room = self.type_state(ty).in_flight().has_room();
                 return has_room.then(|| self.send(ty, Part::Removals, offer));
             }
-            // Clusters use endpoints and secrets until the clusters are removed or replaced.
-            if ty == Cluster && !self.type_state(ty).in_flight().is_empty() {
+            // A cluster uses its endpoints and secrets until its successor is ready. A removal takes effect as soon as the
+            // proxy reads it, so nothing waits for that answer.
+            if ty == Cluster && self.type_state(ty).in_flight().has_upserts() {
                 return None;
             }
         }

@@ -377,6 +377,7 @@ fn clusters_endpoints_secrets_listeners_then_removals() {
         assert_eq!(session.next_response(), None, "what listeners referred to stays until they are replaced");
         ack(&mut session, response);
     }
+    assert_eq!(responses(&mut session.clone()).len(), 2, "removals do not wait for each other");
     assert_eq!(accept_all(&mut session), [(Cluster, list(&["-old"])), (Endpoint, list(&["-old"]))]);
     assert_eq!(session.answered(), Some(2));
 }
