@@ -33,11 +33,18 @@ pub(super) const POLICY: PolicyPlugin =
 /// Metadata namespace of listener tags.
 const TAGS_NAMESPACE: &str = "io.kuma.tags";
 
+/// Maximum number of modifications for one proxy. Each looks at all of its clusters or listeners.
+const MODIFICATIONS_MAX: usize = 1000;
+
 fn edit(edit: &mut Edit<'_>) {
     let Some(rules) = &edit.rules.proxy else { return };
     let Some(conf) = edit.faults.read::<ProxyPatchConf>(&rules.conf, rules.origin.last()) else { return };
-    let budget = Budget::default();
-    for (i, modification) in conf.append_modifications.iter().flatten().enumerate() {
+    let budget = Budget::of(edit.set.clusters.len() + edit.set.listeners.len());
+    for (i, modification) in conf.append_modifications.iter().flatten().enumerate().take_while(|_| !budget.is_spent()) {
+        if i == MODIFICATIONS_MAX {
+            edit.faults.blame(rules.origin.last(), &format!("only the first {i} modifications of a proxy are applied"));
+            break;
+        }
         if let Err(why) = modify(modification, edit.set, &budget) {
             edit.faults.blame(rules.origin.last(), &format!("could not apply {i} modification: {why}"));
         }

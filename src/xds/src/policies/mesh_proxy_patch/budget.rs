@@ -8,31 +8,51 @@ use serde_json::Value;
 /// Maximum number of levels in a patched message.
 pub(super) const DEPTH_MAX: usize = 48;
 
-/// How much all patches may add to one proxy, in bytes of memory for the JSON.
-const ADDED_LEN_MAX: usize = 64 << 20;
+/// How much all patches may add to a proxy, and how much more for each of its clusters and listeners, in bytes of memory
+/// for the JSON.
+const ADDED_LEN_MAX: usize = 4 << 20;
+const ADDED_LEN_MAX_BY_RESOURCE: usize = 64 << 10;
 
-/// The same for one `copy`.
+/// The messages that patches change may be so many times larger together. Each is converted to JSON and back.
+const CONVERTED_FACTOR: usize = 16;
+
+/// How much one `copy` may add.
 const COPIED_LEN_MAX: usize = 256 << 10;
 
 /// About the memory of a JSON value, and of an object, without their content.
 const VALUE_LEN: usize = 32;
 const OBJECT_LEN: usize = 512;
 
-/// What patches have added to one proxy so far.
-#[derive(Debug, Default)]
-pub(super) struct Budget(Cell<usize>);
+/// What patches may still do for one proxy, in bytes.
+#[derive(Debug)]
+pub(super) struct Budget {
+    to_add: Cell<usize>,
+    to_convert: Cell<usize>,
+}
 
 impl Budget {
+    /// The budget of a proxy with so many clusters and listeners.
+    pub(super) fn of(resources: usize) -> Self {
+        let to_add = ADDED_LEN_MAX + resources * ADDED_LEN_MAX_BY_RESOURCE;
+        Self { to_add: Cell::new(to_add), to_convert: Cell::new(CONVERTED_FACTOR * to_add) }
+    }
+
+    /// Whether no further modification is applied.
+    pub(super) fn is_spent(&self) -> bool {
+        self.to_add.get() == 0 || self.to_convert.get() == 0
+    }
+
+    /// Counts a message that is changed.
+    pub(super) fn convert(&self, message: &Value) -> Result<(), String> {
+        spend(&self.to_convert, len(message), "change")
+    }
+
     /// Counts a value that is put at a JSON pointer.
     pub(super) fn add(&self, path: &str, value: &Value) -> Result<(), String> {
         if levels(path) + depth(value) > DEPTH_MAX {
             return Err(format!("the result must not have more than {DEPTH_MAX} levels"));
         }
-        self.0.set(self.0.get().saturating_add(levels(path) * OBJECT_LEN + path.len() + len(value)));
-        if self.0.get() > ADDED_LEN_MAX {
-            return Err(format!("patches must not add more than {} MiB to a proxy", ADDED_LEN_MAX >> 20));
-        }
-        Ok(())
+        spend(&self.to_add, levels(path) * OBJECT_LEN + path.len() + len(value), "add")
     }
 
     /// The same for a copy of a part of the message.
@@ -41,6 +61,16 @@ impl Budget {
             return Err(format!("a copy must not be larger than {} KiB", COPIED_LEN_MAX >> 10));
         }
         self.add(path, value)
+    }
+}
+
+fn spend(left: &Cell<usize>, len: usize, verb: &str) -> Result<(), String> {
+    left.set(left.get().saturating_sub(len));
+    match left.get() {
+        0 => {
+            Err(format!("the patches of this proxy {verb} too much: this modification and all later ones are left out"))
+        }
+        _ => Ok(()),
     }
 }
 

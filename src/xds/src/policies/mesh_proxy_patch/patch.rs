@@ -47,6 +47,7 @@ impl Change<'_> {
     /// The modified message.
     pub(super) fn apply<T: Message + Name + Default>(&self, message: &T) -> Result<T, String> {
         let mut json = to_json(message).map_err(|e| e.to_string())?;
+        self.budget.convert(&json)?;
         match self.json_patches {
             Some(patches) => apply_patches(&mut json, patches, self.budget)?,
             // Converting it to a message first allows both spellings of field names.
@@ -59,6 +60,7 @@ impl Change<'_> {
     /// it is.
     pub(super) fn apply_to_config<T: Message + Name + Default>(&self, filter: &T) -> Result<T, String> {
         let mut json = to_json(filter).map_err(|e| e.to_string())?;
+        self.budget.convert(&json)?;
         let Some(config) = json.get_mut("typedConfig") else { return Err("the filter has no typedConfig".to_owned()) };
         match self.json_patches {
             Some(patches) => apply_patches(config, patches, self.budget)?,
@@ -121,7 +123,11 @@ fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Re
         }
         let path = from_end(json, &patch.path);
         let from = patch.from.as_ref().map(|from| from_end(json, from));
-        let source = from.as_ref().and_then(|from| json.pointer(from)).unwrap_or(&Value::Null);
+        let source = from
+            .as_ref()
+            .filter(|_| matches!(patch.op, PatchOp::Copy | PatchOp::Move))
+            .and_then(|from| json.pointer(from))
+            .unwrap_or(&Value::Null);
         if has_secret(source) {
             return Err(format!("from: {NO_SECRETS}"));
         }

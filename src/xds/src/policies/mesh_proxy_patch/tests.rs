@@ -110,7 +110,7 @@ fn short_patches_make_no_large_or_deep_messages() {
         (add(&"/a".repeat(20_000), json!(1)), vec![], "path: must not have more than 48 levels"),
         (add("/x", json!({})), copies("/x/a", 100), "result must not have more than 48 levels"),
         (add("/x", json!([])), copies("/x/-", 40), "a copy must not be larger"),
-        (add("/x", json!("a".repeat(200_000))), copies("/y", 400), "must not add more than 64 MiB"),
+        (add("/x", json!("a".repeat(200_000))), copies("/y", 400), "add too much"),
     ] {
         let fault = fault_of(&[vec![first], rest].concat());
         assert!(fault.contains(text), "{text}: {fault}");
@@ -125,5 +125,16 @@ fn patches_do_not_copy_keys() {
             let fault = fault_of(&[key.clone(), json!({"op": op, "from": from, "path": "/type"})]);
             assert!(fault.contains("cannot be copied or moved"), "{op} {from}: {fault}");
         }
+    }
+}
+
+#[test]
+fn many_modifications_take_no_long_time() {
+    let large =
+        json!({"cluster": {"operation": "Add", "value": format!("{{name: a, altStatName: {}}}", "a".repeat(1 << 20))}});
+    let patch = |name| json!({"cluster": {"operation": "Patch", "match": {"name": name}, "value": "{}"}});
+    for (name, text) in [("a", "change too much"), ("none", "only the first 1000")] {
+        let (_, faults) = patched(json!([vec![large.clone()], vec![patch(name); 2000]].concat()));
+        assert!(matches!(&faults.0[..], [only] if only.message.contains(text)), "{faults:?}");
     }
 }
