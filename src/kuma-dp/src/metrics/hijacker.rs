@@ -7,9 +7,11 @@ use anyhow::{Context, Result};
 use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
+use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
 use super::Scraper;
+use super::shared_scrapes::SharedScrapes;
 use crate::machine::private_files;
 
 /// Prometheus' text format.
@@ -23,15 +25,15 @@ const MESH_METRIC: &str = "/meshmetric";
 /// When the socket cannot be made.
 pub(crate) async fn serve(scraper: Arc<Scraper>, socket: &Path, stop: CancellationToken) -> Result<()> {
     let listener = private_files::listen(socket)?;
-    let app = Router::new().fallback(answer).with_state(scraper);
+    let app = Router::new().fallback(answer).with_state((scraper, SharedScrapes::default()));
     axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await.context("metrics hijacker")
 }
 
-async fn answer(State(scraper): State<Arc<Scraper>>, uri: Uri) -> (HeaderMap, String) {
+async fn answer(State((scraper, scrapes)): State<(Arc<Scraper>, SharedScrapes)>, uri: Uri) -> (HeaderMap, Bytes) {
     let body = if uri.path().starts_with(MESH_METRIC) {
-        scraper.metrics().await
+        scrapes.get(async move { scraper.metrics().await }).await
     } else {
-        scraper.of_proxy(uri.query().unwrap_or_default()).await
+        scraper.of_proxy(uri.query().unwrap_or_default()).await.into()
     };
     let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE))]);
     (headers, body)

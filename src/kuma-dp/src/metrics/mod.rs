@@ -13,6 +13,7 @@ mod openmetrics;
 mod own;
 mod profile;
 mod scrape;
+mod shared_scrapes;
 #[cfg(test)]
 mod tests;
 
