@@ -19,6 +19,9 @@ use limits::{Client, ParsingRoom};
 pub(crate) use bootstrap::BootstrapService;
 pub(crate) use server_name::ServerNames;
 
+/// A method that no proxy uses. Its service would decode the request and keep it, before any token is checked.
+const FETCH_HEALTH_CHECK: &str = "/envoy.service.health.v3.HealthDiscoveryService/FetchHealthCheck";
+
 static BOOTSTRAPS: ParsingRoom = ParsingRoom::new();
 
 /// The routes: bootstrap, and those of connected proxies.
@@ -26,7 +29,12 @@ pub(crate) fn router(bootstrap: Arc<BootstrapService>, proxies: Router) -> Route
     let answer = any(bootstrap::answer)
         .layer(middleware::from_fn_with_state(&BOOTSTRAPS, http_server::for_strangers))
         .layer(middleware::from_fn(read_limited));
-    Router::new().route("/bootstrap", answer).with_state(bootstrap).merge(proxies).fallback(not_found)
+    Router::new()
+        .route("/bootstrap", answer)
+        .route(FETCH_HEALTH_CHECK, any(not_found))
+        .with_state(bootstrap)
+        .merge(proxies)
+        .fallback(not_found)
 }
 
 /// The routes of connected proxies: their gRPC services, and the last word of those that stop.

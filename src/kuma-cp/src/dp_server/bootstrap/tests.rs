@@ -145,3 +145,15 @@ async fn a_short_request_gets_no_long_answer() {
     assert_eq!(status, StatusCode::UNPROCESSABLE_ENTITY);
     assert!(body.contains("dataplaneResource: must not be longer"), "{body}");
 }
+
+#[tokio::test]
+async fn no_request_is_read_for_a_method_that_checks_no_token() {
+    let (_dir, service) = service();
+    let health = "/envoy.service.health.v3.HealthDiscoveryService";
+    let grpc = Router::new().route(&format!("{health}/{{*rest}}"), axum::routing::any(async || "read"));
+    let router = crate::dp_server::router(service, grpc);
+    for (method, status) in [("StreamHealthCheck", StatusCode::OK), ("FetchHealthCheck", StatusCode::NOT_FOUND)] {
+        let request = Request::post(format!("{health}/{method}")).body(Body::empty()).unwrap();
+        assert_eq!(router.clone().oneshot(request).await.unwrap().status(), status, "{method}");
+    }
+}
