@@ -3,14 +3,76 @@
 //! They apply to proxies in namespaces and zones where their author has no rights. So they must not tell him anything of
 //! these proxies and their machines but the calls to his service, and must not let him make calls in their name.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::descriptor::Kind;
 use crate::envoy::format::operator_beyond_call;
+use crate::kinds::duration::GoDuration;
+use crate::kinds::mesh_http_route::MeshHttpRoute;
 use crate::labels::{DISPLAY_NAME, NAMESPACE};
-use crate::registry::MESH_ACCESS_LOG;
+use crate::registry::{
+    MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY,
+};
 use crate::resource::{Resource, Spec};
 use crate::violation::Violations;
+
+/// Maximum size of such a policy, in bytes. Each client gets it for each port of the service.
+const LEN_MAX: usize = 128 << 10;
+
+/// The shortest interval at which it may have clients do something.
+const INTERVAL_MIN: Duration = Duration::from_millis(500);
+
+/// The fields of `to[].default` with which a client would open a file or an address, send any bytes, or use memory and
+/// time without bounds.
+const LIMITS: [(Kind, &str, Limit); 10] = [
+    (MESH_ACCESS_LOG, "backends", Limit::Collectors),
+    (MESH_CIRCUIT_BREAKER, "outlierDetection.interval", Limit::Interval),
+    (MESH_HEALTH_CHECK, "eventLogPath", Limit::Absent),
+    (MESH_HEALTH_CHECK, "tcp.send", Limit::Absent),
+    (MESH_HEALTH_CHECK, "interval", Limit::Interval),
+    (MESH_HEALTH_CHECK, "noTrafficInterval", Limit::Interval),
+    (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.leastRequest.choiceCount", Limit::AtMost(100)),
+    (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.ringHash.minRingSize", Limit::AtMost(16_384)),
+    (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.maglev.tableSize", Limit::AtMost(65_537)),
+    (MESH_RETRY, "http.hostSelectionMaxAttempts", Limit::AtMost(100)),
+];
+
+/// What a field may be.
+#[derive(Clone, Copy)]
+enum Limit {
+    Absent,
+    AtMost(u64),
+    /// At least [`INTERVAL_MIN`].
+    Interval,
+    /// Backends that belong to the operator.
+    Collectors,
+}
+
+/// What would have to be different for clients in other namespaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Confinement {
+    /// It logs calls to files or addresses that its author chooses.
+    #[error("calls can be logged only to backends of type OpenTelemetry")]
+    Logs,
+    /// It leads or mirrors calls elsewhere. They would have the identity of the client, and a path and headers that the
+    /// author chooses.
+    #[error("all backends must be MeshServices of this namespace")]
+    Backends,
+    /// It is too large.
+    #[error("a policy must not be larger than {LEN_MAX} bytes, where a rule counts once for each of its matches")]
+    Large,
+    /// This field is set.
+    #[error("{0} must not be set")]
+    Set(&'static str),
+    /// This field is above its maximum.
+    #[error("{0} must be at most {1}")]
+    Above(&'static str, u64),
+    /// This interval is too short.
+    #[error("{0} must be at least {INTERVAL_MIN:?}")]
+    Often(&'static str),
+}
 
 /// The texts of a policy in which Envoy would replace a command operator by something that is not of the call.
 pub fn disclosures(spec: &Spec) -> Violations {
@@ -21,27 +83,45 @@ pub fn disclosures(spec: &Spec) -> Violations {
     faults
 }
 
-/// Whether a policy logs calls to files or addresses that its author chooses. Collectors belong to the operator.
-pub fn logs_elsewhere(kind: Kind, spec: &Spec) -> bool {
-    let is_elsewhere = |backend: &Value| backend.get("type").is_none_or(|kind| kind != "OpenTelemetry");
-    let logs = |item: &Value| {
-        let backends = item.pointer("/default/backends").and_then(Value::as_array);
-        backends.into_iter().flatten().any(is_elsewhere)
-    };
-    kind == MESH_ACCESS_LOG
-        && value(spec).is_some_and(|spec| spec.get("to").and_then(Value::as_array).into_iter().flatten().any(logs))
-}
-
-/// Whether a policy leads or mirrors calls to something else than services of its namespace. Such calls would have the
-/// identity of the client, and a path and headers that the author chooses.
-pub fn leads_elsewhere(spec: &Spec, namespace: &str) -> bool {
-    value(spec).is_some_and(|spec| has_foreign_backend(&spec, namespace))
-}
-
 /// Whether a policy must not apply outside of its namespace.
 pub fn is_confined(policy: &Resource) -> bool {
-    let (spec, namespace) = (&policy.spec, policy.label(NAMESPACE).unwrap_or_default());
-    logs_elsewhere(policy.key.kind, spec) || leads_elsewhere(spec, namespace) || !disclosures(spec).is_empty()
+    let namespace = policy.label(NAMESPACE).unwrap_or_default();
+    confinement(policy.key.kind, &policy.spec, namespace).is_some() || !disclosures(&policy.spec).is_empty()
+}
+
+/// Why a policy of this namespace applies only to the clients in it.
+pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confinement> {
+    let len = spec.get::<MeshHttpRoute>().map_or(spec.json().len(), MeshHttpRoute::expanded_len);
+    if len > LEN_MAX {
+        return Some(Confinement::Large);
+    }
+    let spec = value(spec)?;
+    if has_foreign_backend(&spec, namespace) {
+        return Some(Confinement::Backends);
+    }
+    spec["to"].as_array()?.iter().find_map(|item| {
+        let mut limits = LIMITS.iter().filter(|(of, ..)| *of == kind);
+        limits.find_map(|(_, field, limit)| {
+            let given = field.split('.').try_fold(&item["default"], |parent, name| parent.get(name))?;
+            limit.exceeded(field, given)
+        })
+    })
+}
+
+impl Limit {
+    fn exceeded(self, field: &'static str, given: &Value) -> Option<Confinement> {
+        match self {
+            Self::Absent => Some(Confinement::Set(field)),
+            Self::AtMost(most) => (given.as_u64()? > most).then_some(Confinement::Above(field, most)),
+            Self::Interval => {
+                let interval = given.as_str()?.parse::<GoDuration>().ok()?.to_std();
+                (interval < INTERVAL_MIN).then_some(Confinement::Often(field))
+            }
+            Self::Collectors => {
+                given.as_array()?.iter().any(|backend| backend["type"] != "OpenTelemetry").then_some(Confinement::Logs)
+            }
+        }
+    }
 }
 
 fn has_foreign_backend(value: &Value, namespace: &str) -> bool {
@@ -93,5 +173,32 @@ fn check_texts(value: &Value, path: &str, faults: &mut Violations) {
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Decoding drops unknown fields, so this also finds a field that is misspelled in the table.
+    #[test]
+    fn a_producer_does_not_burden_the_machines_of_clients_elsewhere() {
+        for (kind, field, limit) in LIMITS {
+            let (allowed, beyond) = match limit {
+                Limit::Absent => (Value::Null, json!("YQ==")),
+                Limit::AtMost(most) => (json!(most), json!(most + 1)),
+                Limit::Interval => (json!("500ms"), json!("499ms")),
+                Limit::Collectors => (json!([{"type": "OpenTelemetry"}]), json!([{"type": "File"}])),
+            };
+            let is_confined = |given| {
+                let mut conf = json!({"loadBalancer": {"type": "Random"}});
+                *field.split('.').fold(&mut conf, |parent, name| &mut parent[name]) = given;
+                let spec = (kind.codec.decode)(json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]}));
+                confinement(kind, &spec.unwrap(), "shop").is_some()
+            };
+            assert_eq!([allowed, beyond].map(is_confined), [false, true], "{kind} {field}");
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use limits::Client;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Bodies up to this size, in bytes, are read at once: nearly all of them.
 const SMALL_LEN_MAX: usize = 256 << 10;
@@ -18,19 +18,30 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 static LARGE: Semaphore = Semaphore::const_new(LARGE_AT_ONCE);
 
+/// The memory for all parsed reviews that wait for their answers, and for one of them, in bytes.
+static PARSED: Semaphore = Semaphore::const_new(2 * PARSED_LEN_MAX as usize);
+const PARSED_LEN_MAX: u32 = 16 << 20;
+/// What each review counts at least. That limits the questions to the API server to 64 at a time.
+const PARSED_LEN_MIN: u32 = 512 << 10;
+
 /// Why a body was not read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BodyError {
     #[error("the review is longer than {LEN_MAX} bytes")]
     TooLong,
+    #[error("the review has too many fields and items")]
+    TooManyValues,
     #[error("the review did not come within {TIMEOUT:?}")]
     Late,
     #[error("the review is incomplete")]
     Broken,
 }
 
+/// A body, and the memory that is reserved for parsing and answering it.
+type Reserved = (Bytes, SemaphorePermit<'static>);
+
 /// Reads the body of a request.
-pub(crate) async fn read(client: &Client, length: Option<usize>, body: Body) -> Result<Bytes, BodyError> {
+pub(crate) async fn read(client: &Client, length: Option<usize>, body: Body) -> Result<Reserved, BodyError> {
     let read = async {
         if length.is_some_and(|length| length <= SMALL_LEN_MAX) {
             // When too many others are read, the oldest of them ends.
@@ -47,9 +58,29 @@ pub(crate) async fn read(client: &Client, length: Option<usize>, body: Body) -> 
     tokio::time::timeout(TIMEOUT, read).await.map_err(|_| BodyError::Late)?
 }
 
-async fn collect(body: Body, len_max: usize) -> Result<Bytes, BodyError> {
+async fn collect(body: Body, len_max: usize) -> Result<Reserved, BodyError> {
     let collected = Limited::new(body, len_max).collect().await;
-    collected
+    let body = collected
         .map(http_body_util::Collected::to_bytes)
-        .map_err(|error| if error.is::<LengthLimitError>() { BodyError::TooLong } else { BodyError::Broken })
+        .map_err(|error| if error.is::<LengthLimitError>() { BodyError::TooLong } else { BodyError::Broken })?;
+    let len = u32::try_from(parsed_len(&body)).ok().filter(|len| *len <= PARSED_LEN_MAX);
+    let len = len.ok_or(BodyError::TooManyValues)?.max(PARSED_LEN_MIN);
+    Ok((body, PARSED.acquire_many(len).await.map_err(|_| BodyError::Late)?))
+}
+
+/// About the memory that JSON needs when it is parsed, in bytes. The seven bytes `{"":0},` need hundreds.
+fn parsed_len(json: &[u8]) -> usize {
+    let (mut len, mut in_string, mut bytes) = (json.len(), false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => in_string = !in_string,
+            b'\\' => _ = bytes.next(),
+            _ if in_string => {}
+            b'{' => len += 512,
+            b'[' => len += 128,
+            b',' => len += 64,
+            _ => {}
+        }
+    }
+    len
 }

@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
 use limits::{Client, LogLimit, ParsingRoom};
 use serde_json::Value;
+use tokio::sync::SemaphorePermit;
 
 use crate::body;
 use crate::webhook::{Webhook, Webhooks};
@@ -18,7 +20,7 @@ use crate::webhook::{Webhook, Webhooks};
 /// How long an answer may take. The API server waits for ten seconds, and then tells less than this server could.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-static PARSING: ParsingRoom = ParsingRoom::new();
+static REVIEWS: ParsingRoom = ParsingRoom::new();
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
 /// The paths of some webhooks.
@@ -29,12 +31,12 @@ pub fn router(webhooks: &Arc<Webhooks>, served: &[Webhook]) -> Router {
         let answer = move |request: Request| async move { answer(&webhooks, webhook, request).await };
         router = router.route(webhook.path(), post(answer));
     }
-    router
+    router.layer(from_fn_with_state(&REVIEWS, http_server::for_strangers))
 }
 
 async fn answer(webhooks: &Webhooks, webhook: Webhook, request: Request) -> Response {
-    let request = match read(request).await {
-        Ok(request) => request,
+    let (request, _memory) = match read(request).await {
+        Ok(read) => read,
         Err((status, reason)) => {
             if REFUSALS.allows() {
                 tracing::warn!(path = webhook.path(), reason, "received a request that is not an admission review");
@@ -71,21 +73,19 @@ fn log(webhook: Webhook, request: &AdmissionRequest, refusal: &Refusal) {
     }
 }
 
-/// Reads the question of a request.
-async fn read(request: Request) -> Result<AdmissionRequest, (StatusCode, String)> {
+/// Reads the question of a request, and reserves its memory.
+async fn read(request: Request) -> Result<(AdmissionRequest, SemaphorePermit<'static>), (StatusCode, String)> {
     let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
     let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    let body = body::read(&client, length, request.into_body()).await.map_err(|error| {
+    let (body, memory) = body::read(&client, length, request.into_body()).await.map_err(|error| {
         let status = match error {
-            body::BodyError::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
+            body::BodyError::TooLong | body::BodyError::TooManyValues => StatusCode::PAYLOAD_TOO_LARGE,
             body::BodyError::Late => StatusCode::REQUEST_TIMEOUT,
             body::BodyError::Broken => StatusCode::BAD_REQUEST,
         };
         (status, error.to_string())
     })?;
-    let parsed = PARSING.run(body.len(), move || parse(&body)).await;
-    let parsed = parsed.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    parsed.map_err(|reason| (StatusCode::BAD_REQUEST, reason))
+    Ok((parse(&body).map_err(|reason| (StatusCode::BAD_REQUEST, reason))?, memory))
 }
 
 fn parse(body: &[u8]) -> Result<AdmissionRequest, String> {

@@ -7,6 +7,7 @@ use kubernetes::objects::{MetadataView, ObjectMeta, read};
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels;
 use serde_json::Value;
+use tokio::sync::Semaphore;
 
 use crate::cluster::{ClusterReadError, ClusterReader, types};
 
@@ -84,6 +85,9 @@ impl Facts {
     }
 
     async fn read_dataplanes(&mut self, cluster: &dyn ClusterReader, namespace: &str) -> Result<(), ClusterReadError> {
+        // Lists can be long, and everybody can send a review. The semaphore is never closed.
+        static LISTS: Semaphore = Semaphore::const_new(2);
+        let _permit = LISTS.acquire().await;
         for dataplane in cluster.list(types::DATAPLANES, namespace).await? {
             let meshes = self.dataplane_meshes.entry(metadata(&dataplane).namespace).or_default();
             meshes.insert(mesh(&dataplane).to_owned());

@@ -5,6 +5,7 @@
 
 mod copy_name;
 mod direction;
+mod identities;
 mod origin;
 mod private;
 mod producer_policy;
@@ -16,6 +17,7 @@ mod to_zone;
 
 pub use copy_name::{BadCopyName, names_before_copy};
 pub use direction::{Direction, flows, kinds};
+pub use identities::check_identities;
 pub use origin::zone_of;
 pub use private::stays;
 pub use receive::{Refused, from_global, from_zone, is_governed_by_global, is_governed_by_zone, looks_like_zone};

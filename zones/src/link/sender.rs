@@ -43,7 +43,9 @@ impl Sender {
             Self::Global { .. } => flow::from_global(&copy, stored).map(|()| copy),
             Self::Zone { name } => {
                 let copy = flow::from_zone(copy, name, stored)?;
-                match flow::looks_like_zone(&copy, name, state.of_kind(ZONE).map(|zone| &*zone.key.name)) {
+                let others = || state.of_kind(ZONE).map(|zone| &*zone.key.name).filter(|other| **other != **name);
+                flow::check_identities(&copy.key.mesh, &copy.spec, others()).into_result().map_err(Refused::Invalid)?;
+                match flow::looks_like_zone(&copy, name, others()) {
                     Some(other) => Err(BadCopyName::OfZone(other.to_owned()).into()),
                     None => Ok(copy),
                 }

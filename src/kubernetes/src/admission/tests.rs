@@ -226,3 +226,53 @@ fn a_difference_changes_one_object_into_the_other() {
         assert_eq!(patched(&before, &Allowance { patch, warnings: Vec::new() }), after);
     }
 }
+
+/// What the validator says of a new resource: its warnings, or why it is refused.
+fn verdict(namespace: &str, kind: &str, spec: &Value) -> Result<Vec<String>, String> {
+    let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "metadata": {"name": "a"}, "spec": spec});
+    let checked =
+        in_cluster(|cluster| check_resource(&request_of("CREATE", namespace, object), &settings(false), cluster));
+    checked.map(|allowance| allowance.warnings).map_err(|refusal| refusal.to_string())
+}
+
+#[test]
+fn a_service_selects_only_in_its_namespace() {
+    for (selector, is_own) in [
+        (json!({"dataplaneLabels": {"matchLabels": {"k8s.kuma.io/namespace": "shop"}}}), true),
+        (json!({"dataplaneLabels": {"matchLabels": {"k8s.kuma.io/namespace": "bank"}}}), false),
+        (json!({"dataplaneLabels": {"matchLabels": {"app": "pay"}}}), false),
+        (json!({"dataplaneLabels": {}}), false),
+        (json!({"dataplaneRef": {"name": "web.shop"}}), true),
+        (json!({"dataplaneRef": {"name": "web.other-shop"}}), false),
+    ] {
+        let spec = json!({"selector": selector});
+        assert_eq!(verdict("shop", "MeshService", &spec).is_ok(), is_own, "{spec}");
+        assert!(verdict(SYSTEM, "MeshService", &spec).is_ok(), "{spec}");
+    }
+}
+
+#[test]
+fn a_route_counts_once_for_each_of_its_matches() {
+    let with_matches = |count: usize| {
+        let matches: Vec<_> =
+            (0..count).map(|n| json!({"path": {"type": "Exact", "value": format!("/{n}")}})).collect();
+        let set = json!({"set": [{"name": "a", "value": "a".repeat(4000)}]});
+        let default = json!({"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]});
+        let target = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "api"}});
+        let spec = json!({"to": [{"targetRef": target, "rules": [{"matches": matches, "default": default}]}]});
+        verdict("shop", "MeshHTTPRoute", &spec)
+    };
+    assert_eq!(with_matches(10), Ok(Vec::new()));
+    assert!(with_matches(100).unwrap()[0].contains("applies only to clients in namespace"));
+    assert!(with_matches(500).unwrap_err().contains("spec.to: must not be larger"));
+}
+
+#[test]
+fn a_patch_is_not_much_longer_than_its_object() {
+    for (key, items) in [("k".repeat(60_000), 100), ("k".to_owned(), 30_000)] {
+        let [before, after] = [0, 1].map(|item| json!({"status": {&key: vec![item; items]}}));
+        let allowance = Allowance { patch: difference(&before, &after), warnings: Vec::new() };
+        assert_eq!(patched(&before, &allowance), after);
+        assert!(json!(allowance.patch).to_string().len() < 2 * after.to_string().len());
+    }
+}

@@ -1,6 +1,7 @@
 //! Whether a resource keeps the rules: those of its kind, and those that need to know the cluster.
 
 use model::kinds::dataplane::Dataplane;
+use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
 use model::labels::{self, Namespace};
 use model::{Document, Form, Scope, Violations, names, producer, registry};
 
@@ -50,6 +51,10 @@ pub fn check_resource(
     if is_for_clients {
         faults.append(producer::disclosures(&resource.spec));
     }
+    let is_of_operator = is_privileged || request.namespace == settings.system_namespace;
+    if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator) {
+        check_selector(&service.selector, &request.namespace, &mut faults);
+    }
     let mut placed = Violations::new();
     placed.nest(if resource.kind.form == Form::Proto { "spec" } else { "" }, faults);
     placed.into_result().map_err(invalid)?;
@@ -57,21 +62,32 @@ pub fn check_resource(
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
     }
     let mut warnings = (resource.kind.codec.warn)(&document);
-    if is_for_clients && producer::logs_elsewhere(resource.kind, &resource.spec) {
+    let namespace = &request.namespace;
+    if is_for_clients && let Some(why) = producer::confinement(resource.kind, &resource.spec, namespace) {
         warnings.push(format!(
-            "applies only to clients in namespace {:?}: for clients in other namespaces, calls can be logged only to backends \
-             of type OpenTelemetry",
-            request.namespace
-        ));
-    }
-    if is_for_clients && producer::leads_elsewhere(&resource.spec, &request.namespace) {
-        warnings.push(format!(
-            "applies only to clients in namespace {:?}: for clients in other namespaces, all backends must be MeshServices \
-             of this namespace",
-            request.namespace
+            "applies only to clients in namespace {namespace:?}: for clients in other namespaces, {why}"
         ));
     }
     Ok(Allowance { warnings, patch: Vec::new() })
+}
+
+/// A service selects only Dataplanes of its namespace. Otherwise its owner could write policies for calls to the
+/// workloads of others.
+fn check_selector(selector: &MeshServiceSelector, namespace: &str, faults: &mut Violations) {
+    if selector.dataplane_ref.as_ref().is_some_and(|dataplane| !dataplane.name.ends_with(&format!(".{namespace}"))) {
+        faults
+            .add("spec.selector.dataplaneRef.name", format!("must be a Dataplane of this namespace: NAME.{namespace}"));
+    }
+    if let Some(by_labels) = &selector.dataplane_labels
+        && by_labels
+            .match_labels
+            .as_ref()
+            .and_then(|all| all.get(labels::NAMESPACE))
+            .is_none_or(|named| named != namespace)
+    {
+        let message = format!("must select Dataplanes of this namespace: set \"{}: {namespace}\"", labels::NAMESPACE);
+        faults.add("spec.selector.dataplaneLabels.matchLabels", message);
+    }
 }
 
 /// Whether a policy is that of a producer, which applies to clients in all namespaces.

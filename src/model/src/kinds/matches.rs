@@ -78,7 +78,12 @@ impl Match {
     /// The faults of the match that all policies look for.
     pub(crate) fn faults(&self) -> Violations {
         let mut faults = Violations::new();
-        if let Some(Err(why)) = self.spiffe_id.as_ref().map(|id| spiffe::SpiffeId::parse(&id.value)) {
+        let parsed = self.spiffe_id.as_ref().map(|id| {
+            // Only with a slash at its end does the prefix `/ns/prod` not match `/ns/prod-test`.
+            let without_slash = id.value.strip_suffix('/').filter(|_| id.kind == SpiffeMatchType::Prefix);
+            spiffe::SpiffeId::parse(without_slash.unwrap_or(&id.value))
+        });
+        if let Some(Err(why)) = parsed {
             faults.add("spiffeID", format!("must be a valid Spiffe ID: {why}"));
         }
         if let Some(sni) = &self.sni {
@@ -133,6 +138,7 @@ mod tests {
                 json!({"spiffeID": {"type": "Exact", "value": "spiffe://td/a"}, "sni": {"type": "Exact", "value": "a.b"}}),
                 "",
             ),
+            (json!({"spiffeID": {"type": "Prefix", "value": "spiffe://td/ns/prod/"}}), ""),
             (json!({}), ": must specify at least one of 'spiffeID' or 'sni'"),
             (
                 json!({"spiffeID": {"type": "Prefix", "value": "td/a"}}),

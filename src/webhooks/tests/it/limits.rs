@@ -19,6 +19,8 @@ async fn what_is_no_review_is_refused_with_the_reason() {
         (of("admission.k8s.io/v1beta1", json!({})), 400, "expected an AdmissionReview of admission.k8s.io/v1, got"),
         (of("admission.k8s.io/v1", Value::Null), 400, "request: expected an object"),
         (of("admission.k8s.io/v1", json!({"operation": "BURN"})), 400, "unknown variant `BURN`"),
+        (format!("[{}0]", r#"{"":0},"#.repeat(30_000)), 413, "too many fields and items"),
+        (json!(r#"{"":0},"#.repeat(30_000)).to_string(), 400, "expected an AdmissionReview"),
         (" ".repeat(8 << 20), 413, "longer than"),
     ] {
         let answer = serving.client.post(&url).body(body).send().await.unwrap();
