@@ -5,6 +5,21 @@ use hickory_proto::rr::{RData, Record, RecordType};
 
 use super::records::Records;
 
+/// The header of a message (12 bytes), and the longest question: a name of 255 bytes, its type and its class.
+const QUESTION_END_MAX: usize = 12 + 255 + 4;
+
+/// The header and the first question of a query; `None` for everything else. Records are not read: each of their names
+/// can follow thousands of compression pointers.
+pub(crate) fn read_query(message: &[u8]) -> Option<Message> {
+    let mut start = message[..message.len().min(QUESTION_END_MAX)].to_vec();
+    // The numbers of questions and of the three kinds of records (RFC 1035, section 4.1.1).
+    let counts = start.get_mut(4..12)?;
+    let has_question = counts[..2] != [0, 0];
+    counts.fill(0);
+    counts[1] = has_question.into();
+    Message::from_vec(&start).ok().filter(|query| query.metadata.message_type == MessageType::Query)
+}
+
 /// The answer to `query` when its first question is about a name in the table. Such a name has addresses only:
 /// a question for anything else, or for the other family, is answered without records, which tells clients
 /// that the name exists.
@@ -28,7 +43,7 @@ pub(crate) fn from_table(query: &Message, records: &Records) -> Option<Message> 
 /// that send anything.
 pub fn answer_from(table: &[u8], message: &[u8]) -> Option<Vec<u8>> {
     let records = Records::parse(table).ok()?;
-    from_table(&Message::from_vec(message).ok()?, &records)?.to_vec().ok()
+    from_table(&read_query(message)?, &records)?.to_vec().ok()
 }
 
 /// An answer without records.

@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::answer::{from_table, reply};
+use super::answer::{from_table, read_query, reply};
 use super::counts::{self, Source};
 use super::records::SharedRecords;
 use super::upstream::{Transport, Upstreams, read_framed, write_framed};
@@ -221,7 +221,7 @@ impl Resolver {
     /// What the table says; `None` for what is no DNS query.
     fn look_up(&self, bytes: &[u8]) -> Option<Known> {
         let begun = Instant::now();
-        let query = Message::from_vec(bytes).ok()?;
+        let query = read_query(bytes)?;
         let Some(answer) = from_table(&query, &self.records.current()) else { return Some(Known::Forward(query)) };
         let answer = answer.to_vec().ok()?;
         counts::answered(&query, Source::Local, &answer, begun);
@@ -385,5 +385,16 @@ mod tests {
         assert_eq!(text(Some(&proxy)), ["127.0.0.1:53"]);
         proxy.redirect.vnet.networks.push("docker0:172.17.0.0/16".to_owned());
         assert_eq!(text(Some(&proxy)), ["0.0.0.0:53"]);
+    }
+
+    #[test]
+    fn only_the_first_question_of_a_query_is_read() {
+        let mut query = Message::query();
+        query.add_query(Query::query(Name::from_ascii("web.mesh.").unwrap(), RecordType::A));
+        let mut bytes = query.to_vec().unwrap();
+        bytes[4..12].fill(0xff);
+        bytes.resize(60_000, 0xc0);
+        assert_eq!(read_query(&bytes).unwrap().queries, query.queries);
+        assert!(read_query(&failure(&query).unwrap()).is_none(), "two servers would answer each other for ever");
     }
 }
