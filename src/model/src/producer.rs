@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use crate::descriptor::Kind;
 use crate::envoy::format::operator_beyond_call;
+use crate::envoy::size::{COUNTED, expanded_len};
 use crate::kinds::duration::GoDuration;
-use crate::kinds::mesh_http_route::MeshHttpRoute;
 use crate::labels::{DISPLAY_NAME, NAMESPACE};
 use crate::registry::{
     MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY,
@@ -61,7 +61,7 @@ pub enum Confinement {
     #[error("all backends must be MeshServices of this namespace")]
     Backends,
     /// It is too large.
-    #[error("a policy must not be larger than {LEN_MAX} bytes, where a rule counts once for each of its matches")]
+    #[error("a policy must not be larger than {LEN_MAX} bytes in Envoy: {COUNTED}")]
     Large,
     /// This field is set.
     #[error("{0} must not be set")]
@@ -91,11 +91,10 @@ pub fn is_confined(policy: &Resource) -> bool {
 
 /// Why a policy of this namespace applies only to the clients in it.
 pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confinement> {
-    let len = spec.get::<MeshHttpRoute>().map_or(spec.json().len(), MeshHttpRoute::expanded_len);
-    if len > LEN_MAX {
+    let spec = value(spec)?;
+    if expanded_len(&spec) > LEN_MAX {
         return Some(Confinement::Large);
     }
-    let spec = value(spec)?;
     if has_foreign_backend(&spec, namespace) {
         return Some(Confinement::Backends);
     }

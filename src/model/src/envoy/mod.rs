@@ -2,3 +2,4 @@
 
 pub mod format;
 pub mod re2;
+pub(crate) mod size;

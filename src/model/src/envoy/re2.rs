@@ -78,6 +78,11 @@ impl Group {
 /// # Errors
 /// Why it does not.
 pub fn check(expression: &str) -> Result<(), Re2Error> {
+    instructions(expression).map(drop)
+}
+
+/// About the number of instructions that RE2 makes of the expression.
+pub(super) fn instructions(expression: &str) -> Result<u64, Re2Error> {
     Parser { rest: Cursor::new(expression), groups: Vec::new(), open: Group::default() }.parse(expression)
 }
 
@@ -89,7 +94,7 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    fn parse(mut self, expression: &'a str) -> Result<(), Re2Error> {
+    fn parse(mut self, expression: &'a str) -> Result<u64, Re2Error> {
         let mut former_operator = None;
         while let Some(next) = self.rest.peek() {
             let start = self.rest;
@@ -126,7 +131,7 @@ impl<'a> Parser<'a> {
             return Err(syntax("missing )", expression));
         }
         self.open.flush();
-        if self.open.before.size > SIZE_MAX { Err(Re2Error::TooLarge) } else { Ok(()) }
+        if self.open.before.size > SIZE_MAX { Err(Re2Error::TooLarge) } else { Ok(self.open.before.size) }
     }
 
     fn escape(&mut self) -> Result<(), Re2Error> {

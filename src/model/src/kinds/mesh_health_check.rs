@@ -11,6 +11,7 @@ use super::registered::{SpecType, plain};
 use super::rules::{MUST_BE_DEFINED, PERCENT, POSITIVE_WHEN_DEFINED, at_least_one, is_file_path, one_line, positive};
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
+use crate::envoy::size;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
@@ -138,6 +139,7 @@ impl SpecType for MeshHealthCheck {
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
+        size::check(faults, &self.to);
         policy_parts::check_to(faults, &self.to, target_ref::MESH_AND_DESTINATIONS, |to| to.default.faults());
     }
 }

@@ -7,6 +7,7 @@ use super::{
     Filter, FilterType, HeaderModifier, HttpRouteRule, MeshHttpRoute, PathMatchType, PathRewrite, PathRewriteType,
     QueryParamMatchType, RouteMatch,
 };
+use crate::envoy::size;
 use crate::identifiers::names::{dns_1123_subdomain, is_ip};
 use crate::kinds::headers::{self, HeaderChange, HeaderMatchType};
 use crate::kinds::registered::SpecType;
@@ -14,24 +15,6 @@ use crate::kinds::rules::{self, MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, at_least_o
 use crate::kinds::target_ref;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
-
-/// Maximum of [`MeshHttpRoute::expanded_len`].
-const EXPANDED_LEN_MAX: usize = 1 << 20;
-
-/// About the size of a route of Envoy without filters and backends, in bytes.
-const ROUTE_LEN: usize = 256;
-
-impl MeshHttpRoute {
-    /// About the size of its routes in Envoy, in bytes. Each match gets its own copy of the filters and backends.
-    pub(crate) fn expanded_len(&self) -> usize {
-        let rules = self.to.iter().flat_map(|to| &to.rules);
-        rules.map(|rule| json_len(&rule.matches) + rule.matches.len() * (ROUTE_LEN + json_len(&rule.default))).sum()
-    }
-}
-
-fn json_len(value: &impl serde::Serialize) -> usize {
-    serde_json::to_string(value).map_or(0, |json| json.len())
-}
 
 impl SpecType for MeshHttpRoute {
     fn schema() -> Option<&'static Schema> {
@@ -56,12 +39,7 @@ impl SpecType for MeshHttpRoute {
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
-        if self.expanded_len() > EXPANDED_LEN_MAX {
-            let message = format!(
-                "must not be larger than {EXPANDED_LEN_MAX} bytes, where a rule counts once for each of its matches"
-            );
-            faults.add("spec.to", message);
-        }
+        size::check(faults, &self.to);
         for (i, to) in self.to.iter().enumerate() {
             faults.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.faults(target_ref::DESTINATIONS, false));
             if !to.hostnames.is_empty() {

@@ -6,6 +6,7 @@ use super::{
     BackOff, GrpcRetry, GrpcRetryOn, HostPredicate, HostSelection, HttpRetry, MeshRetry, RateLimitedBackOff,
     ResetFormat, RetryConf, TcpRetry,
 };
+use crate::envoy::size;
 use crate::kinds::duration::GoDuration;
 use crate::kinds::headers;
 use crate::kinds::policy_parts;
@@ -74,6 +75,7 @@ impl SpecType for MeshRetry {
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
+        size::check(faults, &self.to);
         policy_parts::check_to(faults, &self.to, target_ref::ALL_TO, |to| {
             // The reference has one segment too many here.
             let mut faults = Violations::new();
