@@ -8,7 +8,10 @@ use protox::Compiler;
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
     let link = protox::compile(["zone_link.proto"], ["proto"])?;
-    tonic_prost_build::configure().bytes(".kuma.zones.v1.Answer").compile_fds(link)?;
+    tonic_prost_build::configure()
+        .codec_path("crate::bounded::BoundedCodec")
+        .bytes(".kuma.zones.v1.Answer")
+        .compile_fds(link)?;
     kds()?;
     resources()
 }

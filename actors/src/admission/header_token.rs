@@ -63,10 +63,19 @@ fn mesh_of(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
     }
 }
 
+/// The same as [`require_token_of_mesh`], for any mesh.
+pub(crate) fn require_token(
+    shared: &SharedContext,
+    token: &PresentedToken,
+) -> Result<Option<OpenCall>, AdmissionError> {
+    let mesh = mesh_of(shared, token).or_else(|| claimed_mesh(&token.text));
+    require_token_of_mesh(shared, token, &mesh.unwrap_or_default())
+}
+
 /// Refuses a client without a valid dataplane token of this mesh. Tokens of service accounts are none.
 ///
 /// A token with a name is for one proxy, and may have only a few streams. This one counts until the result is dropped.
-pub(crate) fn require_token_of_mesh(
+pub(super) fn require_token_of_mesh(
     shared: &SharedContext,
     token: &PresentedToken,
     mesh: &str,

@@ -18,7 +18,7 @@ pub use authenticate::Authentication;
 pub(crate) use connection_slot::ConnectionSlot;
 pub use error::{AdmissionError, RegistrationError};
 pub(crate) use grants::{Claimant, Grants};
-pub(crate) use header_token::{HeaderToken, require_token_of_mesh};
+pub(crate) use header_token::{HeaderToken, require_token};
 pub(crate) use presented_token::PresentedToken;
 pub use service_account::{ReviewedAccount, TokenReviewer};
 pub(crate) use token_secrets::follow as follow_token_secrets;

@@ -7,10 +7,9 @@ use hyper::body::Body as HttpBody;
 use limits::{Client, LogLimit, Unauthenticated};
 use model::Timestamp;
 use tokio::sync::mpsc;
-use tonic::codec::BufferSettings;
 use tonic::{Status, Streaming};
-use tonic_prost::ProstCodec;
 use tracing::{info, warn};
+use wire::BoundedDecoder;
 
 use super::request::WireRequest;
 use super::response_body::Outgoing;
@@ -78,8 +77,7 @@ where
     // receive the reason when they are rejected.
     let is_stranger = matches!(token, HeaderToken::Invalid);
     let length_max = if is_stranger { client.message_bytes() } else { REQUEST_LEN_MAX };
-    let decoder = ProstCodec::<WireRequest, WireRequest>::raw_decoder(BufferSettings::default());
-    let mut requests = Streaming::new_request(decoder, body, None, Some(length_max));
+    let mut requests = Streaming::new_request(BoundedDecoder::default(), body, None, Some(length_max));
     let read = requests.message();
     let first = if is_stranger { client.first_message(read).await } else { client.in_time(read).await };
     Ok(first.map_err(unauthenticated)??.map(|first| (requests, first)))

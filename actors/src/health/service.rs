@@ -23,7 +23,7 @@ use xds::health::{after_report, has_probes, specifier};
 
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{PresentedToken, admit_reporter, require_token_of_mesh};
+use crate::admission::{PresentedToken, admit_reporter, require_token};
 use crate::ads::request::json_object;
 use crate::ads::unauthenticated;
 use crate::context::SharedContext;
@@ -92,6 +92,9 @@ async fn serve(
     mut requests: Streaming<Message>,
     out: &Out,
 ) -> Result<(), Status> {
+    // Nothing that a stranger sends is decoded.
+    let token = PresentedToken::of(headers, Timestamp::now())?;
+    let _call = require_token(shared, &token)?;
     let Some(first) = client.first_message(requests.message()).await.map_err(unauthenticated)?? else {
         return Ok(());
     };
@@ -99,9 +102,6 @@ async fn serve(
         return Err(Status::unknown("HDS request must have a valid Proxy Id"));
     };
     let (id, metadata) = who(&request)?;
-    // A stranger cannot make the control plane keep this while it waits for the Dataplane.
-    let token = PresentedToken::of(headers, Timestamp::now())?;
-    let _call = require_token_of_mesh(shared, &token, &id.mesh)?;
     drop(request);
     let watcher = Watcher::new(shared, id.dataplane());
     let exists = async {

@@ -199,6 +199,9 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
     }
 }
 
+/// Maximum size of a request to join, in bytes. Longer messages of strangers are not decoded.
+const JOIN_BYTES_MAX: usize = 4096;
+
 struct CallMethod(ReplicaService);
 struct InstallMethod(ReplicaService);
 
@@ -287,6 +290,9 @@ impl UnaryService<Frame> for CallMethod {
             }
             let is_replica = caller.is_some();
             let body = request.into_inner().body;
+            if !is_replica && body.len() > JOIN_BYTES_MAX {
+                return Err(Status::permission_denied("not a replica"));
+            }
             let readable = codec::format_of(&body, store.reads_format()).and_then(|_| codec::decode(&body));
             let question: Request = match readable {
                 Ok(question) => question,

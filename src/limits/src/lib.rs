@@ -10,6 +10,7 @@
 //! [`AuthenticatedStream`].
 
 mod gate;
+mod json;
 mod log_limit;
 mod open_calls;
 mod parsing;
@@ -18,6 +19,7 @@ mod unread;
 mod waiting;
 
 pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Unauthenticated};
+pub use json::parsed_json_len;
 pub use log_limit::LogLimit;
 pub use open_calls::{OpenCall, OpenCalls};
 pub use parsing::ParsingRoom;

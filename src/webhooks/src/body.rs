@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use limits::Client;
+use limits::{Client, parsed_json_len};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Bodies up to this size, in bytes, are read at once: nearly all of them.
@@ -63,24 +63,7 @@ async fn collect(body: Body, len_max: usize) -> Result<Reserved, BodyError> {
     let body = collected
         .map(http_body_util::Collected::to_bytes)
         .map_err(|error| if error.is::<LengthLimitError>() { BodyError::TooLong } else { BodyError::Broken })?;
-    let len = u32::try_from(parsed_len(&body)).ok().filter(|len| *len <= PARSED_LEN_MAX);
+    let len = u32::try_from(parsed_json_len(&body)).ok().filter(|len| *len <= PARSED_LEN_MAX);
     let len = len.ok_or(BodyError::TooManyValues)?.max(PARSED_LEN_MIN);
     Ok((body, PARSED.acquire_many(len).await.map_err(|_| BodyError::Late)?))
-}
-
-/// About the memory that JSON needs when it is parsed, in bytes. The seven bytes `{"":0},` need hundreds.
-fn parsed_len(json: &[u8]) -> usize {
-    let (mut len, mut in_string, mut bytes) = (json.len(), false, json.iter());
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'"' => in_string = !in_string,
-            b'\\' => _ = bytes.next(),
-            _ if in_string => {}
-            b'{' => len += 512,
-            b'[' => len += 128,
-            b',' => len += 64,
-            _ => {}
-        }
-    }
-    len
 }

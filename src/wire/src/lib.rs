@@ -1,5 +1,9 @@
 //! The protocols between control planes, made from the files in `proto/`.
 
+mod bounded;
+
+pub use bounded::{BoundedDecoder, TooManyFields, check_fields};
+
 /// The link between a zone and its global control plane.
 #[allow(missing_docs, clippy::all, reason = "generated; the documentation stands in proto/zone_link.proto")]
 pub mod zone_link {

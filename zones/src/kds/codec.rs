@@ -13,7 +13,7 @@ use wire::kds::kuma_resource::Meta;
 use wire::kds::{KumaResource, Resource as DiscoveryResource};
 
 use crate::flow::ResourceCopy;
-use crate::link::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id};
+use crate::link::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 
 /// What stands before the name of a message in the URL of its type.
 const DOMAIN: &str = "type.googleapis.com/";
@@ -127,13 +127,14 @@ pub(super) fn decode(kind: Kind, resource: &[u8]) -> Result<ReceivedResource, Co
     if packed.type_url != KUMA_RESOURCE {
         return Err(CodecError::OtherType { expected: KUMA_RESOURCE.to_owned(), found: packed.type_url });
     }
+    wire::check_fields(&packed.value).map_err(malformed)?;
     let KumaResource { meta, spec, status } = KumaResource::decode(&*packed.value).map_err(malformed)?;
     let Meta { name, mesh, labels, .. } = meta.unwrap_or_default();
     let key = Key::new(kind, &mesh, &name);
     let read = || -> Result<ResourceCopy, CodecError> {
         let spec = (kind.codec.decode)(decode_spec(kind, &spec.unwrap_or_default())?).map_err(malformed)?;
         let status = status.filter(|_| kind.has_status).map(|status| {
-            let status = serde_json::from_slice(&status.value).map_err(malformed)?;
+            let status = read_json(&status.value).map_err(malformed)?;
             (kind.codec.decode_status)(status).map_err(malformed)
         });
         Ok(ResourceCopy { key: key.clone(), labels, spec, status: status.transpose()? })
@@ -144,7 +145,7 @@ pub(super) fn decode(kind: Kind, resource: &[u8]) -> Result<ReceivedResource, Co
 
 fn decode_spec(kind: Kind, spec: &Any) -> Result<Value, CodecError> {
     if kind.form == Form::Spec {
-        return serde_json::from_slice(&spec.value).map_err(malformed);
+        return read_json(&spec.value).map_err(malformed);
     }
     let message = message(kind).ok_or(CodecError::NotExchanged(kind))?;
     let expected = format!("{DOMAIN}{}", message.full_name());

@@ -9,6 +9,9 @@ use crate::flow::ResourceCopy;
 /// The longest resource, in bytes: a transaction of a store takes no more than twice as much.
 pub(crate) const RESOURCE_BYTES_MAX: usize = 3 * 1024 * 1024;
 
+/// The most memory for its parsed JSON, in bytes.
+const PARSED_BYTES_MAX: usize = 32 << 20;
+
 /// A message that names no resource of this release.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnreadableResource {
@@ -74,10 +77,18 @@ pub(super) fn read(resource: proto::Resource) -> ReceivedResource {
     ReceivedResource { id: resource.id.clone().unwrap_or_default(), copy: read_resource(resource) }
 }
 
+/// Reads a spec or a status, unless that needs too much memory.
+pub(crate) fn read_json(text: &[u8]) -> Result<Value, UnreadableResource> {
+    if limits::parsed_json_len(text) > PARSED_BYTES_MAX {
+        return Err(UnreadableResource::Malformed("it has too many fields and items".to_owned()));
+    }
+    serde_json::from_slice(text).map_err(|error| UnreadableResource::Malformed(error.to_string()))
+}
+
 fn read_resource(resource: proto::Resource) -> Result<ResourceCopy, UnreadableResource> {
     let key = read_id(resource.id.as_ref().ok_or(UnreadableResource::WithoutId)?)?;
     let malformed = |error: &dyn std::fmt::Display| UnreadableResource::Malformed(error.to_string());
-    let json = |text: &str| serde_json::from_str::<Value>(text).map_err(|error| malformed(&error));
+    let json = |text: &str| read_json(text.as_bytes());
     let codec = &key.kind.codec;
     let spec = (codec.decode)(json(&resource.spec)?).map_err(|error| malformed(&error))?;
     let status = resource.status.map(|status| (codec.decode_status)(json(&status)?).map_err(|error| malformed(&error)));

@@ -15,7 +15,7 @@ mod stored_name;
 
 pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};
-pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id};
+pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 pub use outbox::Outbox;
 pub(crate) use position::is_same_store;
 pub use position::{Position, PositionError, store_id};
