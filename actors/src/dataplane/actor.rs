@@ -17,6 +17,7 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
 use xds::session::RequestKind;
+use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, Session};
 
 use certificates::Readiness;
@@ -72,6 +73,8 @@ pub(crate) struct DataplaneActor {
     propagation_timer: PropagationTimer,
     /// What the proxy's token grants.
     grants: Grants,
+    /// The last Dataplane of a view that the grants were found to allow.
+    own_dataplane: Option<Arc<DataplaneEntry>>,
     _counted: CountedStream,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
@@ -118,6 +121,7 @@ impl DataplaneActor {
                 rejections: Nacks::default(),
                 propagation_timer: PropagationTimer::default(),
                 grants: admitted.grants,
+                own_dataplane: None,
                 _counted: counted,
                 slot: admitted.slot,
             }

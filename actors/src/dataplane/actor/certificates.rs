@@ -36,11 +36,16 @@ impl DataplaneActor {
     }
 
     /// Whether the Dataplane in a view is that of this proxy, or there is none. If not, a newer view is on its way.
-    pub(super) fn may_use(&self, view: &MeshView) -> bool {
+    pub(super) fn may_use(&mut self, view: &MeshView) -> bool {
         let id = &self.slot.id;
         let Some(entry) = view.dataplane(&id.name) else { return true };
+        if self.own_dataplane.as_ref().is_some_and(|own| Arc::ptr_eq(own, entry)) {
+            return true;
+        }
         let (state, settings) = (self.shared.store.snapshot(), &self.shared.settings);
-        self.grants.check_stored(&state, settings, id, &entry.resource).is_ok()
+        let is_own = self.grants.check_stored(&state, settings, id, &entry.resource).is_ok();
+        self.own_dataplane = is_own.then(|| Arc::clone(entry));
+        is_own
     }
 
     /// Checks whether the proxy has the right certificate, and requests one if not.
