@@ -15,8 +15,9 @@ use crate::target::{MESH, identity};
 /// How long a change may take.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// How often each workload looks.
-const LOOK_EVERY: Duration = Duration::from_millis(25);
+/// How often each workload looks. A result is up to so much too long. More requests would take the processors from the
+/// Envoys, which share this machine.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// How many Envoys start at once.
 const STARTS: usize = 4;
