@@ -21,12 +21,17 @@ use crate::violation::Violations;
 /// Maximum size of such a policy, in bytes. Each client gets it for each port of the service.
 const LEN_MAX: usize = 128 << 10;
 
+/// Limits for one call. A command operator can stand for a whole header, and a mirror keeps a copy of the body.
+const OPERATORS_MAX: u64 = 48;
+const MIRRORS_MAX: u64 = 4;
+const LIST_LEN_MAX: u64 = 64;
+
 /// The shortest interval at which it may have clients do something.
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 /// The fields of `to[].default` with which a client would open a file or an address, send any bytes, or use memory and
 /// time without bounds.
-const LIMITS: [(Kind, &str, Limit); 10] = [
+const LIMITS: [(Kind, &str, Limit); 13] = [
     (MESH_ACCESS_LOG, "backends", Limit::Collectors),
     (MESH_CIRCUIT_BREAKER, "outlierDetection.interval", Limit::Interval),
     (MESH_HEALTH_CHECK, "eventLogPath", Limit::Absent),
@@ -37,6 +42,9 @@ const LIMITS: [(Kind, &str, Limit); 10] = [
     (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.ringHash.minRingSize", Limit::AtMost(16_384)),
     (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.maglev.tableSize", Limit::AtMost(65_537)),
     (MESH_RETRY, "http.hostSelectionMaxAttempts", Limit::AtMost(100)),
+    (MESH_RETRY, "http.numRetries", Limit::AtMost(100)),
+    (MESH_RETRY, "grpc.numRetries", Limit::AtMost(100)),
+    (MESH_RETRY, "tcp.maxConnectAttempt", Limit::AtMost(100)),
 ];
 
 /// What a field may be.
@@ -100,11 +108,32 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
     }
     spec["to"].as_array()?.iter().find_map(|item| {
         let mut limits = LIMITS.iter().filter(|(of, ..)| *of == kind);
-        limits.find_map(|(_, field, limit)| {
+        let exceeded = limits.find_map(|(_, field, limit)| {
             let given = field.split('.').try_fold(&item["default"], |parent, name| parent.get(name))?;
             limit.exceeded(field, given)
-        })
+        });
+        let mut with_conf = item["rules"].as_array().into_iter().flatten().chain([item]);
+        exceeded.or_else(|| with_conf.find_map(|rule| costly_call(&rule["default"])))
     })
+}
+
+/// What makes one call with this configuration too costly.
+fn costly_call(conf: &Value) -> Option<Confinement> {
+    let mirrors = conf["filters"].as_array().into_iter().flatten().filter(|filter| filter["type"] == "RequestMirror");
+    let counts = [
+        ("the number of command operators of a rule", conf.to_string().matches('%').count() / 2, OPERATORS_MAX),
+        ("the number of mirrors of a rule", mirrors.count(), MIRRORS_MAX),
+        ("the length of a list", longest_list(conf), LIST_LEN_MAX),
+    ];
+    counts.into_iter().find_map(|(what, count, most)| (count as u64 > most).then_some(Confinement::Above(what, most)))
+}
+
+fn longest_list(value: &Value) -> usize {
+    match value {
+        Value::Object(fields) => fields.values().map(longest_list).fold(0, usize::max),
+        Value::Array(items) => items.iter().map(longest_list).fold(items.len(), usize::max),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
+    }
 }
 
 impl Limit {
@@ -198,6 +227,25 @@ mod tests {
                 confinement(kind, &spec.unwrap(), "shop").is_some()
             };
             assert_eq!([allowed, beyond].map(is_confined), [false, true], "{kind} {field}");
+        }
+    }
+
+    #[test]
+    fn a_producer_does_not_make_a_call_costly() {
+        let backend = json!({"kind": "MeshService", "labels": {DISPLAY_NAME: "api"}, "port": 80});
+        let set = json!({"set": [{"name": "b", "value": "%REQ(a)%"}]});
+        for (filter, most) in [
+            (json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}}), 4),
+            (json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": set}), 48),
+            (json!({"type": "URLRewrite", "urlRewrite": {}}), 64),
+        ] {
+            let is_confined = |count| {
+                let rule = json!({"matches": [{}], "default": {"filters": vec![&filter; count]}});
+                let kind = crate::registry::MESH_HTTP_ROUTE;
+                let spec = (kind.codec.decode)(json!({"to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]}));
+                confinement(kind, &spec.unwrap(), "shop").is_some()
+            };
+            assert_eq!([most, most + 1].map(is_confined), [false, true], "{filter}");
         }
     }
 }
