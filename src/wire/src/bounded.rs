@@ -5,60 +5,68 @@ use std::marker::PhantomData;
 
 use prost::Message;
 use prost::bytes::Buf;
-use prost::encoding::{WireType, decode_key, decode_varint};
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
 use tonic_prost::ProstEncoder;
 
-/// Maximum number of texts and messages in a message: enough for the names and versions of 65,000 resources.
-const FIELDS_MAX: usize = 1 << 18;
+/// Maximum number of reads from a message. A field needs two or three: enough for the names and versions of 70,000
+/// resources.
+const READS_MAX: usize = 3 << 18;
 
-/// prost decodes no deeper messages.
-const DEPTH_MAX: usize = 100;
+/// The longest varint, in bytes.
+const VARINT_LEN_MAX: usize = 10;
 
-/// A message with too many fields.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the message has more than {FIELDS_MAX} fields")]
-pub struct TooManyFields;
+/// Why a message is not decoded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BadMessage {
+    /// It would need too much memory.
+    #[error("the message has too many fields")]
+    TooManyFields,
+    /// It is not a message of its type.
+    #[error(transparent)]
+    Malformed(#[from] prost::DecodeError),
+}
 
-/// Counts the fields of an encoded message, without its schema. A text that looks like a message counts as one.
+/// Decodes into an empty message. The reads of the decoder itself are counted, because a second parser could be led to
+/// see other fields than the first.
 ///
 /// # Errors
-/// When there are too many.
-pub fn check_fields(message: &[u8]) -> Result<(), TooManyFields> {
-    // A field has at least two bytes.
-    if message.len() > 2 * FIELDS_MAX && count_fields(message, 0) > FIELDS_MAX { Err(TooManyFields) } else { Ok(()) }
-}
-
-fn count_fields(mut rest: &[u8], depth: usize) -> usize {
-    let mut count = 0;
-    while count <= FIELDS_MAX
-        && depth <= DEPTH_MAX
-        && let Some(content) = next_delimited(&mut rest)
-    {
-        count += 1 + count_fields(content, depth + 1);
+/// [`BadMessage`].
+pub fn decode_bounded<M: Message>(mut message: M, encoded: &[u8]) -> Result<M, BadMessage> {
+    let mut counted = Counted { rest: encoded, reads: 0 };
+    let merged = message.merge(&mut counted);
+    if counted.reads > READS_MAX {
+        return Err(BadMessage::TooManyFields);
     }
-    count
+    Ok(merged.map(|()| message)?)
 }
 
-/// The content of the next field that has a length; `None` at the end, and where it is no message.
-fn next_delimited<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    while !rest.is_empty() {
-        match decode_key(rest).ok()?.1 {
-            WireType::LengthDelimited => {
-                let len = usize::try_from(decode_varint(rest).ok()?).ok()?;
-                return rest.split_off(..len);
-            }
-            WireType::Varint => _ = decode_varint(rest).ok()?,
-            WireType::SixtyFourBit => *rest = rest.get(8..)?,
-            WireType::ThirtyTwoBit => *rest = rest.get(4..)?,
-            WireType::StartGroup | WireType::EndGroup => {}
+/// Bytes that end early after too many reads.
+struct Counted<'a> {
+    rest: &'a [u8],
+    reads: usize,
+}
+
+impl Buf for Counted<'_> {
+    fn remaining(&self) -> usize {
+        self.rest.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        self.rest
+    }
+
+    fn advance(&mut self, count: usize) {
+        self.rest.advance(count);
+        self.reads += 1;
+        // prost reads a varint at the very end byte by byte, and does not expect the end to move meanwhile.
+        if self.reads > READS_MAX && self.rest.len() > VARINT_LEN_MAX {
+            self.rest = &[];
         }
     }
-    None
 }
 
-/// Decodes messages that pass [`check_fields`].
+/// Decodes the messages of a gRPC stream with [`decode_bounded`].
 #[derive(Debug, Default)]
 pub struct BoundedDecoder<M>(PhantomData<M>);
 
@@ -68,8 +76,12 @@ impl<M: Message + Default> Decoder for BoundedDecoder<M> {
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<M>, Status> {
         // The buffer has the whole message in one piece.
-        check_fields(buffer.chunk()).map_err(|error| Status::resource_exhausted(error.to_string()))?;
-        M::decode(buffer).map(Some).map_err(|error| Status::internal(error.to_string()))
+        let decoded = decode_bounded(M::default(), buffer.chunk());
+        buffer.advance(buffer.remaining());
+        decoded.map(Some).map_err(|error| match error {
+            BadMessage::TooManyFields => Status::resource_exhausted(error.to_string()),
+            BadMessage::Malformed(_) => Status::internal(error.to_string()),
+        })
     }
 }
 
@@ -95,16 +107,19 @@ impl<Sent: Message + 'static, Received: Message + Default + 'static> Codec for B
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::zone_link::{Changes, Resource, ZoneMessage, zone_message};
+    use crate::zone_link::{Changes, Resource};
 
     #[test]
     fn long_texts_are_taken_and_long_lists_are_not() {
-        let checked = |puts| {
-            let changes = zone_message::Message::Changes(Changes { puts, ..Changes::default() });
-            check_fields(&ZoneMessage { message: Some(changes) }.encode_to_vec())
-        };
-        let spec = r#"{"address":"10.0.0.1","port":80}"#.repeat(100_000);
-        assert_eq!(checked(vec![Resource { spec, ..Resource::default() }]), Ok(()));
-        assert_eq!(checked(vec![Resource::default(); FIELDS_MAX]), Err(TooManyFields));
+        let puts = vec![Resource { spec: "a".repeat(3 << 20), ..Resource::default() }];
+        let long = Changes { puts, ..Changes::default() };
+        assert!(decode_bounded(Changes::default(), &long.encode_to_vec()) == Ok(long));
+        // Empty resources, and unknown fields of each type. A start of three reads moves the limit within a field.
+        for field in [&[10, 0][..], &[10, 3, 26, 1, 97], &[120, 128, 1], &[125, 0, 0, 0, 0], &[123, 124]] {
+            for start in 0..3 {
+                let encoded = [[122, 1, 0].repeat(start), field.repeat(READS_MAX / 2 + 20)].concat();
+                assert_eq!(decode_bounded(Changes::default(), &encoded).err(), Some(BadMessage::TooManyFields));
+            }
+        }
     }
 }

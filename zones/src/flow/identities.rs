@@ -2,28 +2,38 @@
 //! identities there. With an identity of another zone, it could lead their calls to workloads of that zone.
 
 use model::kinds::mesh_service::MeshService;
-use model::spiffe::{self, SpiffeId};
-use model::{Labels, Spec, Violations};
+use model::spiffe::SpiffeId;
+use model::{Spec, Violations};
 
-/// Maximum size of the identities of a service, in bytes. Clients get them once for each port.
+/// Maximum size of the identities of a service, and what each needs beside its text, in bytes. Clients get them once for
+/// each port.
 const LEN_MAX: usize = 1 << 20;
+const IDENTITY_LEN: usize = 64;
 
-/// Checks that a service has no identity in the default trust domain of one of the `other_zones`.
-pub fn check_identities<'a>(mesh: &str, spec: &Spec, other_zones: impl Iterator<Item = &'a str>) -> Violations {
+/// The name of a zone that was never given one. Its identities keep this name after it has joined under another.
+const UNNAMED_ZONE: &str = "default";
+
+/// Checks that a service of `zone` has no identity in the default trust domain of another zone, even of one that has not
+/// joined yet.
+pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(&str) -> bool) -> Violations {
     let mut faults = Violations::new();
     let Some(service) = spec.get::<MeshService>() else { return faults };
-    let len: usize = service.identities.iter().map(|identity| identity.value.len()).sum();
+    let len: usize = service.identities.iter().map(|identity| IDENTITY_LEN + identity.value.len()).sum();
     if len * service.ports.len() > LEN_MAX {
         faults.add("spec.identities", format!("must not be longer than {LEN_MAX} bytes, counted once for each port"));
     }
-    let ids: Vec<_> = service.identities.iter().filter_map(|identity| SpiffeId::parse(&identity.value).ok()).collect();
-    for zone in other_zones {
-        let domain = spiffe::trust_domain(None, mesh, &Labels::new(), zone).unwrap_or_default();
-        if let Some(id) = ids.iter().find(|id| id.trust_domain() == domain) {
-            faults.add("spec.identities", format!("must not contain {id}: its trust domain is that of zone {zone:?}"));
+    let is_foreign = |other: &&str| *other != zone && (*other != UNNAMED_ZONE || exists(other));
+    for id in service.identities.iter().filter_map(|identity| SpiffeId::parse(&identity.value).ok()) {
+        if let Some(other) = zone_of_domain(id.trust_domain(), mesh).filter(is_foreign) {
+            faults.add("spec.identities", format!("must not contain {id}: its trust domain is that of zone {other:?}"));
         }
     }
     faults
+}
+
+/// The zone in a default trust domain, `<mesh>.<zone>.mesh.local`.
+fn zone_of_domain<'a>(domain: &'a str, mesh: &str) -> Option<&'a str> {
+    domain.strip_prefix(mesh)?.strip_prefix('.')?.strip_suffix(".mesh.local")
 }
 
 #[cfg(test)]
@@ -37,6 +47,7 @@ mod tests {
     fn a_service_has_no_identity_of_another_zone() {
         for (id, is_taken) in [
             ("spiffe://default.east.mesh.local/workload/web", true),
+            ("spiffe://default.default.mesh.local/workload/web", true),
             ("spiffe://example.org/workload/web", true),
             ("spiffe://default.west.mesh.local/workload/bank", false),
             (&"a".repeat(LEN_MAX), false),
@@ -44,7 +55,7 @@ mod tests {
             let spec =
                 json!({"ports": [{"port": 80}, {"port": 81}], "identities": [{"type": "SpiffeID", "value": id}]});
             let spec = (MESH_SERVICE.codec.decode)(spec).unwrap();
-            assert_eq!(check_identities("default", &spec, ["west"].into_iter()).is_empty(), is_taken, "{id:.60}");
+            assert_eq!(check_identities("default", &spec, "east", |_| false).is_empty(), is_taken, "{id:.60}");
         }
     }
 }

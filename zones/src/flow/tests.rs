@@ -397,9 +397,6 @@ proptest! {
 #[test]
 fn a_zone_makes_no_requests_with_the_identities_of_another() {
     let labels = [(ORIGIN, "zone"), (ZONE, "east"), (NAMESPACE, "shop"), (POLICY_ROLE, "producer")];
-    let identities = json!([{"type": "SpiffeID", "value": "spiffe://default.west.mesh.local/workload/bank"}]);
-    let service = resource(registry::MESH_SERVICE, "a", &labels, json!({"identities": identities}));
-    assert!(!sent(&service, "west"));
     for (protocol, goes) in [("tcp", true), ("http", false)] {
         let to =
             json!({"targetRef": {"kind": "MeshService", "labels": {DISPLAY_NAME: "a"}}, "default": {protocol: {}}});

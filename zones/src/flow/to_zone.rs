@@ -10,7 +10,6 @@ use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL};
 use model::{KdsFlags, Key, Resource, Spec, registry};
 
 use super::copy_name::{PUBLIC, copy_name};
-use super::identities::check_identities;
 use super::origin::{is_kept_back, is_of_global, zone_of};
 use super::private::stays;
 use super::producer_policy::for_other_zones;
@@ -79,8 +78,6 @@ impl ZonePeer {
             && *from != *self.name
             && !self.disabled.contains(from)
             && (!kind.is_policy || self.takes_producer_policies)
-            // The service may have been stored before this zone was known.
-            && check_identities(&resource.key.mesh, &resource.spec, [&*self.name].into_iter()).is_empty()
     }
 }
 

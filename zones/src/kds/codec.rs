@@ -127,8 +127,8 @@ pub(super) fn decode(kind: Kind, resource: &[u8]) -> Result<ReceivedResource, Co
     if packed.type_url != KUMA_RESOURCE {
         return Err(CodecError::OtherType { expected: KUMA_RESOURCE.to_owned(), found: packed.type_url });
     }
-    wire::check_fields(&packed.value).map_err(malformed)?;
-    let KumaResource { meta, spec, status } = KumaResource::decode(&*packed.value).map_err(malformed)?;
+    let KumaResource { meta, spec, status } =
+        wire::decode_bounded(KumaResource::default(), &packed.value).map_err(malformed)?;
     let Meta { name, mesh, labels, .. } = meta.unwrap_or_default();
     let key = Key::new(kind, &mesh, &name);
     let read = || -> Result<ResourceCopy, CodecError> {
@@ -152,7 +152,7 @@ fn decode_spec(kind: Kind, spec: &Any) -> Result<Value, CodecError> {
     if spec.type_url != expected {
         return Err(CodecError::OtherType { expected, found: spec.type_url.clone() });
     }
-    let message = DynamicMessage::decode(message, &*spec.value).map_err(malformed)?;
+    let message = wire::decode_bounded(DynamicMessage::new(message), &spec.value).map_err(malformed)?;
     let mut json = serde_json::to_value(message).map_err(malformed)?;
     xds::json::shorten_numbers(&mut json);
     Ok(json)

@@ -43,9 +43,12 @@ impl Sender {
             Self::Global { .. } => flow::from_global(&copy, stored).map(|()| copy),
             Self::Zone { name } => {
                 let copy = flow::from_zone(copy, name, stored)?;
-                let others = || state.of_kind(ZONE).map(|zone| &*zone.key.name).filter(|other| **other != **name);
-                flow::check_identities(&copy.key.mesh, &copy.spec, others()).into_result().map_err(Refused::Invalid)?;
-                match flow::looks_like_zone(&copy, name, others()) {
+                let zones = || state.of_kind(ZONE).map(|zone| &*zone.key.name);
+                let exists = |other: &str| zones().any(|zone| zone == other);
+                flow::check_identities(&copy.key.mesh, &copy.spec, name, exists)
+                    .into_result()
+                    .map_err(Refused::Invalid)?;
+                match flow::looks_like_zone(&copy, name, zones()) {
                     Some(other) => Err(BadCopyName::OfZone(other.to_owned()).into()),
                     None => Ok(copy),
                 }
