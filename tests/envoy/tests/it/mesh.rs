@@ -29,6 +29,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
 /// A control plane with one mesh.
 pub(crate) struct Mesh {
     store: Arc<MemoryStore>,
+    api: axum::Router,
     control_plane: ControlPlane,
     /// Where proxies connect.
     pub(crate) port: u16,
@@ -49,7 +50,9 @@ impl Mesh {
         let port = listener.local_addr()?.port();
         let server = tonic::transport::Server::builder().add_service(control_plane.ads());
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let mesh = Self { store, control_plane, port };
+        let settings = Settings { site: Site::universal_zone(ZONE), ..Settings::default() };
+        let api = api::router(ApiState::new(store.clone(), settings));
+        let mesh = Self { store, api, control_plane, port };
         mesh.put(&json!({"type": "Mesh", "name": MESH, "skipCreatingInitialPolicies": ["*"]})).await?;
         Ok(mesh)
     }
@@ -72,15 +75,13 @@ impl Mesh {
         } else {
             format!("/meshes/{MESH}/{}/{name}", kind.path)
         };
-        let settings = Settings { site: Site::universal_zone(ZONE), ..Settings::default() };
-        let store: Arc<dyn Store> = self.store.clone();
         let mut request = Request::builder().method(method).uri(&path).header("host", "localhost:5681");
         if body.is_some() {
             request = request.header("content-type", "application/json");
         }
         let mut request = request.body(body.map_or_else(Body::empty, |body| Body::from(body.to_string())))?;
         request.extensions_mut().insert(Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false });
-        let response = api::router(ApiState::new(store, settings)).oneshot(request).await?;
+        let response = self.api.clone().oneshot(request).await?;
         let status = response.status();
         let answer = response.into_body().collect().await?.to_bytes();
         if !status.is_success() {
@@ -134,6 +135,7 @@ impl Mesh {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(ANSWER_TIMEOUT, settled).await.context("a proxy does not answer")
+        let answers = tokio::time::timeout(ANSWER_TIMEOUT, settled).await;
+        answers.with_context(|| format!("a proxy does not answer: {:?}", self.control_plane.standing()))
     }
 }
