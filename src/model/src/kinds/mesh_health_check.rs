@@ -1,6 +1,7 @@
 //! MeshHealthCheck: active checks of endpoints.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,10 @@ use crate::codec::Codec;
 use crate::envoy::size;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
+
+/// Maximum of the times that the first check of an endpoint may take. Until it has ended, Envoy acknowledges no clusters,
+/// and a proxy that starts is not ready.
+const FIRST_CHECK_MAX: Duration = Duration::from_mins(1);
 
 /// Spec of a MeshHealthCheck.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,6 +196,12 @@ impl HealthCheckConf {
             ("noTrafficInterval", self.no_traffic_interval),
         ] {
             positive(&mut faults, path, span);
+        }
+        for (path, span) in [("timeout", self.timeout), ("initialJitter", self.initial_jitter)] {
+            if span.is_some_and(|span| span.to_std() > FIRST_CHECK_MAX) {
+                faults
+                    .add(path, "must be at most 1m: a proxy uses a new or changed cluster only after its first check");
+            }
         }
         for (path, count) in
             [("unhealthyThreshold", self.unhealthy_threshold), ("healthyThreshold", self.healthy_threshold)]

@@ -84,6 +84,13 @@ fn health_checks() {
     check(
         "MeshHealthCheck",
         &[
+            (to_mesh(json!({"tcp": {}, "timeout": "1m", "initialJitter": "1m"})), ""),
+            (
+                to_mesh(json!({"tcp": {}, "timeout": "61s", "initialJitter": "87600h"})),
+                "spec.to[0].default.timeout: must be at most 1m: a proxy uses a new or changed cluster only after its \
+                 first check; spec.to[0].default.initialJitter: must be at most 1m: a proxy uses a new or changed cluster \
+                 only after its first check",
+            ),
             (to_mesh(json!({"tcp": {}})), ""),
             (
                 to_mesh(
