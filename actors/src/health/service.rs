@@ -8,12 +8,12 @@ use envoy_types::pb::envoy::service::health::v3::health_discovery_service_server
     HealthDiscoveryService, HealthDiscoveryServiceServer,
 };
 use envoy_types::pb::envoy::service::health::v3::{
-    HealthCheckRequest, HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier,
+    ClusterEndpointsHealth, HealthCheckRequest, HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier,
 };
 use http::HeaderMap;
 use limits::Client;
 use model::Timestamp;
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, Inbound};
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -134,6 +134,8 @@ async fn exchange(
     out: &Out,
 ) -> Result<(), Status> {
     let (id, mut sent) = (reporter.id, None);
+    // Whether the Dataplane took requests after the last report.
+    let mut was_serving = false;
     loop {
         let state = shared.store.snapshot();
         let stored = state.get(&id.dataplane()).ok_or_else(|| Status::unknown("the dataplane is gone"))?;
@@ -159,7 +161,7 @@ async fn exchange(
                 Some(Some(RequestType::EndpointHealthResponse(report))) => {
                     metrics::counter!("hds_responses_sent").increment(1);
                     let report = &report.cluster_endpoints_health;
-                    update(shared, reporter, |dataplane| after_report(dataplane, report)).await;
+                    was_serving = store_report(shared, reporter, report, was_serving).await;
                 }
                 Some(Some(RequestType::HealthCheckRequest(request))) => {
                     if request.node.as_ref().is_some_and(|node| !node.id.is_empty()) && who(&request)?.0 != *id {
@@ -170,6 +172,27 @@ async fn exchange(
             }
         }
     }
+}
+
+/// Stores a report, and returns whether the Dataplane takes requests now.
+///
+/// The first report after a stop notice is left out. It may tell of checks from before the notice, and would lead callers
+/// back to a proxy that is gone before its next report. The notice may have come to another replica.
+async fn store_report(
+    shared: &SharedContext,
+    reporter: &Reporter<'_>,
+    report: &[ClusterEndpointsHealth],
+    was_serving: bool,
+) -> bool {
+    let is_serving = |dataplane: &Dataplane| dataplane.inbounds().iter().any(Inbound::is_ready);
+    let mut serves = false;
+    let change = |stored: &Dataplane| {
+        let changed = after_report(stored, report).filter(|_| is_serving(stored) || !was_serving);
+        serves = is_serving(changed.as_ref().unwrap_or(stored));
+        changed
+    };
+    update(shared, reporter, change).await;
+    serves
 }
 
 /// Counts an open stream in the metric while it lives.

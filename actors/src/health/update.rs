@@ -31,7 +31,7 @@ impl Reporter<'_> {
 pub(super) async fn update(
     shared: &SharedContext,
     reporter: &Reporter<'_>,
-    change: impl Fn(&Dataplane) -> Option<Dataplane>,
+    mut change: impl FnMut(&Dataplane) -> Option<Dataplane>,
 ) {
     let id = reporter.id;
     for _ in 0..ATTEMPTS_MAX {
@@ -40,7 +40,7 @@ pub(super) async fn update(
         if let Err(error) = reporter.check(shared, &state, stored) {
             return tracing::warn!(%error, "the report of a proxy does not count");
         }
-        let Some(changed) = stored.spec::<Dataplane>().and_then(&change) else { return };
+        let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
         let written = match Spec::of(changed) {
             Ok(spec) => shared.store.commit(write(stored, spec)).await,
             Err(error) => return tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),

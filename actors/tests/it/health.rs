@@ -88,6 +88,28 @@ async fn dataplane_follows_the_reports_of_its_proxy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_report_from_before_a_stop_notice_does_not_undo_it() {
+    let world = World::new().await;
+    for (reports, expected) in [(1, InboundState::NotReady), (2, InboundState::Ready)] {
+        world
+            .put(DATAPLANE, "web", spec(json!({"port": 8080, "state": "NotReady", "serviceProbe": {"tcp": {}}})))
+            .await;
+        let mut proxy = Reporter::open(&world, "default.web", "").await;
+        proxy.asked().await;
+        proxy.report(HealthStatus::Healthy).await;
+        world.until_stored(|state| state_of(state, "web") == Some(InboundState::Ready)).await;
+        world.control_plane.stops(&http::HeaderMap::new(), &ProxyId::parse("default.web").unwrap()).await.unwrap();
+        for _ in 0..reports {
+            proxy.report(HealthStatus::Healthy).await;
+        }
+        // The stream ends after all reports were read.
+        drop(proxy.requests);
+        assert_eq!(proxy.specifiers.message().await.unwrap(), None);
+        assert_eq!(state_of(&world.store.snapshot(), "web"), Some(expected), "{reports}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn proxy_is_asked_once_there_is_something_to_check() {
     let world = World::new().await;
     let mut early = Reporter::open(&world, "default.web", "").await;

@@ -158,7 +158,7 @@ async fn until_drained(signals: &mut Signals, drain: &Drain) {
         Some(admin) => admin.post("/healthcheck/fail").await.map(drop),
         None => Ok(()),
     };
-    // Envoy's own reports say the same by now, so none of them contradicts this.
+    // Envoy's own reports say the same after its next health check.
     if let Some(stop_notice) = &drain.stop_notice {
         stop_notice.send().await;
     }
