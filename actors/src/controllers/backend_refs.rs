@@ -44,14 +44,14 @@ pub fn reconcile(pass: &mut Pass) {
 fn references(policy: &Resource) -> Vec<&OtelBackendRef> {
     if let Some(spec) = policy.spec::<MeshMetric>() {
         let backends = spec.default.backends.iter().flatten();
-        backends.filter_map(|backend| backend.open_telemetry.as_ref()?.backend_ref.as_ref()).collect()
+        backends.filter_map(|backend| backend.open_telemetry()?.backend_ref.as_ref()).collect()
     } else if let Some(spec) = policy.spec::<MeshTrace>() {
         let backends = spec.default.backends.iter().flatten();
-        backends.filter_map(|backend| backend.open_telemetry.as_ref()?.backend_ref.as_ref()).collect()
+        backends.filter_map(|backend| backend.open_telemetry()?.backend_ref.as_ref()).collect()
     } else if let Some(spec) = policy.spec::<MeshAccessLog>() {
         let confs = spec.to.iter().map(|to| &to.default).chain(spec.rules.iter().map(|rule| &rule.default));
         let backends = confs.flat_map(|conf| conf.backends.iter().flatten());
-        backends.filter_map(|backend| backend.open_telemetry.as_ref()?.backend_ref.as_ref()).collect()
+        backends.filter_map(|backend| backend.open_telemetry()?.backend_ref.as_ref()).collect()
     } else {
         Vec::new()
     }

@@ -39,8 +39,8 @@ fn of_mesh(view: &MeshView) -> Vec<Assignment> {
         // The error for an invalid conf is reported for the proxy.
         let conf = rules.proxy.as_ref().and_then(|own| own.conf.typed::<MetricConf>().ok());
         let backends = conf.and_then(|conf| conf.backends.clone()).unwrap_or_default();
-        let scraped = backends.into_iter().filter_map(|backend| backend.prometheus);
-        scraped.map(|prometheus| assignment(view, entry, &prometheus)).collect::<Vec<_>>()
+        let scraped = backends.iter().filter_map(|backend| backend.prometheus());
+        scraped.map(|prometheus| assignment(view, entry, prometheus)).collect::<Vec<_>>()
     };
     view.dataplanes().flat_map(of).collect()
 }

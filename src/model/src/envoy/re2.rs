@@ -3,6 +3,8 @@
 //! Envoy reads expressions with RE2 (<https://github.com/google/re2/wiki/Syntax>). The `regex` crate has
 //! nearly the same language, but takes some expressions that RE2 refuses (`a**`, `(?x)`, `a{1001}`,
 //! `\p{greek}`) and refuses some that RE2 takes (`a{`, `\Qa.b\E`, `\101`), so it cannot decide.
+//!
+//! Envoy 1.40 reads an expression as Latin-1, byte by byte. RE2's default is UTF-8. An expression must be valid in both.
 
 mod class;
 mod cursor;
@@ -78,7 +80,11 @@ impl Group {
 /// # Errors
 /// Why it does not.
 pub fn check(expression: &str) -> Result<(), Re2Error> {
-    instructions(expression).map(drop)
+    instructions(expression)?;
+    if !expression.is_ascii() {
+        instructions(&expression.bytes().map(char::from).collect::<String>())?;
+    }
+    Ok(())
 }
 
 /// About the number of instructions that RE2 makes of the expression.

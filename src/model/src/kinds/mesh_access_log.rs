@@ -79,6 +79,13 @@ pub struct AccessLogBackend {
     pub open_telemetry: Option<OtelAccessLogBackend>,
 }
 
+impl AccessLogBackend {
+    /// The section `openTelemetry`, if the backend has that type.
+    pub fn open_telemetry(&self) -> Option<&OtelAccessLogBackend> {
+        self.open_telemetry.as_ref().filter(|_| self.kind == AccessLogBackendType::OpenTelemetry)
+    }
+}
+
 /// A TCP server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

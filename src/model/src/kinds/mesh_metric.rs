@@ -149,10 +149,10 @@ pub struct MetricBackend {
     pub kind: MetricBackendType,
     /// For `Prometheus`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub prometheus: Option<Prometheus>,
+    prometheus: Option<Prometheus>,
     /// For `OpenTelemetry`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub open_telemetry: Option<OtelMetricBackend>,
+    open_telemetry: Option<OtelMetricBackend>,
 }
 
 /// Prometheus.
@@ -256,7 +256,7 @@ impl SpecType for MeshMetric {
 /// Each Prometheus has a listener of its own at every proxy, which needs a port and a name of its own.
 fn check_listeners(faults: &mut Violations, backends: &[MetricBackend]) {
     let listeners: Vec<_> =
-        backends.iter().enumerate().filter_map(|(i, backend)| Some((i, backend.prometheus.as_ref()?))).collect();
+        backends.iter().enumerate().filter_map(|(i, backend)| Some((i, backend.prometheus()?))).collect();
     for (at, (i, prometheus)) in listeners.iter().enumerate() {
         let path = format!("spec.default.backends.backend[{i}]");
         if let Some((first, _)) = listeners[..at].iter().find(|(_, other)| other.port == prometheus.port) {
@@ -300,6 +300,16 @@ fn backend_schema() -> Schema {
 }
 
 impl MetricBackend {
+    /// The section `prometheus`, if the backend has that type.
+    pub fn prometheus(&self) -> Option<&Prometheus> {
+        self.prometheus.as_ref().filter(|_| self.kind == MetricBackendType::Prometheus)
+    }
+
+    /// The section `openTelemetry`, if the backend has that type.
+    pub fn open_telemetry(&self) -> Option<&OtelMetricBackend> {
+        self.open_telemetry.as_ref().filter(|_| self.kind == MetricBackendType::OpenTelemetry)
+    }
+
     fn faults(&self) -> Violations {
         let mut faults = Violations::new();
         match &self.kind {

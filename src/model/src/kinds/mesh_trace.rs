@@ -71,6 +71,13 @@ pub struct TraceBackend {
     pub open_telemetry: Option<OtelTraceBackend>,
 }
 
+impl TraceBackend {
+    /// The section `openTelemetry`, if the backend has that type.
+    pub fn open_telemetry(&self) -> Option<&OtelTraceBackend> {
+        self.open_telemetry.as_ref().filter(|_| self.kind == TraceBackendType::OpenTelemetry)
+    }
+}
+
 /// Zipkin.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -44,6 +44,29 @@ impl Schema {
         }
     }
 
+    /// Replaces or adds a random part of `value`. A large sample is hardly ever valid, but a valid one can grow by such steps.
+    pub fn mutate(&self, value: &mut Value, path: &str, draw: &mut dyn Draw) {
+        if let Some(given) = draw.value(path) {
+            *value = given;
+            return;
+        }
+        match (value, &self.items) {
+            (Value::Object(fields), _) if !self.properties.is_empty() => {
+                let (name, property) = &self.properties[draw.below(self.properties.len())];
+                property.mutate(fields.entry(*name).or_insert(Value::Null), &format!("{path}.{name}"), draw);
+            }
+            (Value::Array(items), Some(schema)) => {
+                if items.is_empty() || items.len() < ITEMS_MAX && draw.below(6) == 0 {
+                    items.push(schema.sample(&format!("{path}[{}]", items.len()), draw));
+                } else {
+                    let index = draw.below(items.len());
+                    schema.mutate(&mut items[index], &format!("{path}[{index}]"), draw);
+                }
+            }
+            (value, _) => *value = self.sample(path, draw),
+        }
+    }
+
     fn sample_object(&self, path: &str, draw: &mut dyn Draw) -> Value {
         let mut fields = Map::new();
         if let Some(values) = &self.values {

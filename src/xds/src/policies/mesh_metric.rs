@@ -42,10 +42,10 @@ fn edit(edit: &mut Edit<'_>) {
     }
     let mut direct = Vec::new();
     for backend in backends {
-        if let Some(prometheus) = &backend.prometheus {
+        if let Some(prometheus) = backend.prometheus() {
             serve(prometheus, edit.proxy, edit.set);
         }
-        if let Some(otel) = &backend.open_telemetry
+        if let Some(otel) = backend.open_telemetry()
             && !is_piped(edit.proxy)
             && let Some(collector) = find(edit.proxy, otel)
         {

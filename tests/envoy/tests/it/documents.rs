@@ -78,20 +78,36 @@ pub(crate) fn kinds() -> Vec<Kind> {
 /// A random policy of a kind that its validation accepts. Those that it refuses are counted.
 pub(crate) fn policy(kind: Kind, values: &mut Values<'_>, refused: &mut usize) -> Option<Value> {
     const TRIES_MAX: usize = 500;
+    /// Without these changes nearly all valid policies would be almost empty.
+    const CHANGES_MAX: usize = 600;
     let shape = (kind.codec.shape)()?;
-    for _ in 0..TRIES_MAX {
-        let mut spec = shape.sample("spec", values);
-        aim(&mut spec, values);
-        let labels = Labels::new();
+    let labels = Labels::new();
+    let mut is_valid = |spec: &Value| {
         let is_valid = kind.codec.admit(spec.clone()).is_ok_and(|admitted| {
             (kind.codec.validate)(&Document { mesh: MESH, name: "p", labels: &labels, spec: &admitted }).is_empty()
         });
-        if is_valid {
-            return Some(json!({"type": kind.name, "mesh": MESH, "spec": spec}));
+        *refused += usize::from(!is_valid);
+        is_valid
+    };
+    let sample = |_| {
+        let mut spec = shape.sample("spec", values);
+        aim(&mut spec, values);
+        spec
+    };
+    let mut spec = (0..TRIES_MAX).map(sample).find(&mut is_valid)?;
+    for _ in 0..values.below(CHANGES_MAX) {
+        let mut changed = spec.clone();
+        shape.mutate(&mut changed, "spec", values);
+        if targets(&changed).eq(targets(&spec)) && changed != spec && is_valid(&changed) {
+            spec = changed;
         }
-        *refused += 1;
     }
-    None
+    Some(json!({"type": kind.name, "mesh": MESH, "spec": spec}))
+}
+
+/// What a policy selects.
+fn targets(spec: &Value) -> impl Iterator<Item = &Value> {
+    spec["to"].as_array().into_iter().flatten().chain([spec]).map(|part| &part["targetRef"])
 }
 
 /// Has a policy select the proxy, and destinations that there are.

@@ -43,6 +43,9 @@ const EXPRESSIONS: &[&str] = &[
     "\u{0}",
     "a\nb",
 ];
+/// Parts of further expressions, separated by spaces.
+const EXPRESSION_PARTS: &str = r"a é 日 . * + ? | ( ) (?: (?i) (?P<é>a) [ [^ ] - [a- [é- -é] \n] {2} {2,} { } ^ $ \ \n \d \b \pL \Q \E
+    \xe0 \x{ff} \x{100} \377 \400 [:alpha:]";
 const PATHS: &[&str] = &[
     "/", "/a", "/a/b", "/a%20b", "/é", "/a b", "/a?b=c", "/a#b", "//", "/%", "/a\\1", "/\\0", "/a\nb", "/a\u{0}",
     "/log/x", "a",
@@ -114,6 +117,24 @@ const TEXTS: &[&str] = &[
 ];
 const HOSTS: &[&str] =
     &["a.example", "example", "10.0.0.9", "::1", "a_b.example", "x.", "localhost", "a..b", "*.example", "*", "-a"];
+const DESTINATIONS: &[&str] = &[
+    "a.example",
+    "A.example",
+    "*.example",
+    "*.a.example",
+    "*",
+    "10.0.0.9",
+    "10.0.0.9/32",
+    "10.0.0.0/8",
+    "10.0.0.9/8",
+    "0.0.0.0/0",
+    "::1",
+    "0::1",
+    "::/0",
+    "::ffff:10.0.0.9",
+    "fd00::/8",
+];
+const IDENTITIES: &[&str] = &["spiffe://a", "spiffe://a/", "spiffe://a/b", "spiffe://a/b/c", "spiffe://", "a"];
 const NUMBERS: &[i64] = &[
     0,
     1,
@@ -237,8 +258,11 @@ impl Draw for Values<'_> {
                 "1 kMbps",
                 "18446744073709551616kbps",
             ],
+            "value" if path.contains("appendMatch") => DESTINATIONS,
+            "value" if path.contains("spiffeID") => IDENTITIES,
+            "send" | "receive" => &["YQ==", "", "AA==", "a"],
             "match" => EXPRESSIONS,
-            "value" if path.contains("atches") && self.below(2) == 0 => EXPRESSIONS,
+            "value" if (path.contains("atches") || path.contains("retriable")) && self.below(2) == 0 => EXPRESSIONS,
             "path" | "replaceFullPath" | "replacePrefixMatch" | "eventLogPath" => PATHS,
             "value" if path.contains(".path.") => PATHS,
             "hostname" | "hostnames" | "serverName" | "authority" => HOSTS,
@@ -258,6 +282,10 @@ impl Draw for Values<'_> {
             ],
             _ => TEXTS,
         };
+        if all == EXPRESSIONS && self.below(2) == 0 {
+            let parts: Vec<_> = EXPRESSION_PARTS.split_whitespace().collect();
+            return (0..=self.below(5)).map(|_| self.one_of(&parts)).collect();
+        }
         self.one_of(all).to_owned()
     }
 

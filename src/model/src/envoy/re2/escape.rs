@@ -3,13 +3,18 @@
 use super::cursor::Cursor;
 use super::{Re2Error, syntax};
 
-/// Reads an escaped character, which begins with a backslash.
+/// Reads an escaped character, which begins with a backslash. Latin-1 has no codes above 255.
 pub(super) fn parse(rest: &mut Cursor<'_>) -> Result<char, Re2Error> {
     let start = *rest;
     rest.skip(1);
     let Some(escaped) = rest.next() else { return Err(syntax("trailing \\", "")) };
     let found = match escaped {
-        'a' | 'f' | 'n' | 'r' | 't' | 'v' => Some(escaped),
+        'a' => Some('\x07'),
+        'f' => Some('\x0c'),
+        'n' => Some('\n'),
+        'r' => Some('\r'),
+        't' => Some('\t'),
+        'v' => Some('\x0b'),
         'x' => hexadecimal(rest),
         // A single digit would refer to a group.
         '1'..='7' if !rest.peek().is_some_and(|c| c.is_digit(8)) => None,
@@ -26,10 +31,10 @@ fn octal(first: char, rest: &mut Cursor<'_>) -> Option<char> {
         rest.skip(1);
         code = code * 8 + digit;
     }
-    char::from_u32(code)
+    u8::try_from(code).ok().map(char::from)
 }
 
-/// `7f` or `{10ffff}`.
+/// `7f` or `{7f}`.
 fn hexadecimal(rest: &mut Cursor<'_>) -> Option<char> {
     let digits = if rest.skip_text("{") {
         rest.skip_past('}')?
@@ -42,11 +47,7 @@ fn hexadecimal(rest: &mut Cursor<'_>) -> Option<char> {
     if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return None;
     }
-    let code = u32::from_str_radix(digits.trim_start_matches('0'), 16)
-        .or(digits.ends_with('0').then_some(0).ok_or(()))
-        .ok()?;
-    // Halves of surrogate pairs are taken, though no text has them.
-    char::from_u32(code).or((0xd800..0xe000).contains(&code).then_some(char::REPLACEMENT_CHARACTER))
+    u8::from_str_radix(digits, 16).ok().map(char::from)
 }
 
 /// Instructions that a literal takes.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::kinds::mesh_trace::{CollectorUrl, Datadog, OtelTraceBackend, TraceBackend, Zipkin};
+use model::kinds::mesh_trace::{CollectorUrl, Datadog, OtelTraceBackend, TraceBackend, TraceBackendType, Zipkin};
 
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
 use crate::envoy::core::{GrpcService, HttpService, HttpUri, http_uri};
@@ -42,11 +42,11 @@ impl Tracer {
     /// # Errors
     /// When its URL is invalid.
     pub(super) fn of(backend: &TraceBackend, proxy: &ProxyTraits<'_>) -> Result<Option<Self>, String> {
-        match (&backend.zipkin, &backend.datadog, &backend.open_telemetry) {
-            (Some(zipkin), _, _) => Self::zipkin(zipkin, proxy).map(Some),
-            (_, Some(datadog), _) => Self::datadog(datadog, proxy).map(Some),
-            (_, _, Some(otel)) => Ok(Self::otel(otel, proxy)),
-            (None, None, None) => Ok(None),
+        match backend.kind {
+            TraceBackendType::Zipkin => backend.zipkin.as_ref().map(|conf| Self::zipkin(conf, proxy)).transpose(),
+            TraceBackendType::Datadog => backend.datadog.as_ref().map(|conf| Self::datadog(conf, proxy)).transpose(),
+            TraceBackendType::OpenTelemetry => Ok(backend.open_telemetry().and_then(|conf| Self::otel(conf, proxy))),
+            TraceBackendType::Unknown(_) => Ok(None),
         }
     }
 

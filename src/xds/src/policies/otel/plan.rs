@@ -35,6 +35,8 @@ struct Exports {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Backend {
+    #[serde(rename = "type")]
+    kind: String,
     open_telemetry: Option<Export>,
 }
 
@@ -135,7 +137,8 @@ pub(crate) fn publish<'a>(
 fn gather(conf: &Conf, signal: Signal, proxy: &ProxyTraits<'_>, uses: &mut Uses) {
     // The policy itself reports an invalid conf.
     let Ok(exports) = Exports::deserialize(conf.value()) else { return };
-    for export in exports.backends.into_iter().flatten().filter_map(|backend| backend.open_telemetry) {
+    let backends = exports.backends.into_iter().flatten().filter(|backend| backend.kind == "OpenTelemetry");
+    for export in backends.filter_map(|backend| backend.open_telemetry) {
         let Some(collector) = export.backend_ref.and_then(|reference| Collector::find(proxy, &reference)) else {
             continue;
         };
