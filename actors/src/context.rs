@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use limits::OpenCalls;
+use limits::{Budget, Budgets, OpenCalls};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -17,10 +17,14 @@ use crate::identities::CertificateIssuer;
 use crate::insights::InsightRecorder;
 use crate::mesh::publisher::MeshPublisher;
 use crate::propagation::commit_latency::CommitLatency;
+use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
 /// A proxy has two streams, ADS and HDS. Those of its former connections may not have ended yet.
 const STREAMS_OF_PROXY_MAX: usize = 8;
+
+/// What a new stream or a change of health takes from the budget of a proxy. Both can change all other proxies.
+pub(crate) const CHANGE_COST: Duration = Duration::from_millis(500);
 
 pub(crate) struct SharedContext {
     pub(crate) settings: ActorSettings,
@@ -33,6 +37,8 @@ pub(crate) struct SharedContext {
     pub(crate) watchers: Watchers,
     /// The streams of tokens that are bound to a name, admitted or not.
     pub(crate) streams_by_name: OpenCalls,
+    /// Limits the work that each proxy causes, by the same names: `mesh/name`.
+    pub(crate) budgets: Budgets,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
     /// Cancelled when insights receive no further changes.
@@ -70,6 +76,7 @@ impl SharedContext {
             certificate_issuer,
             watchers: Watchers::default(),
             streams_by_name: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
+            budgets: Budgets::default(),
             draining: CancellationToken::new(),
             last_write: CancellationToken::new(),
             all_written: CancellationToken::new(),
@@ -88,6 +95,11 @@ impl SharedContext {
         let mut publishers = self.publishers.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Arc::new(MeshPublisher::new(Arc::clone(mesh), Arc::clone(&self.moved)));
         Arc::clone(publishers.entry(Arc::clone(mesh)).or_insert_with(new))
+    }
+
+    /// The budget of a proxy that has authenticated.
+    pub(crate) fn budget(&self, id: &ProxyId) -> Budget {
+        self.budgets.of(&format!("{}/{}", id.mesh, id.name))
     }
 
     pub(crate) fn publishers(&self) -> Vec<Arc<MeshPublisher>> {

@@ -4,6 +4,9 @@ use std::fmt;
 use std::net::IpAddr;
 
 use futures::future::{BoxFuture, FutureExt};
+use limits::Lookups;
+
+static LOOKUPS: Lookups = Lookups::at_most(128);
 
 pub trait DnsResolver: fmt::Debug + Send + Sync {
     /// The addresses of a name; empty when it is not found.
@@ -17,10 +20,6 @@ pub struct SystemResolver;
 impl DnsResolver for SystemResolver {
     fn look_up(&self, name: &str) -> BoxFuture<'static, Vec<IpAddr>> {
         let name = name.to_owned();
-        async move {
-            let found = tokio::net::lookup_host((name, 0)).await;
-            found.map_or_else(|_| Vec::new(), |found| found.map(|address| address.ip()).collect())
-        }
-        .boxed()
+        async move { LOOKUPS.resolve(&name).await.unwrap_or_default() }.boxed()
     }
 }

@@ -23,7 +23,7 @@ use super::register;
 use super::service_account::ReviewedAccount;
 use super::stream_token::StreamToken;
 use crate::ads::request::WireRequest;
-use crate::context::SharedContext;
+use crate::context::{CHANGE_COST, SharedContext};
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
 /// Kubernetes tells when an object was made in whole seconds.
@@ -84,6 +84,10 @@ pub(crate) async fn admit(
     }
     let raw = raw.ok_or(AdmissionError::NoMetadata)?;
     let mut slot = ConnectionSlot::take(shared, id).await.ok_or(AdmissionError::Duplicate)?;
+    // A token with a name was charged before its request was read.
+    if token.proxy().is_none() {
+        shared.budget(&slot.id).spend(CHANGE_COST).await;
+    }
     // The proxy may have waited for the slot. What its token grants by now counts.
     let grants = if let Some(inline) = &inline {
         let grants = register::register(shared, inline, &credential).await?;

@@ -21,7 +21,7 @@ pub(crate) enum HeaderToken {
     /// A valid token of some Dataplane, or proxies need none.
     Valid {
         /// Counts the stream, see [`require_token_of_mesh`].
-        _call: Option<OpenCall>,
+        call: Option<OpenCall>,
     },
     /// A token of this service account.
     Account(ReviewedAccount),
@@ -40,10 +40,15 @@ impl HeaderToken {
             return account.map(Self::Account).map_err(AdmissionError::Authentication);
         }
         match mesh_of(shared, token) {
-            Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { _call: call }),
-            None if matches!(shared.settings.authentication, Authentication::None) => Ok(Self::Valid { _call: None }),
+            Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { call }),
+            None if matches!(shared.settings.authentication, Authentication::None) => Ok(Self::Valid { call: None }),
             None => Ok(Self::Invalid),
         }
+    }
+
+    /// The proxy that the token is bound to, as `mesh/name`.
+    pub(crate) fn proxy(&self) -> Option<&str> {
+        if let Self::Valid { call } = self { call.as_ref().map(OpenCall::caller) } else { None }
     }
 
     pub(super) fn account(&self) -> Option<&ReviewedAccount> {

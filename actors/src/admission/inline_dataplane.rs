@@ -14,10 +14,6 @@ use crate::settings::ActorSettings;
 /// Fields of the document that do not belong to the spec.
 const ENVELOPE: [&str; 7] = ["type", "mesh", "name", "labels", "kri", "creationTime", "modificationTime"];
 
-/// Maximum number of labels, and of bytes in their keys and values.
-const LABELS_MAX: usize = 100;
-const LABELS_LEN_MAX: usize = 4096;
-
 #[derive(Clone, Debug)]
 pub(crate) struct InlineDataplane {
     pub(crate) id: ProxyId,
@@ -71,10 +67,7 @@ impl InlineDataplane {
         // The control plane replaces these.
         own.retain(|key, _| key != ORIGIN && key != DISPLAY_NAME);
         faults.append(labels::check_write(DATAPLANE, &self.id.mesh, &own, &settings.site(), false));
-        let len: usize = own.iter().map(|(key, value)| key.len() + value.len()).sum();
-        if own.len() > LABELS_MAX || len > LABELS_LEN_MAX {
-            faults.add("labels", format!("must be at most {LABELS_MAX}, with at most {LABELS_LEN_MAX} bytes together"));
-        }
+        faults.append(labels::check_size(&self.stored_labels(settings)));
         faults.into_result().map_err(|faults| RegistrationError::Invalid(faults.to_string()))
     }
 

@@ -105,7 +105,7 @@ impl World {
         let node = Node { id: WEB.to_owned(), metadata: Some(metadata), ..Node::default() };
         let first = DeltaDiscoveryRequest { node: Some(node), ..DeltaDiscoveryRequest::default() };
         let first = WireRequest::decode(first.encode_to_vec().as_slice()).unwrap();
-        let token = HeaderToken::Valid { _call: None };
+        let token = HeaderToken::Valid { call: None };
         let former = ConnectionSlot::take(&self.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
         let mut admission = pin!(admit(&self.shared, self.token(), &first, &token));
         assert!(poll!(&mut admission).is_pending(), "it waits for the slot");

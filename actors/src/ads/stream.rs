@@ -14,7 +14,7 @@ use wire::BoundedDecoder;
 use super::request::WireRequest;
 use super::response_body::Outgoing;
 use crate::admission::{AdmissionError, HeaderToken, PresentedToken, admit};
-use crate::context::SharedContext;
+use crate::context::{CHANGE_COST, SharedContext};
 use crate::dataplane::DataplaneActor;
 use crate::proxy_id::ProxyId;
 
@@ -48,6 +48,9 @@ where
         Ok(Err(error)) => return refuse(&out, "", error).await,
         Err(why) => return end(&out, unauthenticated(why)).await,
     };
+    if let Some(proxy) = token.proxy() {
+        shared.budgets.of(proxy).spend(CHANGE_COST).await;
+    }
     let (requests, first) = match shared.draining.run_until_cancelled(read_first(&client, &token, requests)).await {
         Some(Ok(Some(read))) => read,
         Some(Ok(None)) | None => return,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use futures::StreamExt;
-use limits::AuthenticatedStream;
+use limits::{AuthenticatedStream, Budget};
 use model::Timestamp;
 use store::Revision;
 use tokio::sync::mpsc;
@@ -37,6 +37,10 @@ use crate::mesh::publisher::PublishedView;
 /// How long listeners and further clusters wait for warming clusters. Clusters that only need endpoints and secrets
 /// are ready much sooner. Health checks and DNS can take many seconds.
 const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// What a request that is no ACK takes from the budget of the proxy, beside the time for it. It can have everything sent
+/// again.
+const REQUEST_COST: Duration = Duration::from_millis(5);
 
 /// The newest view that affects this proxy.
 struct Offered(Option<Arc<PublishedView>>);
@@ -75,6 +79,10 @@ pub(crate) struct DataplaneActor {
     grants: Grants,
     /// The last Dataplane of a view that the grants were found to allow.
     own_dataplane: Option<Arc<DataplaneEntry>>,
+    /// When it is used up, the requests of the proxy wait.
+    budget: Budget,
+    /// How many causes of rejections are being searched.
+    diagnoses: usize,
     _counted: CountedStream,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
@@ -97,6 +105,8 @@ impl DataplaneActor {
             ctx.add_stream(futures::stream::once(async move { TokenEnded(token.end(&of_token).await) }));
             let offers = WatchStream::new(admitted.slot.offers.clone()).map(Offered);
             let drained = actor_shared.draining.clone().cancelled_owned();
+            let budget = actor_shared.budget(&admitted.slot.id);
+            let requests = throttled(requests, budget.clone());
             ctx.add_stream(futures::stream::once(futures::future::ready(Ok(first))).chain(requests));
             ctx.add_stream(offers);
             ctx.add_stream(futures::stream::once(drained).map(|()| Draining));
@@ -122,6 +132,8 @@ impl DataplaneActor {
                 propagation_timer: PropagationTimer::default(),
                 grants: admitted.grants,
                 own_dataplane: None,
+                budget,
+                diagnoses: 0,
                 _counted: counted,
                 slot: admitted.slot,
             }
@@ -237,6 +249,9 @@ impl DataplaneActor {
             Ok(heard) => heard,
             Err(reason) => return self.end(Status::resource_exhausted(reason.to_string()), ctx),
         };
+        if !matches!(heard, RequestKind::Ack) {
+            self.budget.charge(REQUEST_COST);
+        }
         self.log.heard(request.ty, heard, Timestamp::now());
         let confirmation = match heard {
             RequestKind::Ack => "ACK",
@@ -255,11 +270,27 @@ impl DataplaneActor {
     }
 
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {
+        let first = self.offered.is_none().then(tokio::time::Instant::now);
         self.generate();
+        // Later configurations are caused by others.
+        if let Some(started) = first {
+            self.budget.charge_work(started);
+        }
         // The new configuration may have dropped a rejected resource.
         self.diagnose_rejections(ctx);
         self.pump(ctx);
     }
+}
+
+/// The requests of a proxy, as fast as its budget allows.
+fn throttled(requests: Streaming<WireRequest>, budget: Budget) -> impl Stream<Item = Result<WireRequest, Status>> {
+    requests.then(move |request| {
+        let budget = budget.clone();
+        async move {
+            budget.available().await;
+            request
+        }
+    })
 }
 
 impl Actor for DataplaneActor {
@@ -279,7 +310,11 @@ impl Drop for DataplaneActor {
 impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
     fn handle(&mut self, request: Result<WireRequest, Status>, ctx: &mut Self::Context) {
         match request {
-            Ok(request) => self.receive(request, ctx),
+            Ok(request) => {
+                let started = tokio::time::Instant::now();
+                self.receive(request, ctx);
+                self.budget.charge_work(started);
+            }
             Err(status) => self.end(status, ctx),
         }
     }

@@ -31,6 +31,8 @@ use crate::proxy_id::ProxyId;
 
 /// The longest message, in bytes: a report on the ports of one Dataplane.
 const MESSAGE_LEN_MAX: usize = 256 * 1024;
+/// What a stream, and each of its messages, takes from the budget of the proxy.
+const MESSAGE_COST: Duration = Duration::from_millis(20);
 /// How long a stream waits for its Dataplane. The proxy may still be registering it over ADS.
 const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -94,8 +96,11 @@ async fn serve(
 ) -> Result<(), Status> {
     // Nothing that a stranger sends is decoded.
     let token = PresentedToken::of(headers, Timestamp::now())?;
-    let _call = require_token(shared, &token)?;
-    let Some(first) = client.first_message(requests.message()).await.map_err(unauthenticated)?? else {
+    let call = require_token(shared, &token)?;
+    if let Some(call) = &call {
+        shared.budgets.of(call.caller()).spend(MESSAGE_COST).await;
+    }
+    let Some(first) = client.in_time(requests.message()).await.map_err(unauthenticated)?? else {
         return Ok(());
     };
     let Some(RequestType::HealthCheckRequest(request)) = first.request_type else {
@@ -136,7 +141,9 @@ async fn exchange(
     let (id, mut sent) = (reporter.id, None);
     // Whether the Dataplane took requests after the last report.
     let mut was_serving = false;
+    let budget = shared.budget(id);
     loop {
+        budget.spend(MESSAGE_COST).await;
         let state = shared.store.snapshot();
         let stored = state.get(&id.dataplane()).ok_or_else(|| Status::unknown("the dataplane is gone"))?;
         reporter.check(shared, &state, stored)?;

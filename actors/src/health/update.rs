@@ -5,7 +5,7 @@ use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
 use crate::admission::{AdmissionError, Grants};
-use crate::context::SharedContext;
+use crate::context::{CHANGE_COST, SharedContext};
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.
@@ -41,6 +41,7 @@ pub(super) async fn update(
             return tracing::warn!(%error, "the report of a proxy does not count");
         }
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
+        shared.budget(id).charge(CHANGE_COST);
         let written = match Spec::of(changed) {
             Ok(spec) => shared.store.commit(write(stored, spec)).await,
             Err(error) => return tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),

@@ -101,7 +101,10 @@ fn make(
         Some(authority) => authority,
         None => Arc::new(Authority::load(&wanted.authority)?),
     };
-    let pair = issue_for_hosts(&authority, &wanted.hosts, Purpose::Server, Timestamp::now())?;
+    // The proxy chooses its address. A name there could be that of the control plane or of another proxy.
+    let is_ip = wanted.hosts[0].parse::<std::net::IpAddr>().is_ok();
+    let hosts = if is_ip { &wanted.hosts[..] } else { &wanted.hosts[1..] };
+    let pair = issue_for_hosts(&authority, hosts, Purpose::Server, Timestamp::now())?;
     let certificate = AdminCerts {
         ca: wanted.authority.certificate_pem.clone().into_bytes(),
         cert: pair.certificate_pem.into_bytes(),

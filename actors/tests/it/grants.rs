@@ -98,14 +98,16 @@ async fn roles_of_zone_proxies_must_be_granted() {
 async fn a_proxy_brings_nothing_that_burdens_others() {
     let (world, issue) = world_with_tokens(settings()).await;
     let token = issue(claims(|_| ()));
-    let many_labels: Labels = (0..101).map(|n| (format!("l{n}"), String::new())).collect();
+    let search = json!({"port": 81, "backendRef": {"kind": "MeshService", "labels": {"app": "a"}, "port": 80}});
+    let many_labels: Labels = (0..129).map(|n| (format!("l{n}"), String::new())).collect();
     for (field, value, text) in [
         ("/labels", json!({"kuma.io/zone": "other", "kuma.io/origin": "global"}), "kuma.io/zone label should have"),
         ("/labels", json!({"app": "\0"}), "a valid label must be"),
-        ("/labels", json!(many_labels), "labels: must be at most 100"),
+        ("/labels", json!(many_labels), "labels: must be at most 128"),
         ("/labels", json!({"app": "a".repeat(400_000)}), "expected at most 327680 bytes"),
         ("/networking/inbound", json!([{"port": 80, "name": "a".repeat(254)}]), "inbound[0].name: must not be longer"),
         ("/networking/inbound", (1..=257).map(|port| json!({"port": port})).collect(), "must have at most 256"),
+        ("/networking", json!({"address": "10.0.0.1", "outbound": vec![search; 129]}), "at most 128 items may select"),
     ] {
         let mut document: Value = serde_json::from_str(&dataplane_document("web", &[])).unwrap();
         *document.pointer_mut(field).unwrap() = value;

@@ -9,18 +9,22 @@
 //! [`Client::authenticated`] the limits no longer apply, and neither do they while the connection has an
 //! [`AuthenticatedStream`].
 
+mod budget;
 mod gate;
 mod json;
 mod log_limit;
+mod lookups;
 mod open_calls;
 mod parsing;
 mod stream;
 mod unread;
 mod waiting;
 
+pub use budget::{Budget, Budgets};
 pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Unauthenticated};
 pub use json::parsed_json_len;
 pub use log_limit::LogLimit;
+pub use lookups::Lookups;
 pub use open_calls::{OpenCall, OpenCalls};
 pub use parsing::ParsingRoom;
 pub use stream::LimitedStream;

@@ -39,6 +39,13 @@ impl OpenCalls {
     }
 }
 
+impl OpenCall {
+    /// Whose call it is.
+    pub fn caller(&self) -> &str {
+        &self.caller
+    }
+}
+
 impl Drop for OpenCall {
     fn drop(&mut self) {
         let mut calls = self.calls.lock();

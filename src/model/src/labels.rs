@@ -247,6 +247,20 @@ fn is_producer(target: &TargetRef, namespace: &str) -> bool {
         && target.label(NAMESPACE).is_none_or(|value| value == namespace)
 }
 
+/// The label by which the MeshHTTPRoutes of an HTTPRoute are found. Its value begins with the namespace and `_`.
+pub const HTTP_ROUTE_OWNER: &str = "gateways.kuma.io/gateway.networking.k8s.io-owner";
+
+/// Checks the number and the size of labels. Those of a Dataplane are copied into each of its endpoints.
+pub fn check_size(labels: &Labels) -> Violations {
+    const COUNT_MAX: usize = 128;
+    const LEN_MAX: usize = 8192;
+    let mut faults = Violations::new();
+    if labels.len() > COUNT_MAX || labels.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() > LEN_MAX {
+        faults.add("labels", format!("must be at most {COUNT_MAX}, with at most {LEN_MAX} bytes together"));
+    }
+    faults
+}
+
 fn field(key: &str) -> String {
     format!("labels[{key:?}]")
 }

@@ -2,6 +2,7 @@
 //! changes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::prelude::*;
 use model::Key;
@@ -11,13 +12,19 @@ use xds::session::Rejection;
 use super::DataplaneActor;
 use crate::dataplane::nack_diagnosis::NackDiagnosis;
 
+/// How many searches one proxy may have waiting, and what each takes from its budget.
+const DIAGNOSES_MAX: usize = 64;
+const DIAGNOSIS_COST: Duration = Duration::from_millis(50);
+
 impl DataplaneActor {
     /// Updates the list of rejected resources, and searches the causes of new ones.
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
         for rejection in self.rejections.update(self.session.rejections(), self.exclusions.reasons()) {
             let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
             warn!(proxy = %self.slot.id, type_url, resource = %name, message = &**message, "the proxy rejected a resource");
-            let Some(published) = self.newest.clone() else { return };
+            self.budget.charge(DIAGNOSIS_COST);
+            let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else { return };
+            self.diagnoses += 1;
             let (shared, publisher) = (Arc::clone(&self.shared), Arc::clone(self.slot.publisher()));
             let excluded = self.exclusions.excluded();
             let changed = publisher.changed(&self.slot, &rejection).map(|mut changed| {
@@ -38,6 +45,7 @@ impl DataplaneActor {
 
     /// The causes of a rejection were found. The proxy gets its configuration without these policies.
     fn found(&mut self, rejection: &Rejection, causes: &Arc<[Key]>, ctx: &mut Context<Self>) {
+        self.diagnoses -= 1;
         let is_refused = self.rejections.blame(rejection, Arc::clone(causes));
         if is_refused && self.exclusions.refused(rejection, causes) {
             self.offer_newest(ctx);

@@ -19,6 +19,7 @@ use std::time::Duration;
 use identity::client_tls::{Trust, client_config};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts, proxy_host};
+use limits::Lookups;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::{Key, Resource, Timestamp, registry};
@@ -43,6 +44,8 @@ const LOCALHOST: &str = "http://localhost";
 /// File name of the admin socket in every bootstrap. Other paths are refused: the path comes from the proxy and
 /// could name any socket that this process may open.
 const SOCKET_NAME: &str = "kuma-envoy-admin.sock";
+
+static LOOKUPS: Lookups = Lookups::at_most(32);
 
 /// Connects to proxies at their own address.
 pub struct DirectAdmin {
@@ -95,8 +98,9 @@ impl DirectAdmin {
                     Ok((client, LOCALHOST.to_owned()))
                 }
                 Target::Network(address, port) => {
-                    let found = tokio::net::lookup_host((&*address, port)).await.map_err(|e| e.to_string())?;
-                    let found: Vec<_> = found.filter(|found| is_remote(found.ip())).collect();
+                    let found = LOOKUPS.resolve(&address).await.map_err(|e| e.to_string())?;
+                    let found: Vec<_> =
+                        found.into_iter().filter(|ip| is_remote(*ip)).map(|ip| (ip, port).into()).collect();
                     let tls = tokio::task::spawn_blocking(move || client_tls(&*store, &tls)).await;
                     let host = proxy_host(&mesh, &name);
                     let client = network_client(tls.map_err(|e| e.to_string())??, &host, &found)?;

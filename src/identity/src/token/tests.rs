@@ -203,7 +203,7 @@ fn revoked_tokens_are_refused_from_both_lists() {
     let ring = KeyRing::dataplane("default");
     let name = "dataplane-token-revocations-default";
     for list in [Key::global(GLOBAL_SECRET, name), Key::new(SECRET, "default", name)] {
-        let secrets = BTreeMap::from([(ring.secret("1"), PEM.as_bytes().to_vec()), (list, b"a,b\n".to_vec())]);
+        let secrets = BTreeMap::from([(ring.secret("1"), PEM.as_bytes().to_vec()), (list, b"a, b\r\n".to_vec())]);
         let validate = |t: &str| validator(ring.clone()).validate::<DataplaneClaims>(t, &stored(&secrets), now());
         assert_eq!(validate(&token), Err(TokenError::Revoked));
         assert!(validate(&without_id).is_ok());

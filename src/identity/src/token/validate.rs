@@ -136,8 +136,8 @@ impl Validator<'_> {
     ) -> Result<bool, String> {
         let id = claims::text(claims, "jti")?;
         Ok(self.ring.revocations().iter().filter_map(secret).any(|list| {
-            let list = list.strip_suffix(b"\n").unwrap_or(&list);
-            list.split(|byte| *byte == b',').any(|revoked| revoked == id.as_bytes() && !list.is_empty())
+            let mut revoked = list.split(|byte| *byte == b',' || byte.is_ascii_whitespace());
+            !id.is_empty() && revoked.any(|revoked| revoked == id.as_bytes())
         }))
     }
 }

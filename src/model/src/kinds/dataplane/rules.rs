@@ -19,6 +19,16 @@ const POSITIVE: &str = "must have a positive value";
 const REF_KINDS: &[&str] = &["MeshExternalService", "MeshMultiZoneService", "MeshService"];
 const BAD_REF_KIND: &str = "invalid value. Available values are: MeshExternalService,MeshMultiZoneService,MeshService";
 
+/// How many references of a list may select without a name. All destinations are searched for each.
+const SEARCHES_MAX: usize = 128;
+
+fn check_searches<'a>(faults: &mut Violations, field: &str, all: impl Iterator<Item = &'a BTreeMap<String, String>>) {
+    let name = labels::DISPLAY_NAME;
+    if all.filter(|labels| !labels.is_empty() && !labels.contains_key(name)).count() > SEARCHES_MAX {
+        faults.add(field, format!("at most {SEARCHES_MAX} items may select by labels without {name}"));
+    }
+}
+
 impl SpecType for Dataplane {
     fn check(&self, faults: &mut Violations) {
         match &self.networking {
@@ -76,8 +86,7 @@ impl Networking {
         if let Some(fault) = address_fault(&self.address) {
             faults.add("address", fault);
         }
-        destination_ports::check(&mut faults, "inbound", self.inbound.iter().map(|inbound| &*inbound.name));
-        destination_ports::check(&mut faults, "listeners", self.listeners.iter().map(|listener| &*listener.name));
+        faults.append(self.size_faults());
         for (i, inbound) in self.inbound.iter().enumerate() {
             if faults.is_full() {
                 return faults;
@@ -96,6 +105,19 @@ impl Networking {
             faults.nest(&format!("transparentProxing.reachableBackends.refs[{i}]"), backend.faults());
         }
         faults.append(self.listener_faults());
+        faults
+    }
+
+    /// The lists that are too long. Dataplanes of Pods have these limits too, but not all other rules.
+    pub fn size_faults(&self) -> Violations {
+        let mut faults = Violations::new();
+        destination_ports::check(&mut faults, "inbound", self.inbound.iter().map(|inbound| &*inbound.name));
+        destination_ports::check(&mut faults, "listeners", self.listeners.iter().map(|listener| &*listener.name));
+        let of_outbounds = self.outbound.iter().filter_map(|outbound| Some(&outbound.backend_ref.as_ref()?.labels));
+        check_searches(&mut faults, "outbound", of_outbounds);
+        let reachable = self.transparent_proxying.as_ref().and_then(|proxying| proxying.reachable_backends.as_ref());
+        let of_refs = reachable.iter().flat_map(|backends| &backends.refs).map(|backend| &backend.labels);
+        check_searches(&mut faults, "transparentProxying.reachableBackends.refs", of_refs);
         faults
     }
 

@@ -8,6 +8,9 @@ use crate::session::in_flight::{Change, SentResponse};
 use crate::session::known_versions::ProxyHas;
 use crate::session::message::{Rejection, and_then, shorten};
 
+/// How much of an error message is searched for names, in bytes. Envoy sends at most 4 KiB.
+const SEARCHED_LEN_MAX: usize = 16 << 10;
+
 impl TypeState {
     /// The proxy rejected a response. It keeps its old versions. Resources that caused the rejection are not sent
     /// again.
@@ -18,7 +21,8 @@ impl TypeState {
             self.answered = self.answered.max(sent.covers);
             return;
         }
-        let named: Vec<&str> = upserts.iter().map(|(name, _)| &***name).filter(|n| mentions(message, n)).collect();
+        let searched = &message[..message.floor_char_boundary(SEARCHED_LEN_MAX)];
+        let named: Vec<&str> = upserts.iter().map(|(name, _)| &***name).filter(|n| mentions(searched, n)).collect();
         let message = shorten(message);
         let alone = upserts.len() == 1;
         for change in &sent.changes {

@@ -1,0 +1,92 @@
+//! A rate limit for the work that one client causes: a token bucket whose tokens are seconds. It gains one each second.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The size of the bucket.
+const BURST: Duration = Duration::from_secs(15);
+/// The highest cost of one step. It is far below [`BURST`], so one slow step on a busy machine delays nobody.
+const COST_MAX: Duration = Duration::from_secs(5);
+/// A client may use one of so many parts of a thread.
+const THREAD_PARTS: u32 = 10;
+
+/// The bucket of one client, as the time at which it is full again. Clones share it.
+#[derive(Clone, Debug)]
+pub struct Budget(Arc<Mutex<Instant>>);
+
+impl Budget {
+    /// Counts a step that may be repeated once in the time `cost`.
+    pub fn charge(&self, cost: Duration) {
+        let mut full_at = lock(&self.0);
+        *full_at = (*full_at).max(Instant::now()) + cost.min(COST_MAX);
+    }
+
+    /// Counts work that has kept a thread busy since `started`.
+    pub fn charge_work(&self, started: Instant) {
+        self.charge(started.elapsed() * THREAD_PARTS);
+    }
+
+    /// Waits until the bucket is not empty. Cancel-safe.
+    pub async fn available(&self) {
+        while let Some(wait) = self.missing().checked_sub(BURST).filter(|wait| !wait.is_zero()) {
+            metrics::counter!("proxies_throttled_total").increment(1);
+            tokio::time::sleep(wait).await;
+        }
+    }
+
+    /// Waits, and counts a step.
+    pub async fn spend(&self, cost: Duration) {
+        self.available().await;
+        self.charge(cost);
+    }
+
+    fn missing(&self) -> Duration {
+        lock(&self.0).saturating_duration_since(Instant::now())
+    }
+}
+
+/// The budgets of clients by name. They outlive connections, so a new connection brings no new budget.
+#[derive(Debug, Default)]
+pub struct Budgets(Mutex<ByName>);
+
+#[derive(Debug, Default)]
+struct ByName {
+    budgets: BTreeMap<String, Budget>,
+    /// How many were left when the full and unused ones were last removed.
+    kept: usize,
+}
+
+impl Budgets {
+    /// The budget of a client.
+    pub fn of(&self, name: &str) -> Budget {
+        let mut all = lock(&self.0);
+        if all.budgets.len() > 2 * all.kept {
+            all.budgets.retain(|_, budget| Arc::strong_count(&budget.0) > 1 || !budget.missing().is_zero());
+            all.kept = all.budgets.len();
+        }
+        all.budgets.entry(name.to_owned()).or_insert_with(|| Budget(Arc::new(Mutex::new(Instant::now())))).clone()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn who_causes_much_work_waits_and_nobody_else() {
+        let (budgets, started, second) = (Budgets::default(), Instant::now(), Duration::from_secs(1));
+        for step in 0..100_u32 {
+            budgets.of("busy").spend(second).await;
+            budgets.of(&format!("other-{step}")).spend(second).await;
+            assert_eq!(started.elapsed(), (step * second).saturating_sub(BURST));
+        }
+        assert!(lock(&budgets.0).budgets.len() < 20, "full budgets are forgotten");
+    }
+}
