@@ -85,11 +85,10 @@ impl SpecRecord {
             Part::Spec => key.kind.codec.restore,
             Part::Status => key.kind.codec.restore_status,
         };
-        restore(text).or_else(|error| {
+        Ok(restore(text).unwrap_or_else(|error| {
             tracing::warn!(%key, %error, "stored resource does not match its kind, kept as plain JSON");
-            let raw = serde_json::from_str(text).map_err(|e| CodecError::Corrupted(format!("{key}: {e}")))?;
-            model::codec::decode::<serde_json::Value>(raw).map_err(|e| CodecError::Corrupted(format!("{key}: {e}")))
-        })
+            Spec::unreadable(text)
+        }))
     }
 }
 

@@ -10,6 +10,7 @@
 mod connection;
 mod connection_drain;
 mod handshake_log;
+mod json;
 mod open_connections;
 mod server;
 mod settings;
@@ -19,6 +20,7 @@ mod unread;
 
 pub use connection::{Connection, TlsServerName};
 pub use connection_drain::ConnectionDrain;
+pub use json::Json;
 pub use open_connections::OpenConnections;
 pub use server::HttpServer;
 pub use settings::{Http2Settings, HttpServerSettings, HttpVersions};

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use reqwest::Url;
 use serde::Deserialize;
-use serde_json::value::RawValue;
+use serde::de::IgnoredAny;
 
 use crate::client::Client;
 
@@ -16,8 +16,8 @@ pub(crate) struct Page<'a> {
     /// Number of items on all pages.
     #[serde(default)]
     pub(crate) total: u64,
-    #[serde(borrow)]
-    pub(crate) items: Vec<&'a RawValue>,
+    #[serde(skip)]
+    pub(crate) items: Vec<&'a str>,
     /// URL of the next page.
     #[serde(default)]
     next: Option<String>,
@@ -29,7 +29,10 @@ impl<'a> Page<'a> {
     /// # Errors
     /// If the body is not a list.
     pub(crate) fn read(body: &'a str) -> Result<Self> {
-        serde_json::from_str(body).context("the response is not a list")
+        const NO_LIST: &str = "the response is not a list";
+        let page = serde_json::from_str(body).context(NO_LIST)?;
+        let items = field(body, "items").filter(|items| items.starts_with('[')).context(NO_LIST)?;
+        Ok(Self { items: parts(items).collect(), ..page })
     }
 
     fn next(&self) -> Option<Url> {
@@ -69,8 +72,28 @@ fn joined(mut bodies: Vec<String>) -> Result<String> {
     }
     let pages = bodies.iter().map(|body| Page::read(body)).collect::<Result<Vec<_>>>()?;
     let total = pages.last().map_or(0, |page| page.total);
-    let items: Vec<_> = pages.iter().flat_map(|page| &page.items).map(|item| item.get()).collect();
+    let items: Vec<_> = pages.iter().flat_map(|page| &page.items).copied().collect();
     Ok(format!("{{\"total\":{total},\"items\":[{}],\"next\":null}}", items.join(",")))
+}
+
+/// The original text of a field of a JSON object. Parsing would lose the order of the fields in it.
+fn field<'a>(object: &'a str, name: &str) -> Option<&'a str> {
+    let mut parts = parts(object);
+    let mut fields = std::iter::from_fn(|| parts.next().zip(parts.next()));
+    fields.find_map(|(key, value)| (key.trim_matches('"') == name).then_some(value))
+}
+
+/// The texts of the items of a valid JSON array, or of the keys and values of an object.
+fn parts(json: &str) -> impl Iterator<Item = &str> {
+    let mut rest = json.trim_start().get(1..).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let text = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',' || c == ':');
+        let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+        values.next()?.ok()?;
+        let (part, after) = text.split_at(values.byte_offset());
+        rest = after;
+        Some(part)
+    })
 }
 
 #[cfg(test)]

@@ -91,6 +91,10 @@ pub fn decode_field<T>(parent: &str, raw: Value) -> Result<Spec, DecodeError>
 where
     T: DeserializeOwned + Serialize + Send + Sync + 'static,
 {
+    if is_deeper_than(&raw, DEPTH_MAX) {
+        let field = if parent.is_empty() { "spec" } else { parent };
+        return Err(DecodeError::Malformed(format!("{field}: must not have more than {DEPTH_MAX} levels")));
+    }
     let typed: T = serde_path_to_error::deserialize(raw).map_err(|error| {
         let path = error.path().to_string();
         let parts = [parent, path.trim_start_matches('.')];
@@ -101,6 +105,17 @@ where
     let json = serde_json::to_string(&typed).map_err(|e| DecodeError::Malformed(e.to_string()))?;
     let typed: Arc<dyn Any + Send + Sync> = Arc::new(typed);
     Ok(Spec::new(json.into(), typed))
+}
+
+/// Levels of objects and lists in a spec. Parsers take 128, and lists, events and reviews add their own.
+const DEPTH_MAX: usize = 40;
+
+fn is_deeper_than(value: &Value, levels: usize) -> bool {
+    match value {
+        Value::Object(fields) => levels == 0 || fields.values().any(|field| is_deeper_than(field, levels - 1)),
+        Value::Array(items) => levels == 0 || items.iter().any(|item| is_deeper_than(item, levels - 1)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
+    }
 }
 
 /// Reads text that [`decode`] made. Text of an earlier release may not be what this one would make; it
@@ -141,3 +156,18 @@ pub const OPAQUE: Codec = Codec {
     validate: |_| Violations::new(),
     warn: |_| Vec::new(),
 };
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn no_kind_takes_a_spec_that_is_too_deep_to_be_read_again() {
+        let deep = (0..=DEPTH_MAX).fold(json!(1), |inner, _| json!({"a": inner}));
+        for kind in crate::registry::KINDS {
+            assert!((kind.codec.decode)(deep.clone()).unwrap_err().to_string().contains("levels"), "{kind}");
+        }
+    }
+}

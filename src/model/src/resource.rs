@@ -32,6 +32,11 @@ impl Spec {
         Ok(Self { json: json.into(), typed: Arc::new(value) })
     }
 
+    /// A stored text that its kind cannot read. It has no typed value, and is stored again as it is.
+    pub fn unreadable(json: &str) -> Self {
+        Self { json: json.into(), typed: Arc::new(()) }
+    }
+
     /// The canonical JSON text: one object.
     pub fn json(&self) -> &str {
         &self.json

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use axum::Router;
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use axum::{Json, Router};
+use http_server::Json;
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
 use limits::{Client, LogLimit, ParsingRoom};
 use serde_json::Value;

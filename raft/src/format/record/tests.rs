@@ -60,6 +60,14 @@ fn an_unknown_kind_means_a_newer_version() {
     assert_eq!(error.to_string(), "written by a newer version (unknown resource kind MeshTeleport)");
 }
 
+#[test]
+fn a_spec_that_cannot_be_parsed_stops_no_replica() {
+    let deep = format!("{}{}", "[".repeat(1000), "]".repeat(1000));
+    let txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), Spec::unreadable(&deep));
+    let keys = Keyring::default();
+    assert_eq!(TxnRecord::of(&txn, &keys).unwrap().txn(&keys).unwrap(), txn);
+}
+
 /// The disk format: these bytes were written with format 1 and must always be readable.
 #[test]
 fn golden_bytes_of_a_delete() {

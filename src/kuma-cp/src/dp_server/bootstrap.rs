@@ -1,6 +1,6 @@
 //! `POST /bootstrap`: the configuration that `kuma-dp` needs to start Envoy.
 
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use limits::LogLimit;
+use limits::{LogLimit, Lookups};
 use model::document::Submission;
 use model::kinds::dataplane::Dataplane;
 use model::labels::WORKLOAD;
@@ -19,7 +19,6 @@ use model::{Document, Key, Resource, Violations};
 use serde_json::json;
 use store::{State as Snapshot, Store};
 use tls_files::ServedCertificate;
-use tokio::sync::Semaphore;
 use xds::bootstrap::{BootstrapDataplane, BootstrapParams, BootstrapRequest, generate};
 
 use super::server_name::{ServerNames, lacks_authority};
@@ -32,7 +31,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const DATAPLANE_LEN_MAX: usize = 256 << 10;
 
 /// Limits the threads that resolve the name of the control plane.
-static LOOKUPS: Semaphore = Semaphore::const_new(32);
+static LOOKUPS: Lookups = Lookups::at_most(32);
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
@@ -99,7 +98,7 @@ pub(super) async fn answer(
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let host = uri.authority().map_or_else(|| text(header::HOST).to_owned(), ToString::to_string);
     match service.bootstrap(host_without_port(&host), body).await {
-        Ok(made) if text(header::ACCEPT) == "application/json" => axum::Json(json!({
+        Ok(made) if text(header::ACCEPT) == "application/json" => http_server::Json(json!({
             "bootstrap": STANDARD.encode(&made.yaml),
             "kumaSidecarConfiguration": {"networking": {"address": made.address}, "metrics": {"aggregate": null}},
         }))
@@ -257,18 +256,8 @@ async fn is_ipv4_only(host: &str) -> bool {
     if host == "localhost" || host.parse::<IpAddr>().is_ok() {
         return false;
     }
-    let host = host.to_owned();
-    let lookup = async {
-        // A lookup cannot be cancelled, so its thread holds the permit.
-        let permit = LOOKUPS.acquire().await;
-        let resolve = move || {
-            let addresses: Vec<_> = (host, 0).to_socket_addrs().into_iter().flatten().collect();
-            drop(permit);
-            !addresses.is_empty() && addresses.iter().all(|address| address.is_ipv4())
-        };
-        tokio::task::spawn_blocking(resolve).await
-    };
-    matches!(tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await, Ok(Ok(true)))
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, LOOKUPS.resolve(host)).await;
+    matches!(found, Ok(Ok(addresses)) if !addresses.is_empty() && addresses.iter().all(IpAddr::is_ipv4))
 }
 
 #[cfg(test)]

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actors::ControlPlane;
+use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Query, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use axum::{Json, Router};
+use http_server::Json;
 use limits::ParsingRoom;
 use model::kinds::duration::GoDuration;
 use model::registry::MESH;

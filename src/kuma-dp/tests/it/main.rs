@@ -5,10 +5,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Stdio;
 
+use axum::Router;
 use axum::routing::post;
-use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use http_server::Json;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
@@ -34,7 +35,8 @@ async fn control_plane() -> (String, mpsc::UnboundedReceiver<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
     let (asked, requests) = mpsc::unbounded_channel();
-    let answer = async move |Json(request): Json<Value>| {
+    let answer = async move |request: String| {
+        let request: Value = serde_json::from_str(&request).unwrap();
         asked.send(request).unwrap();
         let networking = json!({"networking": {"address": "127.0.0.1"}});
         Json(json!({"bootstrap": STANDARD.encode("node: {}"), "kumaSidecarConfiguration": networking}))

@@ -62,7 +62,7 @@ async fn list(flags: &GetFlags, kind: Kind, client: &Client, now: Timestamp) -> 
     };
     let body = body.with_context(|| format!("failed to list {kind}"))?;
     let list = Page::read(&body)?;
-    let items: Vec<&str> = list.items.iter().map(|item| item.get()).collect();
+    let items = &list.items;
     let more = list
         .next_offset()
         .map(|offset| format!("Rerun command with --offset={offset} argument to retrieve more resources"));
@@ -74,14 +74,14 @@ async fn list(flags: &GetFlags, kind: Kind, client: &Client, now: Timestamp) -> 
             Ok(indent(&format!("{{\"total\":{},\"items\":[{}],\"next\":null}}", list.total, items.join(","))))
         }
         Format::Yaml => {
-            let items = documents(&items)?;
+            let items = documents(items)?;
             let list = serde_json::json!({"total": list.total, "items": items, "next": null});
             Ok(model::yaml::to_string(&list))
         }
         Format::Table => {
             let more = more.map(|more| format!("\n{more}\n")).unwrap_or_default();
             let states = if kind == ZONE { ZoneStates::fetch(client).await } else { None };
-            Ok(rows(kind, &documents(&items)?, states.as_ref(), now) + &more)
+            Ok(rows(kind, &documents(items)?, states.as_ref(), now) + &more)
         }
     }
 }

@@ -252,7 +252,10 @@ fn apply_does_and_prints_what_kuma_does() {
 
 /// A server that answers every path with one document.
 async fn canned(body: Value) -> Result<SocketAddr> {
-    serve(Router::new().fallback(move || std::future::ready(axum::Json(body.clone())))).await
+    serve(
+        Router::new().fallback(move || std::future::ready(([("content-type", "application/json")], body.to_string()))),
+    )
+    .await
 }
 
 #[test]

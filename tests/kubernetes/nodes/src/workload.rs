@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use axum::Router;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -69,7 +69,7 @@ pub(crate) async fn call(url: String, port: u16) -> Result<()> {
         }
     });
     let tell = async |State(tally): State<Arc<Mutex<Tally>>>| {
-        Json(tally.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        serde_json::json!(*tally.lock().unwrap_or_else(PoisonError::into_inner)).to_string()
     };
     listen(port, Router::new().fallback(tell).with_state(tally)).await
 }
