@@ -13,6 +13,8 @@ const OUTBOUND: &str = "KUMA_MESH_OUTBOUND";
 const INBOUND_REDIRECT: &str = "KUMA_MESH_INBOUND_REDIRECT";
 const OUTBOUND_REDIRECT: &str = "KUMA_MESH_OUTBOUND_REDIRECT";
 const DNS_PORT: u16 = 53;
+/// A port on which nothing listens. The table `nat` cannot refuse a connection in another way.
+const CLOSED_PORT: u16 = 1;
 /// Maximum length of a comment in iptables, in bytes.
 const COMMENT_LEN_MAX: usize = 254;
 
@@ -151,6 +153,12 @@ impl Maker<'_> {
         self.output(&mut self.chain("OUTPUT", &mut lines))?;
         self.inbound(&mut self.chain(INBOUND, &mut lines))?;
         self.outbound(&mut self.chain(OUTBOUND, &mut lines));
+        if !self.config.accept_routed_traffic {
+            // Envoy chooses a listener by the destination alone. For the address of a service that is an outbound.
+            let rule = format!("-p tcp -m addrtype ! --dst-type LOCAL -j REDIRECT --to-ports {CLOSED_PORT}");
+            let comment = "refuse inbound TCP traffic for addresses of other machines";
+            self.chain(INBOUND_REDIRECT, &mut lines).append(&rule, comment);
+        }
         let redirect = &self.config.redirect;
         for (chain, port) in [(INBOUND_REDIRECT, redirect.inbound.port), (OUTBOUND_REDIRECT, redirect.outbound.port)] {
             let rule = format!("-p tcp -j REDIRECT --to-ports {port}");

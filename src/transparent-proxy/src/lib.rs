@@ -59,6 +59,10 @@ pub struct TproxySettings {
     /// Drop packets that conntrack calls invalid.
     #[serde(deserialize_with = "parsed", skip_serializing_if = "is_false")]
     pub drop_invalid_packets: bool,
+    /// Pass inbound connections for addresses of other machines to the proxy, as Kuma does. A neighbour can then call
+    /// services with the identity of the proxy.
+    #[serde(deserialize_with = "parsed", skip_serializing_if = "is_false")]
+    pub accept_routed_traffic: bool,
     /// Log lines of iptables.
     #[serde(skip_serializing_if = "LogConfig::is_off")]
     pub log: LogConfig,
@@ -244,6 +248,7 @@ pub fn defaults() -> Value {
                 "resolvConfigPath": "/etc/resolv.conf"},
             "vnet": {"networks": []},
         },
+        "acceptRoutedTraffic": false,
         "dropInvalidPackets": false, "log": {"enabled": false, "level": 7}, "wait": 5, "waitInterval": 0,
         "retry": {"maxRetries": 4, "sleepBetweenRetries": "2s"}, "storeFirewalld": false,
         "iptablesExecutables": {}, "comments": {"disabled": false}, "verbose": false, "dryRun": false, "cniMode": false,

@@ -84,6 +84,16 @@ fn rules_without_comments_are_the_bare_ones() {
 }
 
 #[test]
+fn a_neighbour_does_not_reach_outbounds_by_a_route() {
+    let config = settled("--disable-comments", &[], &[]).unwrap();
+    for family in [Family::V4, Family::V6] {
+        let text = rules(&config, &machine(&[]), family).unwrap();
+        let first = text.lines().find_map(|line| line.strip_prefix("-A KUMA_MESH_INBOUND_REDIRECT "));
+        assert_eq!(first, Some("-p tcp -m addrtype ! --dst-type LOCAL -j REDIRECT --to-ports 1"));
+    }
+}
+
+#[test]
 fn the_machine_is_read() {
     let users = "root:x:0:0::/:/bin/sh\nkuma-dp:x:5678:5678::/:/bin/false\n";
     assert_eq!(find_user(users, "kuma-dp").as_deref(), Some("5678"));

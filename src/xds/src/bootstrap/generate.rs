@@ -32,14 +32,7 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
             "name": "kuma",
             "staticLayer": {"re2.max_program_size.error_level": 4_294_967_295_u32, "re2.max_program_size.warn_level": 1000},
         }]},
-        "statsConfig": {"statsTags": [
-            {"tagName": "name", "regex": r"^grpc\.((.+)\.)"},
-            {"tagName": "status", "regex": r"^grpc.*streams_closed(_([0-9]+))"},
-            {"tagName": "worker", "regex": r"(worker_([0-9]+)\.)"},
-            // Kuma's expression has no `^`. It matches the same, but Envoy then tries it from each character of the name
-            // of each statistic, which is most of the time that a new or changed cluster takes.
-            {"tagName": "listener", "regex": r"^((.+?)\.)rbac\."},
-        ]},
+        "statsConfig": {"statsTags": stats_tags()},
         "staticResources": {
             "secrets": [validation_secret(params)],
             "clusters": clusters(request, params),
@@ -58,6 +51,20 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
         bootstrap["hdsConfig"] = api_config("GRPC", &grpc);
     }
     bootstrap
+}
+
+/// The tags of statistics, as Kuma defines them, but limited to the statistics that have them.
+///
+/// Envoy tries each expression on each statistic of a new or changed cluster, which was most of the time that a change took.
+/// It skips only expressions that begin with `^`, another first word, and `\.` or `(?=\.)`.
+fn stats_tags() -> Vec<Value> {
+    let tag = |name, regex: &str| json!({"tagName": name, "regex": regex});
+    let mut tags = vec![tag("name", r"^grpc\.((.+)\.)"), tag("status", r"^grpc\..*streams_closed(_([0-9]+))")];
+    for word in ["listener", "listener_manager", "server", "thread_local_cluster_manager"] {
+        tags.push(tag("worker", &format!(r"^{word}\..*?(worker_([0-9]+)\.)")));
+    }
+    tags.push(tag("listener", r"^(?!cluster\.)((.+?)\.)rbac\."));
+    tags
 }
 
 /// Envoy's admin interface.

@@ -32,8 +32,9 @@ pub fn generate<'a>(
     if services.is_empty() {
         return set;
     }
-    let all = services.iter().any(|service| service == "*");
-    let wanted = |service: Option<&str>| all || service.is_some_and(|s| services.iter().any(|w| w == s));
+    let services: BTreeSet<_> = services.iter().map(String::as_str).collect();
+    let all = services.contains("*");
+    let wanted = |service: Option<&str>| all || service.is_some_and(|s| services.contains(s));
     for peer in peers {
         if wanted(peer.service) && !taken.contains(&(peer.address, peer.port)) {
             set.add_listener(listener(peer.address, peer.port));

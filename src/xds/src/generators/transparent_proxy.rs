@@ -76,6 +76,26 @@ pub fn generate(inputs: &TransparentProxyInputs) -> ResourceSet {
     set
 }
 
+/// Has each passthrough listener close connections whose destination is its own port. It would connect to itself for them,
+/// again and again. This comes after the policies, which replace filter chains.
+pub fn prevent_loops(inputs: &TransparentProxyInputs, set: &mut ResourceSet) {
+    let port_of = |chain: &Chain| Some(chain.chain.filter_chain_match.as_ref()?.destination_port?.value);
+    let outbound = [4, 6].map(|version| (passthrough_outbound(version), inputs.redirect_port_outbound));
+    let inbound = [4, 6].map(|version| (passthrough_inbound(version), inputs.redirect_port_inbound));
+    for (name, port) in outbound.into_iter().chain(inbound).filter(|(_, port)| *port > 0) {
+        let Some(ListenerResource { chains, .. }) = set.listeners.get_mut(&name) else { continue };
+        let has_chain_for = |port| chains.iter().any(|chain| port_of(chain) == port);
+        if has_chain_for(None) && !has_chain_for(Some(port.into())) {
+            chains.push(chain_for_port(port, Vec::new()));
+        }
+    }
+}
+
+fn chain_for_port(port: u16, filters: Vec<NetworkFilter>) -> Chain {
+    let matched = FilterChainMatch { destination_port: Some(UInt32Value { value: port.into() }), ..Default::default() };
+    Chain { chain: FilterChain { filter_chain_match: Some(matched), ..Default::default() }, filters }
+}
+
 fn no_destination_cluster() -> Cluster {
     Cluster {
         name: NO_DESTINATION_INBOUND.to_owned(),
@@ -114,16 +134,7 @@ pub fn inbound_listener(
         None => vec![Chain::of(to(&name))],
         Some(ports) => ports
             .iter()
-            .map(|&port| Chain {
-                chain: FilterChain {
-                    filter_chain_match: Some(FilterChainMatch {
-                        destination_port: Some(UInt32Value { value: u32::from(port) }),
-                        ..Default::default()
-                    }),
-                    ..Default::default()
-                },
-                filters: to(if is_closed(port) { NO_DESTINATION_INBOUND } else { &name }),
-            })
+            .map(|&port| chain_for_port(port, to(if is_closed(port) { NO_DESTINATION_INBOUND } else { &name })))
             .collect(),
     };
     let message = Listener {
@@ -136,4 +147,26 @@ pub fn inbound_listener(
         ..Default::default()
     };
     ListenerResource::new(Origin::Transparent, Protocol::Tcp, message, chains)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_passthrough_does_not_connect_to_itself() {
+        let inputs = TransparentProxyInputs {
+            redirect_port_inbound: 15006,
+            redirect_port_outbound: 15001,
+            ipv6: true,
+            reuse_port: false,
+            strict_inbound_ports: None,
+        };
+        let mut set = generate(&inputs);
+        prevent_loops(&inputs, &mut set);
+        let closing =
+            set.listeners.values().flat_map(|listener| &listener.chains).filter(|chain| chain.filters.is_empty());
+        let ports = closing.filter_map(|chain| Some(chain.chain.filter_chain_match.as_ref()?.destination_port?.value));
+        assert_eq!(ports.collect::<Vec<_>>(), [15006, 15006, 15001, 15001]);
+    }
 }

@@ -3,6 +3,7 @@
 use super::context::ProxyContext;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
+use crate::generators::transparent_proxy;
 use crate::policies::{self, Part, PolicyFaults};
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
@@ -13,6 +14,9 @@ impl ProxyContext<'_> {
         let mut found = PolicyFaults::default();
         policies::apply(part, &self.rules, &self.traits(), set, &mut found);
         faults.extend(found.0);
+        if let Some(inputs) = self.passthrough.as_ref().filter(|_| part == Part::Base) {
+            transparent_proxy::prevent_loops(inputs, set);
+        }
     }
 
     /// Removes resources that Envoy would reject. A cluster without endpoints, or endpoints without a

@@ -36,10 +36,21 @@ fn each_child(value: &mut Value, edit: fn(&mut Value)) {
     }
 }
 
-/// The golden file of a bootstrap: one expression is anchored, because Envoy needs much less time for it then.
+/// The golden file of a bootstrap: the expressions for tags say where they apply, because Envoy is much faster then.
 pub(crate) fn bootstrap(mut golden: Value) -> Value {
-    let regex = &mut golden["statsConfig"]["statsTags"][3]["regex"];
-    *regex = json!(format!("^{}", regex.as_str().unwrap_or_default()));
+    let limited = |tag: &Value| {
+        let regex = tag["regex"].as_str().unwrap_or_default();
+        let words = ["listener", "listener_manager", "server", "thread_local_cluster_manager"];
+        let regexes = match tag["tagName"].as_str() {
+            Some("status") => vec![regex.replace("^grpc", r"^grpc\.")],
+            Some("worker") => words.map(|word| format!(r"^{word}\..*?{regex}")).to_vec(),
+            Some("listener") => vec![format!(r"^(?!cluster\.){regex}")],
+            _ => vec![regex.to_owned()],
+        };
+        regexes.into_iter().map(|regex| json!({"tagName": tag["tagName"], "regex": regex})).collect::<Vec<_>>()
+    };
+    let tags = &mut golden["statsConfig"]["statsTags"];
+    *tags = tags.as_array().into_iter().flatten().flat_map(limited).collect();
     golden
 }
 
@@ -68,10 +79,22 @@ fn edit(value: &mut Value) {
         application_tls(&mut value["filters"][0]);
     } else if value["op"] == "remove" {
         former_timeout(value);
+    } else if has("useOriginalDst") {
+        without_loop(value);
     } else if value["tableSize"] == "27" {
         value["tableSize"] = json!("29");
     }
     each_child(value, edit);
+}
+
+/// A passthrough listener for all ports closes connections to its own.
+fn without_loop(listener: &mut Value) {
+    let port = listener["address"]["socketAddress"]["portValue"].clone();
+    if let Some(chains) = listener["filterChains"].as_array_mut()
+        && chains.iter().any(|chain| chain["filterChainMatch"]["destinationPort"].is_null())
+    {
+        chains.push(json!({"filterChainMatch": {"destinationPort": port}}));
+    }
 }
 
 /// Workloads are served HTTP/1.0 and upgrades, and inbounds leave it to callers how long requests take.

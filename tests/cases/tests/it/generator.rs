@@ -137,7 +137,13 @@ fn transparent_case(case: &str, golden: &Path) -> Result<(), String> {
         reuse_port: false,
         strict_inbound_ports: ["06", "10"].contains(&case).then(|| BTreeSet::from([8080])),
     };
-    holds(transparent_proxy::generate(&inputs), golden)
+    holds(passthrough_resources(&inputs), golden)
+}
+
+fn passthrough_resources(inputs: &transparent_proxy::TransparentProxyInputs) -> ResourceSet {
+    let mut set = transparent_proxy::generate(inputs);
+    transparent_proxy::prevent_loops(inputs, &mut set);
+    set
 }
 
 fn kri(kind: model::Kind, zone: &str, name: &str, section: &str) -> Kri {
@@ -231,7 +237,7 @@ fn profile_case(case: &str, golden: &Path) -> Result<(), String> {
         strict_inbound_ports: None,
     };
     if is_transparent {
-        set.append(transparent_proxy::generate(&passthrough));
+        set.append(passthrough_resources(&passthrough));
     }
     let internal = InternalAddresses::parse(&["10.8.0.0/16"]);
     let labels = BTreeMap::new();
