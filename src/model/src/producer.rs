@@ -3,18 +3,18 @@
 //! They apply to proxies in namespaces and zones where their author has no rights. So they must not tell him anything of
 //! these proxies and their machines but the calls to his service, and must not let him make calls in their name.
 
-use std::time::Duration;
+mod fields;
+mod footprint;
+
+pub use footprint::{Footprint, TooLarge};
 
 use serde_json::Value;
 
+use self::fields::INTERVAL_MIN;
 use crate::descriptor::Kind;
 use crate::envoy::format::operator_beyond_call;
 use crate::envoy::size::{COUNTED, expanded_len};
-use crate::kinds::duration::GoDuration;
-use crate::labels::{DISPLAY_NAME, NAMESPACE};
-use crate::registry::{
-    MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY,
-};
+use crate::labels::NAMESPACE;
 use crate::resource::{Resource, Spec};
 use crate::violation::Violations;
 
@@ -26,40 +26,8 @@ const OPERATORS_MAX: u64 = 48;
 const MIRRORS_MAX: u64 = 4;
 const LIST_LEN_MAX: u64 = 64;
 
-/// The shortest interval at which it may have clients do something.
-const INTERVAL_MIN: Duration = Duration::from_millis(500);
-
-/// The fields of `to[].default` with which a client would open a file or an address, send any bytes, or use memory and
-/// time without bounds.
-const LIMITS: [(Kind, &str, Limit); 13] = [
-    (MESH_ACCESS_LOG, "backends", Limit::Collectors),
-    (MESH_CIRCUIT_BREAKER, "outlierDetection.interval", Limit::Interval),
-    (MESH_HEALTH_CHECK, "eventLogPath", Limit::Absent),
-    (MESH_HEALTH_CHECK, "tcp.send", Limit::Absent),
-    (MESH_HEALTH_CHECK, "interval", Limit::Interval),
-    (MESH_HEALTH_CHECK, "noTrafficInterval", Limit::Interval),
-    (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.leastRequest.choiceCount", Limit::AtMost(100)),
-    (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.ringHash.minRingSize", Limit::AtMost(16_384)),
-    (MESH_LOAD_BALANCING_STRATEGY, "loadBalancer.maglev.tableSize", Limit::AtMost(65_537)),
-    (MESH_RETRY, "http.hostSelectionMaxAttempts", Limit::AtMost(100)),
-    (MESH_RETRY, "http.numRetries", Limit::AtMost(100)),
-    (MESH_RETRY, "grpc.numRetries", Limit::AtMost(100)),
-    (MESH_RETRY, "tcp.maxConnectAttempt", Limit::AtMost(100)),
-];
-
-/// What a field may be.
-#[derive(Clone, Copy)]
-enum Limit {
-    Absent,
-    AtMost(u64),
-    /// At least [`INTERVAL_MIN`].
-    Interval,
-    /// Backends that belong to the operator.
-    Collectors,
-}
-
 /// What would have to be different for clients in other namespaces.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Confinement {
     /// It logs calls to files or addresses that its author chooses.
     #[error("calls can be logged only to backends of type OpenTelemetry")]
@@ -73,13 +41,13 @@ pub enum Confinement {
     Large,
     /// This field is set.
     #[error("{0} must not be set")]
-    Set(&'static str),
+    Set(String),
     /// This field is above its maximum.
     #[error("{0} must be at most {1}")]
-    Above(&'static str, u64),
+    Above(String, u64),
     /// This interval is too short.
     #[error("{0} must be at least {INTERVAL_MIN:?}")]
-    Often(&'static str),
+    Often(String),
 }
 
 /// The texts of a policy in which Envoy would replace a command operator by something that is not of the call.
@@ -103,29 +71,23 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
     if expanded_len(&spec) > LEN_MAX {
         return Some(Confinement::Large);
     }
-    if has_foreign_backend(&spec, namespace) {
-        return Some(Confinement::Backends);
-    }
     spec["to"].as_array()?.iter().find_map(|item| {
-        let mut limits = LIMITS.iter().filter(|(of, ..)| *of == kind);
-        let exceeded = limits.find_map(|(_, field, limit)| {
-            let given = field.split('.').try_fold(&item["default"], |parent, name| parent.get(name))?;
-            limit.exceeded(field, given)
-        });
-        let mut with_conf = item["rules"].as_array().into_iter().flatten().chain([item]);
-        exceeded.or_else(|| with_conf.find_map(|rule| costly_call(&rule["default"])))
+        let mut confs = item["rules"].as_array().into_iter().flatten().chain([item]).map(|rule| &rule["default"]);
+        confs.find_map(|conf| fields::check(kind, conf, namespace).or_else(|| costly_call(conf)))
     })
 }
 
 /// What makes one call with this configuration too costly.
-fn costly_call(conf: &Value) -> Option<Confinement> {
+pub fn costly_call(conf: &Value) -> Option<Confinement> {
     let mirrors = conf["filters"].as_array().into_iter().flatten().filter(|filter| filter["type"] == "RequestMirror");
     let counts = [
         ("the number of command operators of a rule", conf.to_string().matches('%').count() / 2, OPERATORS_MAX),
         ("the number of mirrors of a rule", mirrors.count(), MIRRORS_MAX),
         ("the length of a list", longest_list(conf), LIST_LEN_MAX),
     ];
-    counts.into_iter().find_map(|(what, count, most)| (count as u64 > most).then_some(Confinement::Above(what, most)))
+    counts
+        .into_iter()
+        .find_map(|(what, count, most)| (count as u64 > most).then(|| Confinement::Above(what.to_owned(), most)))
 }
 
 fn longest_list(value: &Value) -> usize {
@@ -134,41 +96,6 @@ fn longest_list(value: &Value) -> usize {
         Value::Array(items) => items.iter().map(longest_list).fold(items.len(), usize::max),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
     }
-}
-
-impl Limit {
-    fn exceeded(self, field: &'static str, given: &Value) -> Option<Confinement> {
-        match self {
-            Self::Absent => Some(Confinement::Set(field)),
-            Self::AtMost(most) => (given.as_u64()? > most).then_some(Confinement::Above(field, most)),
-            Self::Interval => {
-                let interval = given.as_str()?.parse::<GoDuration>().ok()?.to_std();
-                (interval < INTERVAL_MIN).then_some(Confinement::Often(field))
-            }
-            Self::Collectors => {
-                given.as_array()?.iter().any(|backend| backend["type"] != "OpenTelemetry").then_some(Confinement::Logs)
-            }
-        }
-    }
-}
-
-fn has_foreign_backend(value: &Value, namespace: &str) -> bool {
-    match value {
-        Value::Object(fields) => fields.iter().any(|(name, field)| match (name.as_str(), field) {
-            ("backendRef", backend) => is_foreign(backend, namespace),
-            ("backendRefs", Value::Array(backends)) => backends.iter().any(|backend| is_foreign(backend, namespace)),
-            (_, field) => has_foreign_backend(field, namespace),
-        }),
-        Value::Array(items) => items.iter().any(|item| has_foreign_backend(item, namespace)),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
-    }
-}
-
-fn is_foreign(backend: &Value, namespace: &str) -> bool {
-    let label = |key| backend["labels"][key].as_str().filter(|value| !value.is_empty());
-    // A name without a namespace means the namespace of the policy. Other labels select in all of them.
-    let is_own = label(NAMESPACE).map_or(label(DISPLAY_NAME).is_some(), |named| named == namespace);
-    !(backend["kind"] == "MeshOpenTelemetryBackend" || backend["kind"] == "MeshService" && is_own)
 }
 
 fn value(spec: &Spec) -> Option<Value> {
@@ -209,26 +136,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    /// Decoding drops unknown fields, so this also finds a field that is misspelled in the table.
-    #[test]
-    fn a_producer_does_not_burden_the_machines_of_clients_elsewhere() {
-        for (kind, field, limit) in LIMITS {
-            let (allowed, beyond) = match limit {
-                Limit::Absent => (Value::Null, json!("YQ==")),
-                Limit::AtMost(most) => (json!(most), json!(most + 1)),
-                Limit::Interval => (json!("500ms"), json!("499ms")),
-                Limit::Collectors => (json!([{"type": "OpenTelemetry"}]), json!([{"type": "File"}])),
-            };
-            let is_confined = |given| {
-                let mut conf = json!({"loadBalancer": {"type": "Random"}});
-                *field.split('.').fold(&mut conf, |parent, name| &mut parent[name]) = given;
-                let spec = (kind.codec.decode)(json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]}));
-                confinement(kind, &spec.unwrap(), "shop").is_some()
-            };
-            assert_eq!([allowed, beyond].map(is_confined), [false, true], "{kind} {field}");
-        }
-    }
+    use crate::labels::DISPLAY_NAME;
 
     #[test]
     fn a_producer_does_not_make_a_call_costly() {

@@ -74,7 +74,10 @@ impl PolicyTarget {
 
     /// The port that a policy refers to: by name, or by number if the port has no name.
     pub fn port_of_policy(&self, section: &str) -> Option<&ServicePort> {
-        self.ports.iter().find(|port| *port.section() == *section)
+        let number = section.parse().ok();
+        self.ports
+            .iter()
+            .find(|port| if port.name.is_empty() { Some(port.number) == number } else { *port.name == *section })
     }
 
     /// The port that a backend refers to. Unlike a policy, a backend may use the number of a named port,
@@ -84,7 +87,10 @@ impl PolicyTarget {
         match self.ports.as_slice() {
             [only] if section.is_empty() || self.resource.key.kind == registry::MESH_EXTERNAL_SERVICE => Some(only),
             _ if section.is_empty() => None,
-            ports => ports.iter().find(|port| *port.name == *section || port.number.to_string() == section),
+            ports => {
+                let number = section.parse().ok();
+                ports.iter().find(|port| *port.name == *section || Some(port.number) == number)
+            }
         }
     }
 }

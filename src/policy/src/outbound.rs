@@ -1,10 +1,13 @@
 //! Rules for outgoing traffic.
 
+mod authors;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::target_ref::{RefKind, TargetRef};
-use model::{Labels, Resource, registry};
+use model::producer::TooLarge;
+use model::{Key, Labels, Resource, registry};
 use serde_json::Value;
 
 use crate::conf::Conf;
@@ -43,46 +46,45 @@ impl ResourceRule {
         all.extend(items(other));
         all.sort_by_key(|(rank, _)| *rank);
         all.dedup_by_key(|(rank, _)| *rank);
-        let (ranks, origin): (Vec<_>, Vec<_>) = all.into_iter().unzip();
-        let confs = origin.iter().filter_map(|item| Some(&item.policy.spec.to.get(item.rule_index)?.conf));
-        Self {
-            resource: Arc::clone(&self.resource),
-            section: Arc::clone(&self.section),
-            conf: Conf::new(merge(Strategy::Patch, confs)),
-            origin_by_matches: BTreeMap::new(),
-            ranks,
-            origin,
-        }
+        build(Strategy::Patch, &self.resource, Arc::clone(&self.section), all)
     }
 }
 
 /// Rules by destination. A destination that no policy refers to has no rule of its own.
 #[derive(Debug, Default)]
-pub struct ResourceRules(BTreeMap<Kri, Arc<ResourceRule>>);
+pub struct ResourceRules {
+    rules: BTreeMap<Kri, Arc<ResourceRule>>,
+    left_out: BTreeMap<Key, TooLarge>,
+}
 
 impl ResourceRules {
     pub fn iter(&self) -> impl Iterator<Item = (&Kri, &Arc<ResourceRule>)> {
-        self.0.iter()
+        self.rules.iter()
     }
 
-    /// Whether there are no rules.
+    /// Whether there are no rules, and none were left out.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.rules.is_empty() && self.left_out.is_empty()
+    }
+
+    /// Policies with an item that is too large for one of its destinations.
+    pub fn left_out(&self) -> &BTreeMap<Key, TooLarge> {
+        &self.left_out
     }
 
     /// The rule with exactly this identifier.
     pub fn get(&self, kri: &Kri) -> Option<&Arc<ResourceRule>> {
-        self.0.get(kri)
+        self.rules.get(kri)
     }
 
     /// The rule for a destination: its own, else the one without the section, else the rule of the mesh.
     /// Only the first one is used; nothing is merged.
     pub fn compute(&self, kri: &Kri) -> Option<&Arc<ResourceRule>> {
-        let exact = self.0.get(kri);
+        let exact = self.rules.get(kri);
         if exact.is_some() || !(kri.kind.is_destination || kri.kind == registry::MESH_HTTP_ROUTE) {
             return exact;
         }
-        self.0.get(&kri.with_section("")).or_else(|| self.0.get(&Kri::mesh(&kri.mesh)))
+        self.rules.get(&kri.with_section("")).or_else(|| self.rules.get(&Kri::mesh(&kri.mesh)))
     }
 
     /// The rule for an Envoy resource that leads to a destination: the first that sets anything, of the
@@ -102,7 +104,7 @@ impl ResourceRules {
     /// The rule with this identifier, or without its section, that sets anything.
     fn own(&self, kri: &Kri) -> Option<&Arc<ResourceRule>> {
         let set = |rule: &&Arc<ResourceRule>| !rule.conf.is_empty();
-        self.0.get(kri).filter(set).or_else(|| self.0.get(&kri.with_section("")).filter(set))
+        self.rules.get(kri).filter(set).or_else(|| self.rules.get(&kri.with_section("")).filter(set))
     }
 }
 
@@ -139,13 +141,21 @@ impl ResolvedSet {
             }
             named.add(*entry, resolved);
         }
-        let mut rules = BTreeMap::new();
-        match destinations.mesh() {
-            Some(mesh) if !named.mesh.is_empty() => {
-                let rule = build(set, Arc::clone(mesh), "".into(), &named.mesh);
-                rules.insert(Kri::mesh(&mesh.key.name), Arc::new(rule));
+        let mut made = ResourceRules::default();
+        let mut add = |kri: Kri, resource, ports, entries: &[(Rank, ToEntry)]| {
+            let item = |(rank, entry): &(Rank, ToEntry)| {
+                let policy = Arc::clone(set.policies().get(entry.policy as usize)?);
+                Some((*rank, RuleOrigin { policy, rule_index: entry.item as usize }))
+            };
+            let mut items = entries.iter().filter_map(item).collect();
+            authors::limit(&mut items, ports, &mut made.left_out);
+            if !items.is_empty() {
+                let rule = build(strategy(set.kind()), resource, Arc::clone(&kri.section), items);
+                made.rules.insert(kri, Arc::new(rule));
             }
-            Some(_) => {}
+        };
+        match destinations.mesh() {
+            Some(mesh) => add(Kri::mesh(&mesh.key.name), mesh, 0, &named.mesh),
             None => named.mesh.clear(),
         }
         for (destination, entries) in named.destinations.values() {
@@ -155,12 +165,10 @@ impl ResolvedSet {
                 let mut relevant: Vec<_> =
                     own.map(|(rank, _, entry)| (*rank, *entry)).chain(named.mesh.iter().copied()).collect();
                 relevant.sort_by_key(|(rank, _)| *rank);
-                let kri = destination.kri.with_section(&section);
-                let rule = build(set, Arc::clone(&destination.resource), section, &relevant);
-                rules.insert(kri, Arc::new(rule));
+                add(destination.kri.with_section(&section), &destination.resource, destination.ports.len(), &relevant);
             }
         }
-        ResourceRules(rules)
+        made
     }
 }
 
@@ -225,26 +233,20 @@ fn wanted_labels(policy: &Policy, target: &TargetRef) -> Labels {
     labels
 }
 
-fn build(set: &PolicySet, resource: Arc<Resource>, section: Arc<str>, entries: &[(Rank, ToEntry)]) -> ResourceRule {
-    let strategy = strategy(set.kind());
-    let items = || {
-        entries.iter().filter_map(|(rank, entry)| {
-            let policy = set.policies().get(entry.policy as usize)?;
-            Some((*rank, policy, entry.item as usize, &policy.spec.to.get(entry.item as usize)?.conf))
-        })
-    };
-    let conf = Conf::new(merge(strategy, items().map(|(_, _, _, conf)| conf)));
-    let (mut origin, mut ranks): (Vec<RuleOrigin>, Vec<Rank>) = (Vec::new(), Vec::new());
+fn build(
+    strategy: Strategy,
+    resource: &Arc<Resource>,
+    section: Arc<str>,
+    items: Vec<(Rank, RuleOrigin)>,
+) -> ResourceRule {
+    let (ranks, origin): (Vec<_>, Vec<_>) = items.into_iter().unzip();
+    let confs = authors::confs(&origin);
+    let conf = Conf::new(merge(strategy, confs.iter().map(AsRef::as_ref)));
     let mut origin_by_matches = BTreeMap::new();
-    for (rank, policy, rule_index, conf) in items() {
-        let contribution = RuleOrigin { policy: Arc::clone(policy), rule_index };
-        if strategy == Strategy::RulesByMatches {
-            for rule in conf.get("rules").and_then(Value::as_array).into_iter().flatten() {
-                origin_by_matches.insert(matches_hash(&rule["matches"]), contribution.clone());
-            }
+    for (item, conf) in origin.iter().zip(confs).filter(|_| strategy == Strategy::RulesByMatches) {
+        for rule in conf.get("rules").and_then(Value::as_array).into_iter().flatten() {
+            origin_by_matches.insert(matches_hash(&rule["matches"]), item.clone());
         }
-        origin.push(contribution);
-        ranks.push(rank);
     }
-    ResourceRule { resource, section, conf, origin, origin_by_matches, ranks }
+    ResourceRule { resource: Arc::clone(resource), section, conf, origin, origin_by_matches, ranks }
 }

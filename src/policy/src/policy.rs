@@ -4,6 +4,8 @@ use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
 use model::kinds::target_ref::RefKind;
+use model::labels::HTTP_ROUTE_OWNER;
+use model::producer::Footprint;
 use model::{Key, Resource, producer, registry};
 
 use crate::policy_spec::{PolicySpec, PolicySpecError};
@@ -71,6 +73,8 @@ pub struct Policy {
     pub role: PolicyRole,
     /// Whether it would disclose something of the selected proxies to a producer, so that it applies only to his own.
     pub is_confined: bool,
+    /// What each item of `to` needs in Envoy. Empty for policies of the operator, which have no limits.
+    pub(crate) footprints: Vec<Footprint>,
     /// Whether it is only evaluated and never applied (label `kuma.io/effect: shadow`).
     pub shadow: bool,
 }
@@ -101,7 +105,10 @@ impl Policy {
 
     fn with_spec(resource: &Arc<Resource>, spec: PolicySpec) -> Self {
         let role = PolicyRole::of(resource);
+        let is_limited = role != PolicyRole::System || resource.label(HTTP_ROUTE_OWNER).is_some();
+        let limited = spec.to.iter().filter(|_| is_limited);
         Self {
+            footprints: limited.map(|item| Footprint::of(resource.key.kind, &item.conf)).collect(),
             spec,
             kri: Kri::of(resource),
             origin: PolicyOrigin::of(resource),
@@ -110,6 +117,21 @@ impl Policy {
             shadow: resource.label("kuma.io/effect") == Some("shadow"),
             resource: Arc::clone(resource),
         }
+    }
+
+    /// Zone and namespace of its author; `None` for the operator.
+    pub(crate) fn author(&self) -> Option<(&str, &str)> {
+        let namespace = match self.role {
+            PolicyRole::System => self.resource.label(HTTP_ROUTE_OWNER)?.split('_').next()?,
+            PolicyRole::Producer | PolicyRole::Consumer | PolicyRole::WorkloadOwner => &self.kri.namespace,
+        };
+        Some((&self.kri.zone, namespace))
+    }
+
+    /// Whether the owner of a service wrote it for all clients, also as an HTTPRoute.
+    pub(crate) fn is_of_producer(&self) -> bool {
+        let is_of_http_route = self.role == PolicyRole::System && self.author().is_some();
+        self.role == PolicyRole::Producer || is_of_http_route && self.spec.target_ref.kind == RefKind::Mesh
     }
 
     /// The name for the last comparison between equal policies.

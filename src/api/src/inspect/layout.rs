@@ -1,12 +1,13 @@
 //! `_layout`: the inbounds and outbounds of a proxy, and the names of their Envoy resources.
 
+use std::collections::BTreeMap;
+
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_identity::MeshIdentityStatus;
-use model::{Kri, registry};
-use policy::target_ref::includes;
+use model::registry;
 use serde_json::{Map, Value, json};
-use xds::view::{BackendSelector, Destination, Port};
+use xds::view::{Destination, Port};
 
 use super::dataplane_view::DataplaneView;
 use crate::request::call::Call;
@@ -76,29 +77,22 @@ fn listeners(view: &DataplaneView) -> Value {
 
 /// The ports of all destinations that the proxy can call, by identifier.
 fn outbounds(view: &DataplaneView) -> Value {
-    let mut ports: Vec<(Kri, &Port)> = Vec::new();
-    for destination in view.mesh.destinations() {
-        let reached = destination.ports.iter().filter(|port| reaches(view, destination, port));
-        ports.extend(reached.map(|port| (destination.port_kri(port), port)));
+    let mut shown = BTreeMap::new();
+    let mut show = |destination: &Destination, ports: &[Port]| {
+        shown.extend(ports.iter().map(|port| (destination.port_kri(port).to_string(), port.clone())));
+    };
+    let reach = &view.entry.reach;
+    if reach.all && reach.refs.is_empty() {
+        view.mesh.destinations().for_each(|destination| show(destination, &destination.ports));
     }
-    let mut shown: Vec<_> = ports.into_iter().map(|(kri, port)| (kri.to_string(), port)).collect();
-    shown.sort_by(|(a, _), (b, _)| a.cmp(b));
+    for reference in &reach.refs {
+        let selected = view.mesh.policies().destinations().select(reference.kind, &reference.labels);
+        for destination in selected.iter().filter_map(|found| view.mesh.destination(&found.kri)) {
+            show(destination, reference.ports(destination));
+        }
+    }
     let shown = shown.into_iter().map(|(kri, port)| {
         json!({ "kri": kri, "port": port.number, "protocol": port.protocol.as_str(), "proxyResourceName": kri })
     });
     shown.collect()
-}
-
-/// Whether the proxy lists this port in its outbounds or reachable backends, or lists none.
-fn reaches(view: &DataplaneView, destination: &Destination, port: &Port) -> bool {
-    let reach = &view.entry.reach;
-    if reach.all && reach.refs.is_empty() {
-        return true;
-    }
-    reach.refs.iter().any(|BackendSelector { kind, labels, section }| {
-        let wanted = section.as_deref();
-        *kind == destination.key.kind
-            && includes(&destination.labels, labels)
-            && wanted.is_none_or(|section| destination.port(section) == Some(port))
-    })
 }

@@ -47,7 +47,7 @@ fn a_server_name_breaks_ties_between_identities() {
 #[test]
 fn a_producer_has_no_say_about_inbounds_of_other_namespaces() {
     let spec = json!({"targetRef": {"kind": "Mesh"}, "rules": [{"default": {"a": 1}}],
-        "to": [{"targetRef": {"kind": "MeshService", "labels": {"kuma.io/display-name": "x"}}, "default": {"a": 1}}]});
+        "to": [{"targetRef": {"kind": "MeshService", "labels": {"kuma.io/display-name": "x"}}, "default": {}}]});
     let policy = timeout("t", &["role=producer", "ns=a"], spec);
     for (namespace, is_own) in [("ns=a", true), ("ns=b", false)] {
         let rules = rules(&[Arc::clone(&policy)], &[], &web(&[namespace]));

@@ -1,5 +1,6 @@
 //! Matching and merging, from resources to rules.
 
+mod authors;
 mod backends;
 mod fixtures;
 mod inbound;

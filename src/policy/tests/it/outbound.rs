@@ -59,31 +59,36 @@ fn the_precedence_of_the_policy_comes_before_that_of_its_items() {
         timeout(
             "aaa",
             &["origin=global"],
-            to(json!([{"targetRef": {"kind": "Mesh"}, "default": {"connect": "11s", "request": "12s"}}])),
+            to(json!([{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "11s", "idleTimeout": "12s"}}])),
         ),
         timeout(
             "bbb",
             &["origin=zone"],
-            to(json!([{"targetRef": {"kind": "Mesh"}, "default": {"connect": "111s", "request": "112s"}}])),
+            to(
+                json!([{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "111s", "idleTimeout": "112s"}}]),
+            ),
         ),
         timeout(
             "ccc",
             &["origin=zone", "role=producer"],
-            to(json!([{"targetRef": backend(), "default": {"connect": "211s", "request": "212s"}}])),
+            to(json!([{"targetRef": backend(), "default": {"connectionTimeout": "211s", "idleTimeout": "212s"}}])),
         ),
         timeout(
             "ddd",
             &["role=consumer", "ns=a"],
             json!({"targetRef": {"kind": "Dataplane"},
-            "to": [{"targetRef": {"kind": "Mesh"}, "default": {"connect": "311s", "idle": "300s"}}]}),
+            "to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "311s", "other": "300s"}}]}),
         ),
     ];
     let rules = rules(&policies, &[service("backend", &[])], &web(&["ns=a"]));
     assert_eq!(
         computed(&rules, "kri_msvc_m___backend_"),
-        Some(json!({"connect": "311s", "idle": "300s", "request": "212s"}))
+        Some(json!({"connectionTimeout": "311s", "other": "300s", "idleTimeout": "212s"}))
     );
-    assert_eq!(computed(&rules, "kri_m____m_"), Some(json!({"connect": "311s", "idle": "300s", "request": "112s"})));
+    assert_eq!(
+        computed(&rules, "kri_m____m_"),
+        Some(json!({"connectionTimeout": "311s", "other": "300s", "idleTimeout": "112s"}))
+    );
 }
 
 #[test]

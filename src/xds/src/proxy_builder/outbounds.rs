@@ -115,6 +115,10 @@ impl ProxyContext<'_> {
             part.faults.extend(resources.faults.iter().cloned());
             part._kept.push(resources);
         }
+        for (key, why) in self.rules.values().flat_map(|rules| rules.to.left_out()) {
+            part.faults
+                .push(PolicyFault { key: key.clone(), message: format!("an item of spec.to is left out: {why}") });
+        }
         let cache = &self.view.cache;
         part.listeners = cache.intern_layer(listeners);
         part.clusters = cache.intern_layer(clusters);

@@ -9,7 +9,7 @@ use policy::PolicyTarget as Candidate;
 use crate::generators::outbound::OutboundListener;
 use crate::view::vips::vip_outbounds;
 use crate::view::{
-    BackendSelector, DESTINATION_KINDS, DataplaneEntry, Destination, MeshView, Outbounds, Port, reachable_backends,
+    BackendSelector, DESTINATION_KINDS, DataplaneEntry, Destination, MeshView, Outbounds, reachable_backends,
 };
 
 /// The outbounds of a proxy. `by_vip`: it listens on the virtual addresses of destinations, because it
@@ -25,11 +25,7 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, by_vip: bool) -
     let mut found: BTreeMap<_, OutboundListener> = BTreeMap::new();
     for reference in &entry.reach.refs {
         for destination in destinations_of(view, reference) {
-            let wanted = |port: &Port| match &reference.section {
-                None => true,
-                Some(section) => destination.port(section).is_some_and(|named| named == port),
-            };
-            for outbound in vip_outbounds(&destination, wanted) {
+            for outbound in vip_outbounds(&destination, reference.ports(&destination)) {
                 if !own.contains(&(outbound.address.as_str(), outbound.port)) {
                     let kind = DESTINATION_KINDS.iter().position(|kind| *kind == destination.key.kind);
                     let place = (kind, destination.key.clone(), outbound.port, outbound.address.clone());
@@ -38,7 +34,7 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, by_vip: bool) -
             }
         }
     }
-    Outbounds::new(found.into_values().collect())
+    Outbounds::new(view.one_for_each_address(found.into_values().collect()))
 }
 
 fn own_addresses(spec: &Dataplane) -> BTreeSet<(&str, u16)> {

@@ -99,7 +99,8 @@ impl Destination {
             [only] if section.is_empty() || self.key.kind == registry::MESH_EXTERNAL_SERVICE => Some(only),
             ports => {
                 let named = ports.iter().find(|port| *port.section == *section);
-                named.or_else(|| ports.iter().find(|port| port.number.to_string() == section))
+                let number = section.parse().ok();
+                named.or_else(|| ports.iter().find(|port| Some(port.number) == number))
             }
         }
     }

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use imbl::OrdMap;
 use model::kinds::target_ref::BackendRef;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
-use policy::{Conf, InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRules};
+use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRule, ResourceRules};
 use serde_json::Value;
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use xxhash_rust::xxh3::Xxh3;
 
 use super::label_index::SelectorIndex;
 
@@ -125,8 +125,7 @@ impl Policies {
     pub(crate) fn digests(&self, rules: &Arc<ResourceRules>) -> DigestsByKri {
         let mut digests = self.digests.to.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, made) = digests.entry(Arc::as_ptr(rules) as usize).or_insert_with(|| {
-            let of = |conf: &Conf| xxh3_64(conf.value().to_string().as_bytes());
-            let made = rules.iter().map(|(kri, rule)| (kri.clone(), of(&rule.conf))).collect();
+            let made = rules.iter().map(|(kri, rule)| (kri.clone(), rule_digest(rule))).collect();
             (Arc::clone(rules), Arc::new(made))
         });
         Arc::clone(made)
@@ -160,6 +159,17 @@ impl Policies {
     pub(super) fn routes_to<'a>(&'a self, labels: &'a Labels) -> impl Iterator<Item = &'a Arc<Policy>> {
         self.routes.candidates(labels).filter_map(|key| self.get(key))
     }
+}
+
+/// Routes with the same text differ by their policies: these give them names, and the namespace of their backends.
+fn rule_digest(rule: &ResourceRule) -> u64 {
+    let mut hasher = Xxh3::new();
+    rule.conf.value().to_string().hash(&mut hasher);
+    let origins = rule.origin.iter().chain(rule.origin_by_matches.values());
+    for origin in origins.filter(|origin| ROUTES.contains(&origin.policy.kri.kind)) {
+        (&origin.policy.kri, origin.rule_index).hash(&mut hasher);
+    }
+    hasher.finish()
 }
 
 /// The labels of all backends of a route.

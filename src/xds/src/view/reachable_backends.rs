@@ -1,7 +1,11 @@
 //! The destinations that a dataplane can call, according to its spec.
 
+use std::collections::BTreeSet;
+
 use model::kinds::dataplane::{Dataplane, OutboundRef, ReachableBackendRef};
 use model::{Kind, Labels, registry};
+
+use super::destinations::{Destination, Port};
 
 /// Label with the display name of a resource.
 const DISPLAY_NAME: &str = "kuma.io/display-name";
@@ -9,12 +13,22 @@ const DISPLAY_NAME: &str = "kuma.io/display-name";
 const NAMESPACE: &str = "k8s.kuma.io/namespace";
 
 /// Selects destinations of a kind by labels.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BackendSelector {
     pub kind: Kind,
     pub labels: Labels,
     /// The name or number of a port; `None` for all ports.
     pub section: Option<String>,
+}
+
+impl BackendSelector {
+    /// The ports that it selects of one of its destinations.
+    pub fn ports<'a>(&self, destination: &'a Destination) -> &'a [Port] {
+        match &self.section {
+            None => &destination.ports,
+            Some(section) => destination.port(section).map(std::slice::from_ref).unwrap_or_default(),
+        }
+    }
 }
 
 /// The destinations that a dataplane can call.
@@ -32,7 +46,7 @@ impl ReachableBackends {
     pub(super) fn of(spec: &Dataplane, labels: &Labels) -> Self {
         let Some(networking) = &spec.networking else { return Self::default() };
         let outbounds = networking.outbound.iter().filter_map(|outbound| outbound.backend_ref.as_ref());
-        let outbounds: Vec<_> = outbounds.filter_map(|backend| of_outbound(backend, labels)).collect();
+        let outbounds = distinct(outbounds.filter_map(|backend| of_outbound(backend, labels)));
         let Some(redirection) = &networking.transparent_proxying else {
             return Self { all: true, refs: outbounds };
         };
@@ -41,9 +55,13 @@ impl ReachableBackends {
         }
         match &redirection.reachable_backends {
             None => Self { all: true, refs: Vec::new() },
-            Some(reachable) => Self { all: false, refs: reachable.refs.iter().filter_map(of_reachable).collect() },
+            Some(reachable) => Self { all: false, refs: distinct(reachable.refs.iter().filter_map(of_reachable)) },
         }
     }
+}
+
+fn distinct(selectors: impl Iterator<Item = BackendSelector>) -> Vec<BackendSelector> {
+    selectors.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn destination_kind(name: &str) -> Option<Kind> {

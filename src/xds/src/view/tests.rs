@@ -245,3 +245,39 @@ fn direct_access_leads_to_no_address_of_the_proxy_itself() {
     listeners.retain(|name| name.starts_with("direct_access"));
     assert_eq!(listeners, ["direct_access_10.0.0.2:22"]);
 }
+
+#[test]
+fn an_address_leads_to_one_service() {
+    let headless = |name| {
+        let mut service = service(name, name, "10.96.0.9");
+        service["labels"][model::labels::IS_HEADLESS_SERVICE] = json!("true");
+        service
+    };
+    let documents = [dataplane("web", "10.0.0.1"), headless("a"), service("bank", "bank", "10.96.0.9"), headless("c")];
+    let mut listeners = World::new(&documents).names("web", crate::ResourceType::Listener);
+    listeners.retain(|name| name.starts_with("kri_"));
+    assert!(matches!(&listeners[..], [only] if only.contains("bank")), "{listeners:?}");
+}
+
+#[test]
+fn equal_routes_of_two_namespaces_lead_to_their_own_backends() {
+    let named = |name| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}});
+    let mut documents = vec![service("api", "api", "241.0.0.1")];
+    for (namespace, n) in [("first", 2), ("second", 3)] {
+        let rule = json!({"matches": [{}], "default": {"backendRefs": [named("cache")]}});
+        let route = json!({"type": "MeshHTTPRoute", "labels": {"kuma.io/policy-role": "consumer"},
+            "spec": {"to": [{"targetRef": named("api"), "rules": [rule]}]}});
+        let mut web = dataplane("web", "10.0.0.1");
+        web["spec"]["networking"]["transparentProxying"]["reachableBackends"] = json!({"refs": [named("api")]});
+        for mut document in [web, service("cache", "cache", &format!("241.0.0.{n}")), route] {
+            document["name"] = json!(namespace);
+            document["labels"][model::labels::NAMESPACE] = json!(namespace);
+            documents.push(document);
+        }
+    }
+    let mut world = World::new(&documents);
+    for namespace in ["first", "second"] {
+        let clusters = world.names(namespace, crate::ResourceType::Cluster);
+        assert!(clusters.contains(&format!("kri_msvc_m_east_{namespace}_cache_http")), "{clusters:?}");
+    }
+}

@@ -1,9 +1,10 @@
 //! The virtual addresses of the destinations of a mesh.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use model::labels::IS_HEADLESS_SERVICE;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::MeshView;
@@ -39,19 +40,15 @@ pub(crate) struct Vips {
 
 impl Vips {
     fn of(view: &MeshView) -> Self {
-        let list: Vec<_> = view.destinations().flat_map(|d| vip_outbounds(d, |_| true)).collect();
+        let list = view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
         let addresses = list.iter().map(|outbound| (outbound.address.clone(), outbound.port)).collect();
         Self { outbounds: Outbounds::new(list), addresses }
     }
 }
 
-/// The wanted ports of a destination, each with every virtual address.
-pub(crate) fn vip_outbounds(
-    destination: &Destination,
-    wanted: impl Fn(&Port) -> bool,
-) -> impl Iterator<Item = OutboundListener> {
-    let ports = destination.ports.iter().filter(move |port| wanted(port));
-    ports.flat_map(|port| {
+/// These ports of a destination, each with every virtual address.
+pub(crate) fn vip_outbounds(destination: &Destination, ports: &[Port]) -> impl Iterator<Item = OutboundListener> {
+    ports.iter().flat_map(|port| {
         destination.vips.iter().map(|vip| OutboundListener {
             address: vip.clone(),
             port: port.number,
@@ -61,6 +58,24 @@ pub(crate) fn vip_outbounds(
 }
 
 impl MeshView {
+    /// Envoy refuses a second listener for an address, and several headless Services can lead to the same port of a Pod.
+    /// The first one counts, but a cluster IP comes before the address of a Pod.
+    pub(crate) fn one_for_each_address(&self, list: Vec<OutboundListener>) -> Vec<OutboundListener> {
+        let is_headless = |index: usize| {
+            let label = self.destination(&list[index].destination).and_then(|d| d.labels.get(IS_HEADLESS_SERVICE));
+            label.is_some_and(|label| label == "true")
+        };
+        let mut owners = BTreeMap::new();
+        for (index, outbound) in list.iter().enumerate() {
+            let owner = owners.entry((&outbound.address, outbound.port)).or_insert(index);
+            if *owner != index && is_headless(*owner) && !is_headless(index) {
+                *owner = index;
+            }
+        }
+        let kept: BTreeSet<_> = owners.into_values().collect();
+        list.into_iter().enumerate().filter_map(|(index, outbound)| kept.contains(&index).then_some(outbound)).collect()
+    }
+
     /// The outbounds of a proxy that can call every destination. Addresses on which the proxy itself
     /// listens are left out: an outbound there would intercept its own inbound traffic.
     pub(crate) fn vip_outbounds_without(&self, own: &BTreeSet<(&str, u16)>) -> Outbounds {

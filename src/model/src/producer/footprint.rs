@@ -1,0 +1,68 @@
+//! What the policies of one namespace add to a proxy for one service. A short policy is copied for each port, and some
+//! kinds also for each route, so the limits are for the product.
+
+use serde_json::Value;
+
+use crate::descriptor::Kind;
+use crate::envoy::size::{COUNTED, expanded_len};
+use crate::registry::{MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY};
+
+const ROUTES_MAX: usize = 1024;
+const BYTES_MAX: usize = 1 << 20;
+/// For one configuration that is copied into each route.
+const BYTES_IN_ROUTE_MAX: usize = 4096;
+
+/// What items of `to` need in Envoy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Footprint {
+    routes: usize,
+    bytes: usize,
+    bytes_in_route: usize,
+}
+
+/// The limit that was reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TooLarge {
+    /// That for routes.
+    #[error(
+        "a namespace may have {ROUTES_MAX} routes for a service: each match counts for each port, and for each backend"
+    )]
+    Routes,
+    /// That for the size.
+    #[error("a namespace may have {BYTES_MAX} bytes of a kind of policy for all ports of a service: {COUNTED}")]
+    Bytes,
+    /// That for what is copied into each route.
+    #[error("it is copied into each route, so it must not be larger than {BYTES_IN_ROUTE_MAX} bytes: {COUNTED}")]
+    InRoute,
+}
+
+impl Footprint {
+    /// That of an item for one port. `conf` is its `default`, or an object with its `rules`.
+    pub fn of(kind: Kind, conf: &Value) -> Self {
+        let count = |list: &Value| list.as_array().map_or(1, |items| items.len().max(1));
+        let rules = conf["rules"].as_array().into_iter().flatten();
+        // Sticky sessions need a route for each backend.
+        let routes = rules.map(|rule| count(&rule["matches"]) * count(&rule["default"]["backendRefs"])).sum();
+        let bytes = expanded_len(conf);
+        let is_in_routes = [MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY].contains(&kind);
+        Self { routes, bytes, bytes_in_route: if is_in_routes { bytes } else { 0 } }
+    }
+
+    /// Adds an item for so many ports.
+    ///
+    /// # Errors
+    /// When the sum would be too large. Nothing is added then.
+    pub fn add(&mut self, item: Self, ports: usize) -> Result<(), TooLarge> {
+        let (routes, bytes) = (self.routes + item.routes * ports, self.bytes + item.bytes * ports);
+        if routes > ROUTES_MAX {
+            Err(TooLarge::Routes)
+        } else if bytes > BYTES_MAX {
+            Err(TooLarge::Bytes)
+        } else if item.bytes_in_route > BYTES_IN_ROUTE_MAX {
+            Err(TooLarge::InRoute)
+        } else {
+            (self.routes, self.bytes) = (routes, bytes);
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! The items of one rule can have several authors: the operator, the owner of the service, and that of the client.
+//! Merging them must give the owner of the service no more than his policies have alone.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use model::labels::{DISPLAY_NAME, NAMESPACE};
+use model::producer::{Footprint, TooLarge};
+use model::{Key, registry};
+use serde_json::Value;
+
+use super::Rank;
+use crate::inbound::RuleOrigin;
+use crate::policy::{Policy, PolicyOrigin};
+
+/// An item that names no service is copied for an unknown number of ports. It counts for at least so many.
+const UNKNOWN_PORTS: usize = 16;
+
+/// Removes the items with which their author exceeds his limits for a destination with so many ports. Those with the
+/// highest precedence stay.
+pub(super) fn limit(items: &mut Vec<(Rank, RuleOrigin)>, ports: usize, left_out: &mut BTreeMap<Key, TooLarge>) {
+    let mut used: BTreeMap<_, Footprint> = BTreeMap::new();
+    let mut fits = Vec::new();
+    for (_, RuleOrigin { policy, rule_index }) in items.iter().rev() {
+        let added = policy.footprints.get(*rule_index).map_or(Ok(()), |footprint| {
+            let is_named = ports > 0 && policy.spec.to[*rule_index].target_ref.label(DISPLAY_NAME).is_some();
+            let ports = if is_named { ports } else { ports.max(UNKNOWN_PORTS) };
+            used.entry(policy.author()).or_default().add(*footprint, ports)
+        });
+        left_out.extend(added.err().map(|why| (policy.resource.key.clone(), why)));
+        fits.push(added.is_ok());
+    }
+    items.retain(|_| fits.pop() == Some(true));
+}
+
+/// The confs of the items as they are merged, lowest precedence first.
+pub(super) fn confs(items: &[RuleOrigin]) -> Vec<Cow<'_, Value>> {
+    let mut confs: Vec<_> = items.iter().map(|item| Cow::Borrowed(conf_of(item))).collect();
+    let has_one_author = items.windows(2).all(|pair| pair[0].policy.author() == pair[1].policy.author());
+    if has_one_author || !items.iter().any(|item| item.policy.is_of_producer()) {
+        return confs;
+    }
+    let kind = items[0].policy.kri.kind;
+    if kind == registry::MESH_ACCESS_LOG {
+        keep_logs(items, &mut confs);
+    } else if kind == registry::MESH_HTTP_ROUTE || kind == registry::MESH_TCP_ROUTE {
+        separate_routes(items, &mut confs);
+    }
+    confs
+}
+
+fn conf_of(item: &RuleOrigin) -> &Value {
+    &item.policy.spec.to[item.rule_index].conf
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A producer adds his backends to those of others. He cannot hide calls to his service from their logs.
+fn keep_logs(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
+    let mut of_others: &[Value] = &[];
+    for (item, conf) in items.iter().zip(confs) {
+        let Some(backends) = conf_of(item)["backends"].as_array() else { continue };
+        if item.policy.is_of_producer() {
+            let added = backends.iter().filter(|backend| !of_others.contains(backend));
+            conf.to_mut()["backends"] = of_others.iter().chain(added).cloned().collect();
+        } else {
+            of_others = backends;
+        }
+    }
+}
+
+/// The backends of a producer stay in his namespace, and his filters change no request that others lead elsewhere.
+fn separate_routes(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
+    // By the matches of a rule: the backends that count, and whose they are.
+    let mut routed = BTreeMap::new();
+    for item in items {
+        for rule in list(&conf_of(item)["rules"]).iter().rev() {
+            if let Some(backends) = rule["default"]["backendRefs"].as_array() {
+                routed.insert(rule["matches"].to_string(), (item.policy.author(), backends));
+            }
+        }
+    }
+    for (RuleOrigin { policy, .. }, conf) in items.iter().zip(confs) {
+        let Some((_, namespace)) = policy.author().filter(|_| policy.is_of_producer()) else { continue };
+        if !namespace.is_empty() {
+            name_namespace(conf.to_mut(), namespace);
+        }
+        for rule in conf.to_mut().get_mut("rules").and_then(Value::as_array_mut).into_iter().flatten() {
+            let leads_elsewhere = routed.get(&rule["matches"].to_string()).is_some_and(|(author, backends)| {
+                *author != policy.author() && !backends.iter().all(|backend| is_own(policy, namespace, backend))
+            });
+            if leads_elsewhere && let Some(Value::Object(default)) = rule.get_mut("default") {
+                default.remove("filters");
+            }
+        }
+    }
+}
+
+/// Whether a backend that somebody else has named is a service of this producer. One of another zone can call his
+/// namespace as he likes.
+fn is_own(producer: &Policy, namespace: &str, backend: &Value) -> bool {
+    producer.origin != PolicyOrigin::Global
+        && backend["kind"] == "MeshService"
+        && backend["labels"][NAMESPACE] == namespace
+}
+
+/// Writes the namespace into all backends that have none. After merging, that of another policy would count.
+fn name_namespace(value: &mut Value, namespace: &str) {
+    if let Some(Value::Object(labels)) = value.get_mut("labels") {
+        if labels.contains_key(DISPLAY_NAME) && labels.get(NAMESPACE).is_none_or(|named| named == "") {
+            labels.insert(NAMESPACE.to_owned(), namespace.into());
+        }
+        return;
+    }
+    match value {
+        Value::Object(fields) => fields.values_mut().for_each(|field| name_namespace(field, namespace)),
+        Value::Array(items) => items.iter_mut().for_each(|item| name_namespace(item, namespace)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}

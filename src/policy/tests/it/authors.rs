@@ -1,0 +1,78 @@
+//! Rules whose items have several authors.
+
+use std::sync::Arc;
+
+use model::registry::{MESH_ACCESS_LOG, MESH_HTTP_ROUTE, MESH_LOAD_BALANCING_STRATEGY, MESH_TCP_ROUTE};
+use model::{Kind, Kri, Resource};
+use serde_json::{Value, json};
+
+use crate::fixtures::{resource, rules, service, web};
+
+const OPERATOR: &[&str] = &[];
+const PRODUCER: &[&str] = &["role=producer", "ns=shop"];
+const CONSUMER: &[&str] = &["role=consumer", "ns=web"];
+
+/// A policy for the service `api`, which has two ports.
+fn policy(kind: Kind, name: &str, author: &[&str], mut item: Value) -> Arc<Resource> {
+    item["targetRef"] = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "api"}});
+    resource(kind, name, author, json!({"to": [item]}))
+}
+
+/// What a client gets for `api`, and the names of the policies that are left out.
+fn merged(policies: &[Arc<Resource>]) -> (Value, Vec<String>) {
+    let api = service("api", &["ns=shop"]);
+    let to = rules(policies, &[Arc::clone(&api)], &web(&["ns=web"])).to;
+    let conf = to.compute(&Kri::of(&api)).map(|rule| rule.conf.value().clone());
+    (conf.unwrap_or_default(), to.left_out().keys().map(|key| key.name.to_string()).collect())
+}
+
+fn route(kind: Kind, author: &[&str], default: Value) -> Arc<Resource> {
+    policy(kind, &author.concat(), author, json!({"rules": [{"matches": [{}], "default": default}]}))
+}
+
+fn to_bank(namespace: &str) -> Value {
+    let labels = json!({"kuma.io/display-name": "bank", "k8s.kuma.io/namespace": namespace});
+    json!({"backendRefs": [{"kind": "MeshService", "labels": labels}]})
+}
+
+#[test]
+fn merging_leads_no_request_of_a_producer_elsewhere() {
+    for kind in [MESH_HTTP_ROUTE, MESH_TCP_ROUTE] {
+        let (conf, _) = merged(&[route(kind, PRODUCER, to_bank("")), route(kind, CONSUMER, json!({}))]);
+        assert!(conf.to_string().contains(r#""k8s.kuma.io/namespace":"shop""#), "{conf}");
+    }
+    let rewrite = route(MESH_HTTP_ROUTE, PRODUCER, json!({"filters": [{"type": "URLRewrite"}]}));
+    for author in [OPERATOR, CONSUMER] {
+        for (namespace, is_rewritten) in [("shop", true), ("bank", false), ("", false)] {
+            let (conf, _) = merged(&[Arc::clone(&rewrite), route(MESH_HTTP_ROUTE, author, to_bank(namespace))]);
+            assert_eq!(conf.to_string().contains("URLRewrite"), is_rewritten, "{author:?} {namespace}");
+        }
+    }
+}
+
+#[test]
+fn a_producer_does_not_switch_off_the_logs_of_others() {
+    let log =
+        |name, author, backends| policy(MESH_ACCESS_LOG, name, author, json!({"default": {"backends": backends}}));
+    let (file, collector) = (json!({"type": "File"}), json!({"type": "OpenTelemetry"}));
+    for (author, backends, expected) in [
+        (PRODUCER, json!([]), json!([file])),
+        (PRODUCER, json!([collector]), json!([file, collector])),
+        (CONSUMER, json!([]), json!([])),
+    ] {
+        assert_eq!(merged(&[log("a", OPERATOR, json!([file])), log("b", author, backends)]).0["backends"], expected);
+    }
+}
+
+#[test]
+fn policies_and_ports_of_a_namespace_do_not_multiply() {
+    let cookie = json!({"default": {"hashPolicies": [{"type": "Cookie", "cookie": {"name": "a".repeat(4096)}}]}});
+    let routes = json!({"rules": [{"matches": vec![json!({}); 256], "default": {}}]});
+    for (author, left_out) in [(PRODUCER, &["c"][..]), (CONSUMER, &["c"]), (OPERATOR, &[])] {
+        assert_eq!(
+            merged(&["a", "b", "c"].map(|name| policy(MESH_HTTP_ROUTE, name, author, routes.clone()))).1,
+            left_out
+        );
+        assert_eq!(merged(&[policy(MESH_LOAD_BALANCING_STRATEGY, "c", author, cookie.clone())]).1, left_out);
+    }
+}
