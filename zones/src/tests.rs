@@ -101,6 +101,7 @@ async fn serve_as(
         authentication,
         message_len_max: 10 * 1024 * 1024,
         zone_size_max: usize::MAX,
+        sends_all_secrets: false,
         skipped_labels: Arc::new([]),
         insight_flush_interval: Duration::from_millis(50),
         idle_timeout: SOON,

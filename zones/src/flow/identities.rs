@@ -24,16 +24,19 @@ pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(&st
     }
     let is_foreign = |other: &&str| *other != zone && (*other != UNNAMED_ZONE || exists(other));
     for id in service.identities.iter().filter_map(|identity| SpiffeId::parse(&identity.value).ok()) {
-        if let Some(other) = zone_of_domain(id.trust_domain(), mesh).filter(is_foreign) {
+        if let Some(other) = zone_of_domain(id.trust_domain(), mesh, &exists).filter(is_foreign) {
             faults.add("spec.identities", format!("must not contain {id}: its trust domain is that of zone {other:?}"));
         }
     }
     faults
 }
 
-/// The zone in a default trust domain, `<mesh>.<zone>.mesh.local`.
-fn zone_of_domain<'a>(domain: &'a str, mesh: &str) -> Option<&'a str> {
-    domain.strip_prefix(mesh)?.strip_prefix('.')?.strip_suffix(".mesh.local")
+/// The zone in a default trust domain, `<mesh>.<zone>.mesh.local`. Those of other meshes count too, because meshes can trust
+/// each other.
+fn zone_of_domain<'a>(domain: &'a str, mesh: &str, exists: impl Fn(&str) -> bool) -> Option<&'a str> {
+    let both = domain.strip_suffix(".mesh.local")?;
+    let in_own_mesh = both.strip_prefix(mesh).and_then(|rest| rest.strip_prefix('.'));
+    in_own_mesh.or_else(|| both.match_indices('.').map(|(dot, _)| &both[dot + 1..]).find(|zone| exists(zone)))
 }
 
 #[cfg(test)]
@@ -50,12 +53,18 @@ mod tests {
             ("spiffe://default.default.mesh.local/workload/web", true),
             ("spiffe://example.org/workload/web", true),
             ("spiffe://default.west.mesh.local/workload/bank", false),
+            ("spiffe://other.north.mesh.local/workload/bank", false),
+            ("spiffe://custom.name.mesh.local/workload/web", true),
             (&"a".repeat(LEN_MAX), false),
         ] {
             let spec =
                 json!({"ports": [{"port": 80}, {"port": 81}], "identities": [{"type": "SpiffeID", "value": id}]});
             let spec = (MESH_SERVICE.codec.decode)(spec).unwrap();
-            assert_eq!(check_identities("default", &spec, "east", |_| false).is_empty(), is_taken, "{id:.60}");
+            assert_eq!(
+                check_identities("default", &spec, "east", |zone| zone == "north").is_empty(),
+                is_taken,
+                "{id:.60}"
+            );
         }
     }
 }

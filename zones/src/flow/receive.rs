@@ -126,6 +126,7 @@ fn check_texts(copy: &ResourceCopy) -> Violations {
     let is_label = |key: &String| key != NAMESPACE && !KEPT_AS_ANNOTATIONS.contains(&key.as_str());
     let own: Labels = given.iter().filter(|(key, _)| is_label(key)).map(|(k, v)| (k.clone(), v.clone())).collect();
     faults.append(labels::check_syntax(&own));
+    faults.append(labels::check_size(&own));
     for (key, _) in given.iter().filter(|(key, value)| !is_label(key) && value.len() > names::DNS_NAME_LEN_MAX) {
         faults.add(format!("labels[{key:?}]"), format!("must be no more than {} characters", names::DNS_NAME_LEN_MAX));
     }

@@ -1,58 +1,68 @@
-//! Which Secrets a zone needs. It gets no others.
+//! Which Secrets a zone gets. Only users of the global control plane decide that.
 //!
-//! A zone needs the Secrets that a resource of the zone refers to, whoever wrote that resource. Keys and lists of revoked
-//! tokens are found by their names. An operator can send a Secret to all zones by a label.
+//! A zone gets the Secrets that resources of the global control plane refer to, and those that a label sends to it. Keys and
+//! lists of revoked tokens are found by their names. References in a zone's own resources do not count: with them it could
+//! read the Secrets that are meant for other zones.
 
 use imbl::OrdMap;
 use model::kinds::references::{is_for_tokens, secrets_read_for};
-use model::labels::{ENABLED, KDS_SYNC, ORIGIN, ORIGIN_ZONE};
+use model::labels::{ENABLED, KDS_SYNC};
 use model::{Change, Key, Kind, Resource, registry};
 
-use super::origin::{is_kept_back, is_of_global, zone_of};
+use super::origin::{is_kept_back, is_of_global};
 
 /// Beginning of the names of all keys that sign zone tokens, and of their public halves.
 const ZONE_TOKENS: [&str; 2] = ["zone-token-signing-", "zone-token-revocations"];
 
-/// How often the resources of one zone refer to each Secret. Clones share their data.
+/// Beginning of the labels that name the only zones which get a Secret: `zone.kuma.io/east: enabled`.
+const FOR_ZONE: &str = "zone.kuma.io/";
+
+/// How often the resources of the global control plane refer to each Secret. Clones share their data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecretReferences(OrdMap<Key, i64>);
 
 impl SecretReferences {
-    /// Those of all resources that the zone has among these.
-    pub fn of<'a>(zone: &str, resources: impl IntoIterator<Item = &'a Resource>) -> Self {
+    /// Those of these resources.
+    pub fn of<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
         let mut references = Self::default();
-        resources.into_iter().for_each(|resource| references.count(zone, Some(resource), 1));
+        resources.into_iter().for_each(|resource| references.count(Some(resource), 1));
         references
     }
 
     /// Follows a change of any resource.
-    pub fn follow(&mut self, zone: &str, change: &Change) {
-        self.count(zone, change.before.as_deref(), -1);
-        self.count(zone, change.after.as_deref(), 1);
+    pub fn follow(&mut self, change: &Change) {
+        self.count(change.before.as_deref(), -1);
+        self.count(change.after.as_deref(), 1);
     }
 
     /// Undoes a change. Several can be undone in any order.
-    pub fn undo(&mut self, zone: &str, change: &Change) {
-        self.count(zone, change.before.as_deref(), 1);
-        self.count(zone, change.after.as_deref(), -1);
+    pub fn undo(&mut self, change: &Change) {
+        self.count(change.before.as_deref(), 1);
+        self.count(change.after.as_deref(), -1);
     }
 
-    /// Whether a resource of the zone refers to a Secret.
+    /// Whether a resource refers to a Secret.
     pub fn contains(&self, secret: &Key) -> bool {
         self.0.get(secret).is_some_and(|references| *references > 0)
     }
 
-    /// Whether the zone needs a Secret or GlobalSecret of the global control plane.
-    pub(super) fn need(&self, secret: &Resource) -> bool {
+    /// Whether a zone gets a Secret or GlobalSecret of the global control plane.
+    pub(super) fn is_sent_to(&self, zone: &str, secret: &Resource) -> bool {
         let name = &*secret.key.name;
+        let is_for_zone = if secret.meta.labels.keys().any(|label| label.starts_with(FOR_ZONE)) {
+            secret.label(&format!("{FOR_ZONE}{zone}")) == Some(ENABLED)
+        } else {
+            secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key)
+        };
         is_for_tokens(name)
             || secret.key.kind == registry::GLOBAL_SECRET && ZONE_TOKENS.iter().any(|prefix| name.starts_with(prefix))
-            || secret.label(KDS_SYNC) == Some(ENABLED)
-            || self.contains(&secret.key)
+            || is_for_zone
     }
 
-    fn count(&mut self, zone: &str, resource: Option<&Resource>, by: i64) {
-        let Some(resource) = resource.filter(|resource| has(zone, resource)) else { return };
+    fn count(&mut self, resource: Option<&Resource>, by: i64) {
+        let Some(resource) = resource.filter(|resource| is_of_global(resource) && !is_kept_back(resource)) else {
+            return;
+        };
         for secret in secrets_read_for(resource) {
             let references = self.0.get(&secret).copied().unwrap_or_default() + by;
             if references == 0 {
@@ -67,12 +77,4 @@ impl SecretReferences {
 /// Whether zones get only what they need of a kind.
 pub(super) fn is_secret(kind: Kind) -> bool {
     [registry::SECRET, registry::GLOBAL_SECRET].contains(&kind)
-}
-
-/// Whether a zone has a resource that can refer to Secrets. Other zones never get it.
-fn has(zone: &str, resource: &Resource) -> bool {
-    if is_of_global(resource) {
-        return !is_kept_back(resource);
-    }
-    resource.label(ORIGIN) == Some(ORIGIN_ZONE) && zone_of(resource) == zone
 }

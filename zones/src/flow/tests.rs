@@ -78,11 +78,11 @@ fn a_zone_gets_the_secrets_that_it_needs() {
         external("mail", &[(ORIGIN, "zone"), (ZONE, "west")], "of-west"),
         external("kept", &[(KDS_SYNC, "disabled")], "of-nobody"),
     ];
-    let zone = ZonePeer { secrets: SecretReferences::of("east", &resources), ..ZonePeer::new("east") };
+    let zone = ZonePeer { secrets: SecretReferences::of(&resources), ..ZonePeer::new("east") };
     let goes = |kind, name, labels| to_zone(&resource(kind, name, labels, json!({})), &zone).is_some();
     for (name, expected) in [
         ("of-global", true),
-        ("of-east", true),
+        ("of-east", false),
         ("of-west", false),
         ("of-nobody", false),
         ("other", false),
@@ -97,6 +97,10 @@ fn a_zone_gets_the_secrets_that_it_needs() {
         assert_eq!(goes(registry::GLOBAL_SECRET, name, &[]), expected, "{name}");
     }
     assert!(!goes(registry::SECRET, "of-global", &[(KDS_SYNC, "disabled")]));
+    assert!(goes(registry::SECRET, "other", &[("zone.kuma.io/east", "enabled"), ("zone.kuma.io/west", "enabled")]));
+    assert!(!goes(registry::SECRET, "of-global", &[("zone.kuma.io/west", "enabled")]));
+    let as_in_kuma = ZonePeer { gets_all_secrets: true, ..ZonePeer::new("east") };
+    assert!(to_zone(&resource(registry::SECRET, "other", &[], json!({})), &as_in_kuma).is_some());
 }
 
 #[test]
@@ -358,16 +362,16 @@ proptest! {
     /// Following changes gives what a look at everything gives, and undoing them gives what was before.
     #[test]
     fn references_follow_changes(states in proptest::collection::vec([any_external(), any_external()], 2..9)) {
-        let of = |state: &[Option<Resource>; 2]| SecretReferences::of("east", state.iter().flatten());
+        let of = |state: &[Option<Resource>; 2]| SecretReferences::of(state.iter().flatten());
         let changes: Vec<_> = states.windows(2).flat_map(|pair| (0..2).map(move |place| Change {
             key: Key::new(registry::MESH_EXTERNAL_SERVICE, "default", "x"),
             before: pair[0][place].clone().map(Arc::new),
             after: pair[1][place].clone().map(Arc::new),
         })).collect();
         let mut references = of(&states[0]);
-        changes.iter().for_each(|change| references.follow("east", change));
+        changes.iter().for_each(|change| references.follow(change));
         prop_assert_eq!(&references, &of(&states[states.len() - 1]));
-        changes.iter().for_each(|change| references.undo("east", change));
+        changes.iter().for_each(|change| references.undo(change));
         prop_assert_eq!(&references, &of(&states[0]));
     }
 

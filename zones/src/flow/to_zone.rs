@@ -43,8 +43,10 @@ pub struct ZonePeer {
     pub takes_multi_zone_generators: bool,
     /// Which keys of dataplane tokens it needs.
     pub signing_keys: SigningKeys,
-    /// The Secrets to which its resources refer.
+    /// The Secrets to which resources of the global control plane refer.
     pub secrets: SecretReferences,
+    /// Whether it gets the other Secrets as well (`multizone.global.kds.sendAllSecrets`).
+    pub gets_all_secrets: bool,
     /// Labels that begin with one of these are left out (`multizone.global.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
 }
@@ -59,6 +61,7 @@ impl ZonePeer {
             takes_multi_zone_generators: true,
             signing_keys: SigningKeys::Public,
             secrets: SecretReferences::default(),
+            gets_all_secrets: false,
             skipped_labels: Arc::new([]),
         }
     }
@@ -70,7 +73,7 @@ impl ZonePeer {
         }
         if is_of_global(resource) {
             let is_known = self.takes_multi_zone_generators || !selects_multi_zone_services(resource);
-            let is_needed = !is_secret(kind) || self.secrets.need(resource);
+            let is_needed = !is_secret(kind) || self.gets_all_secrets || self.secrets.is_sent_to(&self.name, resource);
             return kind.kds.has(KdsFlags::GLOBAL_TO_ZONE) && is_known && is_needed;
         }
         let from = zone_of(resource);

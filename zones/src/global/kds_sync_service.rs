@@ -132,8 +132,7 @@ impl SyncService {
                 ZoneAuthentication::None => SigningKeys::Whole,
                 ZoneAuthentication::ZoneToken => SigningKeys::Public,
             },
-            skipped_labels: Arc::clone(&self.context.settings.skipped_labels),
-            ..ZonePeer::new(zone)
+            ..self.context.settings.peer(zone)
         }
     }
 }

@@ -19,7 +19,6 @@ use super::outgoing::Outgoing;
 use super::services::caller;
 use super::subscription::{Protocol, Subscription, ZoneIntroduction, check_introduction};
 use super::zone_actor::{OpenedLink, ZoneActor};
-use crate::flow::ZonePeer;
 use crate::link::{Inbox, Outbox, Position, Receiver, Sender, is_same_store, store_id};
 
 /// The longest message. One has about 256 KiB, or one resource, and a store takes no resource that is as long.
@@ -108,7 +107,7 @@ impl LinkService {
         let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
         let kept = settings.subscriptions_max;
         insight::connected(&**store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
-        let own_id = store_id(&**store).await.map_err(|error| error.to_string())?;
+        let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
         let inbox =
             Inbox::new(Arc::clone(store), Sender::Zone { name: zone.into() }).limited_to(settings.zone_size_max);
         let received = inbox.position().filter(|position| position.store == of_zone.store);
@@ -118,9 +117,8 @@ impl LinkService {
             instance: settings.instance_id.clone(),
             received: received.map(Into::into),
         };
-        let peer = ZonePeer { skipped_labels: Arc::clone(&settings.skipped_labels), ..ZonePeer::new(zone) };
         let zone_has = of_zone.received.map(Position::from);
-        let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Zone(peer), zone_has);
+        let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has);
         Ok(Opened { hello, inbox, outbox, subscription })
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::admission::ZoneAuthentication;
+use crate::flow::ZonePeer;
 
 /// Settings of the global side.
 #[derive(Clone, Debug)]
@@ -18,6 +19,8 @@ pub struct GlobalSettings {
     pub message_len_max: usize,
     /// `multizone.global.kds.maxZoneSize`: about how many bytes of resources of one zone are stored.
     pub zone_size_max: usize,
+    /// `multizone.global.kds.sendAllSecrets`.
+    pub sends_all_secrets: bool,
     /// `multizone.global.kds.labels.skipPrefixes`.
     pub skipped_labels: Arc<[String]>,
     /// `multizone.global.kds.zoneInsightFlushInterval`.
@@ -26,4 +29,17 @@ pub struct GlobalSettings {
     pub idle_timeout: Duration,
     /// `metrics.zone.subscriptionLimit`: so many subscriptions a ZoneInsight remembers.
     pub subscriptions_max: usize,
+}
+
+impl GlobalSettings {
+    /// A zone of this project, with the settings that decide what it is sent.
+    pub(super) fn peer(&self, zone: &str) -> ZonePeer {
+        let skipped_labels = Arc::clone(&self.skipped_labels);
+        ZonePeer { skipped_labels, gets_all_secrets: self.sends_all_secrets, ..ZonePeer::new(zone) }
+    }
+
+    /// The identifier of the store with these settings. After they have changed, zones get everything again.
+    pub(super) fn feed_id(&self, store_id: &str) -> String {
+        format!("{store_id} {} {}", self.sends_all_secrets, self.skipped_labels.join(","))
+    }
 }

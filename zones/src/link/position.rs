@@ -15,7 +15,7 @@ use super::refused_resource::RefusedResource;
 const STORE_ID: &str = "zone-link-store-id";
 /// The version of the rules that say what is sent. It is a part of the identifier: after a release that changed the rules,
 /// the other side gets everything again, and with that loses what it must not have any more.
-const RULES: u32 = 2;
+const RULES: u32 = 3;
 
 /// A place in the feed of another store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

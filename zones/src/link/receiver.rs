@@ -35,14 +35,14 @@ impl Receiver {
         let disabled = state.of_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
         peer.disabled = disabled.map(|zone| Arc::clone(&zone.key.name)).collect();
         let referring = REFERRING_KINDS.into_iter().flat_map(|kind| state.of_kind(kind));
-        peer.secrets = SecretReferences::of(&peer.name, referring.map(Arc::as_ref));
+        peer.secrets = SecretReferences::of(referring.map(Arc::as_ref));
     }
 
     /// Learns the same from the batch that follows.
     pub(crate) fn follow(&mut self, batch: &ChangeBatch) {
         let Self::Zone(peer) = self else { return };
         for change in &batch.changes {
-            peer.secrets.follow(&peer.name, change);
+            peer.secrets.follow(change);
             if change.key.kind == ZONE && is_enabled(change.after.as_ref()) {
                 peer.disabled.remove(&change.key.name);
             } else if change.key.kind == ZONE {
@@ -54,7 +54,7 @@ impl Receiver {
     /// Forgets what batches said of Secrets, so that they can follow again.
     pub(super) fn go_back<'a>(&mut self, batches: impl Iterator<Item = &'a Arc<ChangeBatch>>) {
         let Self::Zone(peer) = self else { return };
-        batches.flat_map(|batch| &batch.changes).for_each(|change| peer.secrets.undo(&peer.name, change));
+        batches.flat_map(|batch| &batch.changes).for_each(|change| peer.secrets.undo(change));
     }
 
     /// Whether resources that did not change are sent alike to both, apart from Secrets.
@@ -65,7 +65,7 @@ impl Receiver {
         }
     }
 
-    /// Whether a resource of the receiver refers to a Secret.
+    /// Whether a resource that is sent to the receiver refers to a Secret.
     pub(super) fn refers_to(&self, secret: &Key) -> bool {
         matches!(self, Self::Zone(peer) if peer.secrets.contains(secret))
     }

@@ -176,18 +176,18 @@ async fn what_is_stored_of_a_zone_is_limited() {
     let world = World::new().await;
     let services = |names: &[&str]| {
         let put = |name: &&str| {
-            let labels: Labels = (0..180).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
+            let labels: Labels = (0..108).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
             message::resource(&to_global(&resource(name, labels), &ZoneIdentity::new("east")).unwrap())
         };
         let position = Some(proto::Position { store: "east".to_owned(), revision: 1 });
         proto::Changes { puts: names.iter().map(put).collect(), position, ..proto::Changes::default() }
     };
-    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(25_000);
+    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(15_000);
     let received = inbox.receive(services(&["a", "b", "c"])).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 1));
     assert!(received.refused[0].reason.contains("maxZoneSize"));
     // A new connection counts what is there.
-    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(25_000);
+    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(15_000);
     let received = inbox.receive(services(&["c"])).await.unwrap().unwrap();
     assert_eq!(received.refused.len(), 1);
     let deletes = services(&["a"]).puts.into_iter().filter_map(|put| put.id).collect();
@@ -227,10 +227,13 @@ async fn a_secret_is_in_a_zone_as_long_as_something_refers_to_it() {
     world.global.commit(Txn::new().delete(Key::new(SECRET, "default", "a"))).await.unwrap();
     world.to_zone().await;
     assert_eq!(names(&world.zone, SECRET), ["c"]);
-    // What the zone itself refers to.
+    // What the zone itself refers to does not count, but a label does.
     let own = [(ORIGIN, "zone"), (ZONE_LABEL, "east")];
     write(&world.zone, MESH_EXTERNAL_SERVICE, "default", "own", &own, external("b")).await;
     world.to_global().await;
+    world.to_zone().await;
+    assert_eq!(names(&world.zone, SECRET), ["c"]);
+    write(&world.global, SECRET, "default", "b", &[("zone.kuma.io/east", ENABLED)], json!({"data": "AAEC"})).await;
     world.to_zone().await;
     assert_eq!(names(&world.zone, SECRET), ["b", "c"]);
     world.global.commit(Txn::new().delete(Key::new(MESH_EXTERNAL_SERVICE, "default", "bank"))).await.unwrap();

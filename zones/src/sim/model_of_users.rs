@@ -28,18 +28,18 @@ impl Model {
         self.written.clone()
     }
 
-    /// Whether an external service refers to a Secret that was written in a zone, or on the global control plane.
-    fn refers(&self, zone: usize, secret: &str) -> bool {
+    /// Whether an external service of the global control plane refers to a Secret.
+    fn refers(&self, secret: &str) -> bool {
         let reference = format!(r#""name":"{secret}""#);
         self.written.iter().any(|((author, kind, _), spec)| {
-            *kind == MESH_EXTERNAL_SERVICE && author.is_none_or(|author| author == zone) && spec.contains(&reference)
+            *kind == MESH_EXTERNAL_SERVICE && author.is_none() && spec.contains(&reference)
         })
     }
 
     /// What the store of a zone must hold.
     pub(super) fn of_zone(&self, zone: usize) -> BTreeMap<Written, String> {
         let is_there = |(author, kind, name): &Written| match author {
-            None => *kind != SECRET || self.refers(zone, name),
+            None => *kind != SECRET || self.refers(name),
             Some(author) if *author == zone => true,
             Some(author) => *kind == MESH_SERVICE && !self.disabled.contains(author),
         };

@@ -184,6 +184,7 @@ impl Settings {
             },
             message_len_max: length("multizone.global.kds.maxMsgSize"),
             zone_size_max: length("multizone.global.kds.maxZoneSize"),
+            sends_all_secrets: tree.flag("multizone.global.kds.sendAllSecrets"),
             skipped_labels: tree.list("multizone.global.kds.labels.skipPrefixes").into(),
             insight_flush_interval: tree.time("multizone.global.kds.zoneInsightFlushInterval").to_std(),
             idle_timeout: tree.time("metrics.zone.idleTimeout").to_std(),

@@ -33,7 +33,7 @@ fn names(list: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_zone_has_only_the_secrets_that_its_resources_refer_to() -> Result<()> {
+async fn a_zone_has_only_the_secrets_that_are_meant_for_it() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let start = async |name| {
@@ -51,7 +51,10 @@ async fn a_zone_has_only_the_secrets_that_its_resources_refer_to() -> Result<()>
         let secrets = zone.get(SECRETS).await?;
         ensure!(names(&secrets) == ["for-all"], "what refers to it must not be there before it: {secrets}");
     }
-    east.apply(&external_service("own", "for-east", "zone")).await?;
+    west.apply(&external_service("theft", "for-nobody", "zone")).await?;
+    global.until(SERVICES, SOON, |list| list["total"] == 2).await?;
+    let labelled = |name: &str, label: &str| json!({"type": "Secret", "mesh": "default", "name": name, "labels": {label: "enabled"}, "data": "AAEC"});
+    global.apply(&labelled("for-east", "zone.kuma.io/east")).await?;
     east.until(SECRETS, SOON, |list| names(list) == ["for-all", "for-east"]).await?;
 
     global.apply(&external_service("bank", "for-nobody", "global")).await?;
@@ -60,8 +63,6 @@ async fn a_zone_has_only_the_secrets_that_its_resources_refer_to() -> Result<()>
     global.delete(&format!("{SERVICES}/bank")).await?;
     west.until(SECRETS, SOON, |list| names(list).is_empty()).await?;
 
-    let labels = json!({"kuma.io/kds-sync": "enabled"});
-    let secret = json!({"type": "Secret", "mesh": "default", "name": "for-all", "labels": labels, "data": "AAEC"});
-    global.apply(&secret).await?;
+    global.apply(&labelled("for-all", "kuma.io/kds-sync")).await?;
     west.until(SECRETS, SOON, |list| names(list) == ["for-all"]).await.map(drop)
 }
