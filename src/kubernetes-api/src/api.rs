@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::collection::{Collection, ObjectList};
+use crate::lenient::Lenient;
 use crate::outage::Outage;
 
 /// How long an answer may take. The API server itself gives up after a minute.
@@ -148,7 +149,7 @@ impl KubernetesApi {
     pub async fn list<T: DeserializeOwned>(&self, collection: &Collection) -> Result<ObjectList<T>, ApiError> {
         let mut all = ObjectList::default();
         loop {
-            let page: ObjectList<T> = match self.get(&collection.list_path(&all.metadata.next)).await {
+            let page: ObjectList<Lenient<T>> = match self.get(&collection.list_path(&all.metadata.next)).await {
                 // The rest of the list is as old as its beginning, and was forgotten in the meantime.
                 Err(error) if error.is_expired() && !all.metadata.next.is_empty() => {
                     all = ObjectList::default();
@@ -156,7 +157,7 @@ impl KubernetesApi {
                 }
                 page => page?,
             };
-            all.items.extend(page.items);
+            all.items.extend(page.items.into_iter().filter_map(Lenient::read));
             all.metadata = page.metadata;
             if all.metadata.next.is_empty() {
                 return Ok(all);
@@ -182,7 +183,10 @@ impl KubernetesApi {
             Err(_) => Err(ApiError::NoAnswer(format!("none within {} s", REQUEST_TIMEOUT.as_secs()))),
         };
         let text = self.noted(answer)?;
-        serde_json::from_str(&text).map_err(|error| ApiError::NoAnswer(format!("{path}: {error}")))
+        serde_json::from_str(&text).or_else(|error| {
+            let shortened = serde_json::from_str(&text).ok().and_then(Lenient::read);
+            shortened.ok_or_else(|| ApiError::NoAnswer(format!("{path}: {error}")))
+        })
     }
 
     pub(crate) fn client(&self) -> &Client {

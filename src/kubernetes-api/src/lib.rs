@@ -6,6 +6,7 @@ mod api;
 mod backoff;
 mod collection;
 mod connection;
+mod lenient;
 mod outage;
 mod watcher;
 

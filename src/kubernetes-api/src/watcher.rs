@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::api::{ApiError, KubernetesApi, classify};
 use crate::backoff::Backoff;
 use crate::collection::{Collection, ObjectList};
+use crate::lenient::Lenient::{self, Read, Unreadable};
 
 /// A watch that ends earlier without a change did not work.
 const SHORTEST_WATCH: Duration = Duration::from_secs(1);
@@ -52,7 +53,7 @@ enum Phase<T> {
     Following { version: String, events: Events<T>, began: Instant, is_quiet: bool },
 }
 
-type Events<T> = BoxStream<'static, Result<WatchEvent<T>, kube::Error>>;
+type Events<T> = BoxStream<'static, Result<WatchEvent<Lenient<T>>, kube::Error>>;
 
 impl<T: Watched> Watcher<T> {
     /// Begins with everything that there is.
@@ -94,7 +95,7 @@ impl<T: Watched> Watcher<T> {
     async fn follow(&mut self, version: String) -> Result<(), ApiError> {
         let request = Request::get(self.collection.watch_path(&version)).body(Vec::new());
         let request = request.map_err(|error| ApiError::NotSent(error.to_string()))?;
-        let events = self.api.client().request_events::<T>(request).await.map_err(classify);
+        let events = self.api.client().request_events::<Lenient<T>>(request).await.map_err(classify);
         let events = self.api.noted(events)?.boxed();
         self.phase = Phase::Following { version, events, began: Instant::now(), is_quiet: true };
         Ok(())
@@ -117,8 +118,15 @@ impl<T: Watched> Watcher<T> {
         };
         *is_quiet = false;
         let sight = match event {
-            WatchEvent::Added(object) | WatchEvent::Modified(object) => Sight::Changed(object),
-            WatchEvent::Deleted(object) => Sight::Gone(object),
+            WatchEvent::Added(Read(object)) | WatchEvent::Modified(Read(object)) => Sight::Changed(object),
+            WatchEvent::Deleted(Read(object)) => Sight::Gone(object),
+            // A list would not have it either.
+            WatchEvent::Added(Unreadable(stub))
+            | WatchEvent::Modified(Unreadable(stub))
+            | WatchEvent::Deleted(Unreadable(stub)) => {
+                let Ok(object) = serde_json::from_value(stub) else { return Ok(None) };
+                Sight::Gone(object)
+            }
             WatchEvent::Bookmark(bookmark) => {
                 *version = bookmark.metadata.resource_version;
                 self.succeeded();

@@ -3,8 +3,9 @@
 use kubernetes::controllers::{DataplaneSettings, DerivedObject};
 use kubernetes::objects::{OwnerReference, read};
 use model::crd::{self, KEPT_AS_ANNOTATIONS};
+use model::kinds::dataplane::Dataplane;
 use model::labels::{self, LabelSubject, Namespace};
-use model::{Form, Key, Labels, Resource};
+use model::{Document, Form, Key, Labels, Resource};
 use serde_json::{Map, Value, json};
 
 /// A resource as it should be stored.
@@ -35,6 +36,15 @@ impl Wanted {
             ..LabelSubject::new(kind, &spec, &object.mesh, &object.name)
         };
         object.labels = labels::compute(&object.labels, &subject, &settings.site).map_err(|error| error.to_string())?;
+        // The webhooks do not see what the control plane writes. Routes are checked where their author is told.
+        let mut faults = labels::check_size(&object.labels);
+        if let Some(networking) = spec.get::<Dataplane>().and_then(|dataplane| dataplane.networking.as_ref()) {
+            faults.nest("networking", networking.size_faults());
+        } else if !kind.is_policy {
+            let document = Document { mesh: &object.mesh, name: &object.name, labels: &object.labels, spec: &spec };
+            faults.append((kind.codec.validate)(&document));
+        }
+        faults.into_result().map_err(|faults| faults.to_string())?;
         object.spec = own.into();
         let key = Key::new(kind, &object.mesh, &format!("{}.{}", object.name, object.namespace));
         Ok(Self { key, object })
@@ -145,6 +155,10 @@ mod tests {
     use super::*;
 
     fn wanted(port: u16) -> Wanted {
+        changed(port, |_| ()).unwrap()
+    }
+
+    fn changed(port: u16, change: fn(&mut DerivedObject)) -> Result<Wanted, String> {
         let settings = DataplaneSettings {
             site: Site::Zone { name: "east".to_owned(), federated: false, kubernetes: true },
             system_namespace: "kuma-system".to_owned(),
@@ -153,7 +167,7 @@ mod tests {
             workload_labels: Vec::new(),
         };
         let owner = json!({"apiVersion": "v1", "kind": "Service", "name": "web", "uid": "2"});
-        let object = DerivedObject {
+        let mut object = DerivedObject {
             kind: MESH_SERVICE,
             name: "web".to_owned(),
             namespace: "shop".to_owned(),
@@ -163,7 +177,8 @@ mod tests {
             spec: json!({"ports": [{"port": port, "appProtocol": "http"}], "selector": {}}),
             status: Some(json!({"vips": [{"ip": "10.0.0.1"}]})),
         };
-        Wanted::new(object, &settings).unwrap()
+        change(&mut object);
+        Wanted::new(object, &settings)
     }
 
     fn stored(object: &Value) -> Resource {
@@ -213,5 +228,13 @@ mod tests {
                 assert_eq!(object["metadata"]["ownerReferences"], own["metadata"]["ownerReferences"]);
             }
         }
+    }
+
+    #[test]
+    fn generated_resources_have_the_limits_of_written_ones() {
+        let ports = changed(80, |object| object.spec["ports"] = (1..=257).map(|port| json!({"port": port})).collect());
+        assert!(ports.unwrap_err().contains("at most 256"));
+        let labels = changed(80, |object| object.labels = (0..129).map(|n| (format!("l{n}"), String::new())).collect());
+        assert!(labels.unwrap_err().contains("at most 128"));
     }
 }

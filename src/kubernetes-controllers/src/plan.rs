@@ -46,6 +46,8 @@ pub(crate) struct Plan {
     pub(crate) changes: Vec<Change>,
     /// Why nothing can be done now.
     pub(crate) fault: Option<Report>,
+    /// Why a resource that follows from the object cannot be stored.
+    pub(crate) invalid: Option<String>,
     /// Who has to be known first.
     pub(crate) unknown_owner: Option<PodOwner>,
     /// The object that the work is about, for messages.
@@ -80,12 +82,17 @@ pub(crate) struct Planner<'a> {
 
 impl Planner<'_> {
     pub(crate) fn plan(&self, work: &Work) -> Plan {
-        match work {
+        let mut plan = match work {
             Work::Pod { namespace, name } => self.pod(namespace, name),
             Work::Service { namespace, name } => self.service(namespace, name),
             Work::Workload { namespace, name } => self.workload(namespace, name),
             Work::Node { name } => self.node(name),
+        };
+        if let Some((note, (kind, object))) = plan.invalid.take().and_then(|note| Some((note, plan.source.clone()?))) {
+            let (reason, action, reporter) = ("InvalidKumaResource", "FailedToGenerate", "k8s.kuma.io/controller");
+            plan.fault = Some(Report { kind, object, is_warning: true, reason, action, note, reporter });
         }
+        plan
     }
 
     fn meshes(&self) -> BTreeSet<String> {
@@ -235,6 +242,7 @@ impl Planner<'_> {
     fn exactly(&self, wanted: Vec<DerivedObject>, stored: &[&Arc<Resource>]) -> Plan {
         let mut changes = Vec::new();
         let mut kept = BTreeSet::new();
+        let mut invalid = None;
         for object in wanted {
             let (kind, name) = (object.kind, object.name.clone());
             match Wanted::new(object, self.settings) {
@@ -242,7 +250,10 @@ impl Planner<'_> {
                     kept.insert((kind, Arc::clone(&wanted.key.name)));
                     changes.extend(Change::to(wanted, self.state));
                 }
-                Err(error) => tracing::warn!(%kind, name, error, "a controller made a resource that cannot be stored"),
+                Err(error) => {
+                    tracing::warn!(%kind, name, error, "a controller made a resource that cannot be stored");
+                    invalid = Some(format!("Failed to generate {kind} {name}: {error}"));
+                }
             }
         }
         // One that moves to another mesh keeps its name, and is the same object.
@@ -250,7 +261,7 @@ impl Planner<'_> {
         let surplus = stored.iter().filter(|stored| !is_kept(&stored.key));
         let mut all: Vec<_> = surplus.map(|stored| Change::Delete(stored.key.clone())).collect();
         all.append(&mut changes);
-        Plan { changes: all, ..Plan::default() }
+        Plan { changes: all, invalid, ..Plan::default() }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kubernetes_api::Watched;
 use model::crd::{GROUP, KEPT_AS_ANNOTATIONS};
-use model::registry::{CONFIG, DATAPLANE_INSIGHT, GLOBAL_SECRET, SECRET};
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_SERVICE, SECRET};
 use model::{DecodeError, Form, Key, Kind, Labels, Meta, Resource, Scope, Timestamp, labels, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -35,6 +35,7 @@ pub(crate) struct StoredMetadata {
     pub(crate) uid: String,
     pub(crate) resource_version: String,
     creation_timestamp: Option<Timestamp>,
+    deletion_timestamp: Option<String>,
     labels: Labels,
     /// `None` when there is not even an empty map, which patches have to know.
     pub(crate) annotations: Option<Labels>,
@@ -55,7 +56,8 @@ pub(crate) struct StoredOwner {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct FieldManager {
-    time: Option<Timestamp>,
+    /// Users can write it, also with years that no [`Timestamp`] has.
+    time: Option<String>,
 }
 
 impl Watched for StoredObject {
@@ -71,6 +73,8 @@ impl StoredObject {
             kind if kind == CONFIG => self.data.len() == 1 && self.data.contains_key("config"),
             kind if kind == SECRET => self.secret_type == SECRET_TYPE,
             kind if kind == GLOBAL_SECRET => self.secret_type == GLOBAL_SECRET_TYPE,
+            // A finalizer must not keep addresses that Kubernetes gives to others.
+            kind if kind == DATAPLANE || kind == MESH_SERVICE => self.metadata.deletion_timestamp.is_none(),
             _ => true,
         }
     }
@@ -97,7 +101,8 @@ impl StoredObject {
         let status =
             if kind.has_status && !status.is_null() { Some((kind.codec.decode_status)(status)?) } else { None };
         let creation_time = metadata.creation_timestamp.unwrap_or_default();
-        let last_write = metadata.managed_fields.iter().filter_map(|manager| manager.time).max();
+        let last_write =
+            metadata.managed_fields.iter().filter_map(|manager| manager.time.as_ref()?.parse::<Timestamp>().ok()).max();
         Ok(Resource {
             key: Key::new(kind, &mesh, &id.name),
             meta: Meta {

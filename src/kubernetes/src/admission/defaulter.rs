@@ -1,6 +1,7 @@
 //! Labels that the control plane adds to resources.
 
 use model::labels::{self, LabelSubject, Namespace};
+use model::registry::MESH_SERVICE;
 use serde_json::Value;
 
 use super::patch::difference;
@@ -12,13 +13,12 @@ use super::writers;
 /// What tells where a resource comes from. Only those who copy resources between control planes may say it.
 const OF_PLACE: [&str; 4] = [labels::ORIGIN, labels::ZONE, labels::ENV, labels::NAMESPACE];
 
-/// The control plane says in the status, among other things, which addresses of the mesh lead to a service. What others
-/// write there is ignored, as Kubernetes does for its own objects.
-fn keep_status(object: &mut Value, old: &Value) {
+/// Ignores what was written into a field of the control plane, as Kubernetes does for the status of its own objects.
+fn keep(field: &str, object: &mut Value, old: &Value) {
     if let Some(fields) = object.as_object_mut() {
-        match old.get("status") {
-            Some(status) => fields.insert("status".to_owned(), status.clone()),
-            None => fields.remove("status"),
+        match old.get(field) {
+            Some(kept) => fields.insert(field.to_owned(), kept.clone()),
+            None => fields.remove(field),
         };
     }
 }
@@ -49,7 +49,11 @@ pub fn add_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) ->
     object["metadata"]["labels"] = labels;
     object["metadata"]["annotations"] = annotations;
     if !is_privileged {
-        keep_status(&mut object, &request.old_object);
+        // These say which addresses lead to a service, and whom its clients accept there.
+        keep("status", &mut object, &request.old_object);
+        if let Some(spec) = object.get_mut("spec").filter(|_| resource.kind == MESH_SERVICE && !is_system) {
+            keep("identities", spec, &request.old_object["spec"]);
+        }
     }
     Ok(Allowance { patch: difference(&request.object, &object), warnings: Vec::new() })
 }

@@ -24,6 +24,8 @@ pub struct AdmissionSettings {
     pub checks_origin: bool,
     /// Whether meshes and zones may be deleted while they are in use.
     pub allows_unsafe_delete: bool,
+    /// Whether users may write Dataplanes, and change generated MeshServices, in the namespaces of applications.
+    pub allows_user_addresses: bool,
     /// Whether resources survive their mesh.
     pub skips_mesh_owner: bool,
     /// Whether a namespace is in one mesh only.

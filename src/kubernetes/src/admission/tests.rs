@@ -18,6 +18,7 @@ fn settings(federated: bool) -> AdmissionSettings {
         allowed_users: vec![CONTROL_PLANE.to_owned()],
         checks_origin: true,
         allows_unsafe_delete: false,
+        allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: true,
         rules_of_envoy: |_| Violations::new(),
@@ -275,4 +276,25 @@ fn a_patch_is_not_much_longer_than_its_object() {
         assert_eq!(patched(&before, &allowance), after);
         assert!(json!(allowance.patch).to_string().len() < 2 * after.to_string().len());
     }
+}
+
+#[test]
+fn a_namespace_chooses_neither_addresses_nor_identities() {
+    let object = |kind: &str, labels: Value, spec: Value| {
+        json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "mesh": "default",
+            "metadata": {"name": "s", "labels": labels}, "spec": spec})
+    };
+    let write = |object: &Value, old_object, allows_user_addresses| {
+        let request = AdmissionRequest { old_object, ..request_of("UPDATE", "shop", object.clone()) };
+        add_defaults(&request, &AdmissionSettings { allows_user_addresses, ..settings(false) })
+    };
+    let dataplane = object("Dataplane", json!({}), json!({"networking": {"address": "10.0.0.1"}}));
+    let generated = object("MeshService", json!({"kuma.io/managed-by": "k8s-controller"}), json!({}));
+    for (new, old) in [(dataplane, Value::Null), (object("MeshService", json!({}), json!({})), generated)] {
+        assert!(write(&new, old.clone(), false).unwrap_err().to_string().contains("made by the control plane"));
+        assert!(write(&new, old, true).is_ok());
+    }
+    let service =
+        object("MeshService", json!({}), json!({"identities": [{"type": "SpiffeID", "value": "spiffe://a/b"}]}));
+    assert_eq!(patched(&service, &write(&service, Value::Null, false).unwrap())["spec"], json!({}));
 }

@@ -110,6 +110,7 @@ fn check_metadata(resource: &ResourceObject, is_privileged: bool) -> Violations 
     if let Some(origin) = origin.filter(|_| faults.is_empty()) {
         faults.add(format!("labels[{:?}]", labels::ORIGIN), format!("unknown resource origin {origin:?}"));
     }
+    faults.append(labels::check_size(&resource.labels));
     if faults.is_empty() && !is_privileged && resource.kind.scope == Scope::Mesh {
         faults = check_owners(resource);
     }

@@ -62,8 +62,25 @@ fn check_namespace(
                 resource.kind
             )))
         }
+        Site::Zone { .. } if is_written && !settings.allows_user_addresses && has_addresses(request, resource) => {
+            Err(Refusal::Denied(format!(
+                "this {} is made by the control plane: change the Pod or the Service instead \
+                 (runtime.kubernetes.allowUserAddresses)",
+                resource.kind
+            )))
+        }
         Site::Zone { .. } => Ok(()),
     }
+}
+
+/// Whether a resource has addresses that Kubernetes gives out. Its writer could take or keep those of others.
+fn has_addresses(request: &AdmissionRequest, resource: &ResourceObject) -> bool {
+    let (old, new) = (&request.old_object, &request.object);
+    let is_generated = old["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller";
+    let is_changed = ["/spec", "/mesh", "/metadata/labels", "/metadata/annotations", "/metadata/ownerReferences"]
+        .iter()
+        .any(|part| old.pointer(part) != new.pointer(part));
+    is_changed && (resource.kind == registry::DATAPLANE || resource.kind == registry::MESH_SERVICE && is_generated)
 }
 
 /// Whether a resource decides where requests between zones and to external services go, and who gets the keys for them.

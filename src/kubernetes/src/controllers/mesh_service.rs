@@ -37,15 +37,16 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Der
     if !is_in_mesh || !facts.meshes.contains(mesh) || is_true(&meta.annotations, annotations::IGNORE) {
         return Derived::NONE;
     }
+    // A MeshService that stayed would keep an address that Kubernetes gives to somebody else.
     if meta.annotations.contains_key(GATEWAY) {
-        return Derived::Unchanged;
+        return Derived::NONE;
     }
     let endpoints = endpoints(service, facts.endpoint_slices);
     if meta.labels.contains_key(ZONE_PROXY_TYPE) || leads_to_gateway(&endpoints, facts.pods) {
         return Derived::NONE;
     }
     match service.spec.cluster_ip.as_str() {
-        "" => Derived::Unchanged,
+        "" => Derived::NONE,
         "None" => Derived::Exactly(headless(service, mesh, &endpoints, facts.pods)),
         ip => Derived::Exactly(with_address(service, mesh, ip, &endpoints).into_iter().collect()),
     }
@@ -95,7 +96,11 @@ fn headless(service: &ServiceView, mesh: &str, endpoints: &[&SliceEndpoint], pod
     for (endpoint, target) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.pod()?))) {
         let (_, vips) = targets.entry(&target.name).or_insert_with(|| (target, Vec::new()));
         let is_own = |ip: &&String| find_pod(target, pods).is_some_and(|pod| pod.status.has_address(ip));
-        vips.extend(endpoint.addresses.iter().filter(is_own).map(|address| json!({"ip": address})));
+        for vip in endpoint.addresses.iter().filter(is_own).map(|address| json!({"ip": address})) {
+            if !vips.contains(&vip) {
+                vips.push(vip);
+            }
+        }
     }
     let of_pod = |(target, vips): (&TargetObject, Vec<Value>)| {
         let mut object = common(service, mesh, "true");

@@ -65,7 +65,7 @@ async fn refusals_name_the_field_and_what_was_expected() {
     elsewhere["metadata"]["labels"] = json!({"kuma.io/mesh": "other"});
     for (webhook, operation, namespace, object, code, reason) in [
         (Webhook::Validator, "CREATE", "shop", timeout("-1h"), 422, "spec.to[0].default.idleTimeout: "),
-        (Webhook::Validator, "UPDATE", "shop", dataplane("gone"), 400, "meshes.kuma.io \"gone\" not found"),
+        (Webhook::Validator, "UPDATE", SYSTEM, dataplane("gone"), 400, "meshes.kuma.io \"gone\" not found"),
         (Webhook::Validator, "DELETE", "", of("Mesh", "default"), 400, "there are still some dataplanes attached"),
         (Webhook::Validator, "DELETE", "", of("Zone", "east"), 400, "Zone CP is still connected"),
         (Webhook::OwnerReference, "CREATE", "shop", of("MeshRetry", "r"), 200, ""),

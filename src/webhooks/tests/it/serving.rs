@@ -33,6 +33,7 @@ fn settings() -> WebhookSettings {
             allowed_users: vec!["system:serviceaccount:kuma-system:kuma-control-plane".to_owned()],
             checks_origin: true,
             allows_unsafe_delete: false,
+            allows_user_addresses: false,
             skips_mesh_owner: false,
             one_mesh_a_namespace: true,
             rules_of_envoy: |_| Violations::new(),

@@ -21,14 +21,14 @@ pub struct RouteFacts<'a> {
 }
 
 /// What is wrong with a reference.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ReferenceFault {
     pub(super) reason: &'static str,
     pub(super) message: String,
 }
 
 impl ReferenceFault {
-    fn new(reason: &'static str, message: impl Into<String>) -> Self {
+    pub(super) fn new(reason: &'static str, message: impl Into<String>) -> Self {
         Self { reason, message: message.into() }
     }
 }
@@ -57,18 +57,25 @@ impl<'a> RouteFacts<'a> {
         let namespace = backend.namespace.as_deref().unwrap_or(route_namespace);
         let (group, kind) =
             (backend.group.as_deref().unwrap_or_default(), backend.kind.as_deref().unwrap_or("Service"));
-        let unresolved = |fault| (mesh_service_ref(&backend.name, namespace, None), Some(fault));
+        let nothing = |fault| (mesh_service_ref(NOT_PERMITTED, route_namespace, None), Some(fault));
         if !matches!((group, kind), ("", "Service") | (KUMA_GROUP, "MeshService")) {
             let fault = ReferenceFault::new("InvalidKind", "backend reference must be Service or MeshService");
-            return unresolved(fault);
+            return nothing(fault);
         }
         let name = format!("{namespace}/{}", backend.name);
         if namespace != route_namespace && !self.is_granted(route_namespace, namespace, group, kind, &backend.name) {
             let kind = if group.is_empty() { kind.to_owned() } else { format!("{kind}.{group}") };
             let message = format!("backend reference to {kind} {name:?} is not permitted by any ReferenceGrant");
-            let nothing = mesh_service_ref(NOT_PERMITTED, route_namespace, None);
-            return (nothing, Some(ReferenceFault::new("RefNotPermitted", message)));
+            return nothing(ReferenceFault::new("RefNotPermitted", message));
         }
+        // A MeshService of this name may exist all the same, and a grant is for one kind.
+        let unresolved = |fault| {
+            if namespace == route_namespace {
+                (mesh_service_ref(&backend.name, namespace, None), Some(fault))
+            } else {
+                nothing(fault)
+            }
+        };
         let missing = || {
             let message = format!("backend reference references a non-existent {kind} {name:?}");
             ReferenceFault::new("BackendNotFound", message)

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use model::producer::{Footprint, costly_call};
 use model::{Labels, labels, registry};
 use serde_json::{Value, json};
 
-use super::backends::RouteFacts;
+use super::backends::{ReferenceFault, RouteFacts};
 use super::parents::{Attachment, attach};
 use super::route_objects::HttpRouteView;
 use super::{rules, status};
@@ -13,9 +14,7 @@ use crate::annotations::mesh_of;
 use crate::controllers::derived::DerivedObject;
 use crate::objects::ObjectMeta;
 
-/// The label by which the MeshHTTPRoutes of an HTTPRoute are found.
-const OWNER: &str = "gateways.kuma.io/gateway.networking.k8s.io-owner";
-/// How much of the name such a label keeps, in bytes.
+/// How much of the name the label of the owner keeps, in bytes.
 const OWNER_LEN_MAX: usize = 54;
 
 /// What follows from an HTTPRoute.
@@ -31,7 +30,7 @@ pub struct HttpRouteOutcome {
 pub fn owner_label(namespace: &str, name: &str) -> (String, String) {
     let full = format!("{namespace}_{name}");
     let hash = hash(namespace, name);
-    (OWNER.to_owned(), format!("{}-{hash:08x}", full.get(..OWNER_LEN_MAX).unwrap_or(&full)))
+    (labels::HTTP_ROUTE_OWNER.to_owned(), format!("{}-{hash:08x}", full.get(..OWNER_LEN_MAX).unwrap_or(&full)))
 }
 
 /// 32-bit FNV-1 of a namespace and a name.
@@ -49,6 +48,10 @@ fn route_name(meta: &ObjectMeta, parent: &str) -> String {
     if is_of_owner { name } else { format!("{name}-{:08x}", hash(&meta.namespace, &meta.name)) }
 }
 
+fn unsupported(why: impl ToString) -> ReferenceFault {
+    ReferenceFault::new("UnsupportedValue", why.to_string())
+}
+
 /// The MeshHTTPRoutes of an HTTPRoute, and what its author is told. `now` is the time in RFC 3339 format.
 pub fn http_route(
     route: &HttpRouteView,
@@ -60,20 +63,25 @@ pub fn http_route(
     let meta = &route.metadata;
     let mesh = mesh_of(&meta.labels, namespace_labels);
     let (rules, fault) = rules::rules(route, facts);
+    // The MeshHTTPRoutes are in the system namespace, but their author has only the rights of his own.
+    let costly = rules.iter().find_map(|rule| costly_call(&rule["default"])).map(unsupported);
+    let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &json!({"rules": rules}));
+    let mut used: BTreeMap<String, Footprint> = BTreeMap::new();
     let mut parents = Vec::new();
     let mut routes: BTreeMap<String, (Value, Vec<Value>)> = BTreeMap::new();
     for parent in &route.spec.parent_refs {
         let refusal = match attach(parent, &meta.namespace, facts) {
             Attachment::Foreign => continue,
-            Attachment::Refused(reason) => Some(reason),
+            Attachment::Refused(reason) => Some(ReferenceFault::new("NoMatchingParent", reason)),
+            Attachment::Attached { target, .. } if target["kind"] == "Mesh" && costly.is_some() => costly.clone(),
             Attachment::Attached { name, target, to } => {
-                let (_, all) = routes.entry(name).or_insert_with(|| (target, Vec::new()));
-                for target in to {
-                    if !all.contains(&target) {
-                        all.push(target);
-                    }
+                let added = used.entry(name.clone()).or_default().add(footprint, to.len());
+                if added.is_ok() {
+                    let (_, all) = routes.entry(name).or_insert_with(|| (target, Vec::new()));
+                    let new: Vec<_> = to.into_iter().filter(|port| !all.contains(port)).collect();
+                    all.extend(new);
                 }
-                None
+                added.err().map(unsupported)
             }
         };
         parents.push((parent, refusal));

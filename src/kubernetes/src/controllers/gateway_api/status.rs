@@ -11,7 +11,7 @@ const CONTROLLER: &str = "gateways.kuma.io/controller";
 /// The entries of all controllers: those of others unchanged, then one for each parent, in a fixed order.
 pub(super) fn parents(
     route: &HttpRouteView,
-    mut own: Vec<(&ParentObject, Option<String>)>,
+    mut own: Vec<(&ParentObject, Option<ReferenceFault>)>,
     fault: Option<&ReferenceFault>,
     now: &str,
 ) -> Vec<Value> {
@@ -22,7 +22,7 @@ pub(super) fn parents(
         let parent = json!(parent);
         let accepted = match &refusal {
             None => ("True", "Accepted", ""),
-            Some(message) => ("False", "NoMatchingParent", message.as_str()),
+            Some(fault) => ("False", fault.reason, fault.message.as_str()),
         };
         let resolved = fault.map_or(("True", "ResolvedRefs", ""), |fault| ("False", fault.reason, &fault.message));
         let old = former.iter().find(|entry| entry["parentRef"] == parent);

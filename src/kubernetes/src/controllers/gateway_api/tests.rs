@@ -178,3 +178,29 @@ fn owners_are_found_by_the_label_of_kuma() {
     assert_eq!(owner_label("ns", "name").1, "ns_name-c03d84e1");
     assert_eq!(owner_label(&"n".repeat(63), "name").1.len(), 63);
 }
+
+#[test]
+fn no_fault_of_a_reference_leads_into_another_namespace() {
+    for backend in [
+        json!({"kind": "Other", "name": "db", "namespace": "bank"}),
+        json!({"group": "other", "name": "db", "namespace": "bank", "port": 80}),
+        json!({"name": "db", "namespace": "bank"}),
+        json!({"name": "open", "namespace": "bank"}),
+    ] {
+        let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}});
+        let outcome = outcome(&route(json!([web()]), json!([{"backendRefs": [backend], "filters": [mirror]}])));
+        assert!(!outcome.routes[0].spec.to_string().contains("bank"), "{backend}");
+    }
+}
+
+#[test]
+fn a_route_has_the_limits_of_its_namespace() {
+    let set = json!({"set": [{"name": "b", "value": "%REQ(a)%".repeat(49)}]});
+    let costly = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]}]);
+    let many = (0..1025).map(|n| json!({"matches": [{"path": {"type": "Exact", "value": format!("/{n}")}}]}));
+    for rules in [costly, many.collect()] {
+        let outcome = outcome(&route(json!([web()]), rules));
+        assert!(outcome.routes.is_empty());
+        assert_eq!(outcome.parents[0]["conditions"][0]["reason"], "UnsupportedValue");
+    }
+}
