@@ -111,7 +111,8 @@ impl ReloadingServer {
         tls: ServerTlsConfig,
         trusted: Vec<Fingerprint>,
     ) -> Result<(), String> {
-        let mut builder = transport::Server::builder().tls_config(tls).map_err(|e| e.to_string())?;
+        let builder = transport::Server::builder().max_concurrent_streams(STREAMS_MAX);
+        let mut builder = builder.tls_config(tls).map_err(|e| e.to_string())?;
         let router = builder.add_service(ReplicaService { store: store.clone(), trusted: trusted.into() });
         let (connections, accepted) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
@@ -192,6 +193,7 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
                 client.authenticated();
                 return Ok(service.answer(request, MESSAGE_BYTES_MAX).await);
             }
+            client.limit_requests(STRANGER_CALLS_MAX);
             let answer = service.answer(request, client.message_bytes());
             let answer = client.first_message(answer).await;
             Ok(answer.unwrap_or_else(|why| Status::resource_exhausted(why.to_string()).into_http()))
@@ -201,6 +203,11 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
 
 /// Maximum size of a request to join, in bytes. Longer messages of strangers are not decoded.
 const JOIN_BYTES_MAX: usize = 4096;
+
+/// Open calls on one connection. A follower has one for each write that it forwards.
+const STREAMS_MAX: u32 = 1024;
+/// All calls on a connection without a certificate. A replica that joins needs one.
+const STRANGER_CALLS_MAX: usize = 32;
 
 struct CallMethod(ReplicaService);
 struct InstallMethod(ReplicaService);

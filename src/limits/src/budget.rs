@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// The size of the bucket.
 const BURST: Duration = Duration::from_secs(15);
-/// The highest cost of one step. It is far below [`BURST`], so one slow step on a busy machine delays nobody.
+/// The highest cost of measured work. It is far below [`BURST`], so one slow step on a busy machine delays nobody.
 const COST_MAX: Duration = Duration::from_secs(5);
 /// A client may use one of so many parts of a thread.
 const THREAD_PARTS: u32 = 10;
@@ -21,12 +21,12 @@ impl Budget {
     /// Counts a step that may be repeated once in the time `cost`.
     pub fn charge(&self, cost: Duration) {
         let mut full_at = lock(&self.0);
-        *full_at = (*full_at).max(Instant::now()) + cost.min(COST_MAX);
+        *full_at = (*full_at).max(Instant::now()) + cost;
     }
 
     /// Counts work that has kept a thread busy since `started`.
     pub fn charge_work(&self, started: Instant) {
-        self.charge(started.elapsed() * THREAD_PARTS);
+        self.charge(COST_MAX.min(started.elapsed() * THREAD_PARTS));
     }
 
     /// Waits until the bucket is not empty. Cancel-safe.

@@ -168,7 +168,14 @@ impl Gate {
         let (ticket, end) = connections.unauthenticated.enter(source);
         metrics.accepted.increment(1);
         self.show(&connections);
-        Some(Client(Arc::new(Connection { gate: self.clone(), source, ticket, end, proofs: AtomicUsize::new(0) })))
+        Some(Client(Arc::new(Connection {
+            gate: self.clone(),
+            source,
+            ticket,
+            end,
+            proofs: AtomicUsize::new(0),
+            requests: AtomicUsize::new(0),
+        })))
     }
 
     fn closed(&self, why: Closed, connections: &Connections) {
@@ -218,6 +225,8 @@ struct Connection {
     end: CancellationToken,
     /// How many credentials count for the connection now. Only changed while the list of connections is locked.
     proofs: AtomicUsize,
+    /// See [`Client::limit_requests`].
+    requests: AtomicUsize,
 }
 
 impl Default for Client {
@@ -226,7 +235,14 @@ impl Default for Client {
         let gate = Gate::new("none", GateLimits::default());
         let source = Source::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let (ticket, end) = lock(&gate.0.connections).unauthenticated.enter(source);
-        Self(Arc::new(Connection { gate, source, ticket, end, proofs: AtomicUsize::new(0) }))
+        Self(Arc::new(Connection {
+            gate,
+            source,
+            ticket,
+            end,
+            proofs: AtomicUsize::new(0),
+            requests: AtomicUsize::new(0),
+        }))
     }
 }
 
@@ -323,6 +339,14 @@ impl Client {
             end.cancel();
         }
         end.cancelled().await;
+    }
+
+    /// Counts a request of a stranger, and closes his connection when he has sent more than `most`.
+    pub fn limit_requests(&self, most: usize) {
+        if self.0.requests.fetch_add(1, Ordering::Relaxed) == most && !self.is_authenticated() {
+            self.late();
+            self.0.end.cancel();
+        }
     }
 
     /// Counts a connection that is closed because the client took too long.

@@ -1,38 +1,32 @@
 //! Reads documents from clients, and writes those that they ask for: small ones at once, large ones on blocking
 //! threads and a few at a time, so that they do not delay other requests.
 
-use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinError;
 
 use crate::gate::Client;
+use crate::shares::ByAddress;
 
 /// Documents up to this size, in bytes, are read or written at once. That takes about a millisecond.
 const INLINE_BYTES_MAX: usize = 32 << 10;
 /// Number of large documents that are read or written at the same time.
 const AT_ONCE_MAX: usize = 2;
-/// Number of queues for clients. Addresses share them by chance.
-const QUEUES: usize = 64;
-
-/// Assigns addresses to queues, in a way that clients cannot predict.
-static QUEUE_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 /// Limits the work on large documents. Each server has its own limit, so that its clients cannot delay those
 /// of other servers.
 #[derive(Debug)]
 pub struct ParsingRoom {
     places: Semaphore,
-    queues: [Semaphore; QUEUES],
+    queues: ByAddress<AT_ONCE_MAX>,
 }
 
 impl ParsingRoom {
     #[allow(clippy::new_without_default, reason = "it is made for a static")]
     pub const fn new() -> Self {
-        let queues = [const { Semaphore::const_new(AT_ONCE_MAX) }; QUEUES];
-        Self { places: Semaphore::const_new(AT_ONCE_MAX), queues }
+        Self { places: Semaphore::const_new(AT_ONCE_MAX), queues: ByAddress::new() }
     }
 
     /// Runs `parse`, which reads or writes a document of about `len` bytes.
@@ -57,7 +51,7 @@ impl ParsingRoom {
         client: &Client,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let _turn = self.queues[QUEUE_HASHER.hash_one(client.source()) as usize % QUEUES].acquire().await;
+        let _turn = self.queues.of(client).acquire().await;
         self.on_thread(work).await
     }
 

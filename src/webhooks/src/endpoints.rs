@@ -11,9 +11,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use http_server::Json;
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
-use limits::{Client, LogLimit, ParsingRoom};
+use limits::{Client, LogLimit, ParsingRoom, Share};
 use serde_json::Value;
-use tokio::sync::SemaphorePermit;
 
 use crate::body;
 use crate::webhook::{Webhook, Webhooks};
@@ -75,7 +74,7 @@ fn log(webhook: Webhook, request: &AdmissionRequest, refusal: &Refusal) {
 }
 
 /// Reads the question of a request, and reserves its memory.
-async fn read(request: Request) -> Result<(AdmissionRequest, SemaphorePermit<'static>), (StatusCode, String)> {
+async fn read(request: Request) -> Result<(AdmissionRequest, Share), (StatusCode, String)> {
     let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
     let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     let (body, memory) = body::read(&client, length, request.into_body()).await.map_err(|error| {

@@ -85,9 +85,10 @@ impl Facts {
     }
 
     async fn read_dataplanes(&mut self, cluster: &dyn ClusterReader, namespace: &str) -> Result<(), ClusterReadError> {
-        // Lists can be long, and everybody can send a review. The semaphore is never closed.
-        static LISTS: Semaphore = Semaphore::const_new(2);
-        let _permit = LISTS.acquire().await;
+        // Lists can be long, and everybody can send a review. The semaphores are never closed.
+        static OF_CLUSTER: Semaphore = Semaphore::const_new(1);
+        static OF_NAMESPACE: Semaphore = Semaphore::const_new(2);
+        let _permit = if namespace.is_empty() { &OF_CLUSTER } else { &OF_NAMESPACE }.acquire().await;
         for dataplane in cluster.list(types::DATAPLANES, namespace).await? {
             let meshes = self.dataplane_meshes.entry(metadata(&dataplane).namespace).or_default();
             meshes.insert(mesh(&dataplane).to_owned());

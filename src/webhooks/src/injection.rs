@@ -88,7 +88,7 @@ impl Webhooks {
         )?;
         if found.is_some() {
             around.meshes.insert(mesh.to_owned());
-        } else {
+        } else if request.namespace == system {
             // Services tell whether it is a zone proxy, which may come before its mesh.
             let services = cluster.list(types::SERVICES, &request.namespace).await?;
             around.services = services.iter().filter_map(|service| read(service).ok()).collect();

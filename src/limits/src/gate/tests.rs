@@ -60,3 +60,12 @@ fn a_connection_is_authenticated_as_long_as_one_of_its_streams() {
     drop((idle, next, outlives));
     assert_eq!(counts(&gate), (0, 0));
 }
+
+#[tokio::test]
+async fn a_stranger_sends_few_requests_on_one_connection() {
+    let client = Client::default();
+    for is_closed in [false, false, true] {
+        client.limit_requests(2);
+        assert_eq!(client.0.end.is_cancelled(), is_closed);
+    }
+}
