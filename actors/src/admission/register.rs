@@ -1,10 +1,13 @@
 //! Stores the inline Dataplane of a proxy, and deletes it after the proxy has disconnected.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::Key;
+use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
+use model::{Key, Spec};
 use store::{CommitError, GuardFailure, Put, StatusChange, Txn};
 use tracing::{info, warn};
 
@@ -32,6 +35,7 @@ pub(crate) async fn register(
     let mesh = Key::global(MESH, &inline.id.mesh);
     let labels = inline.stored_labels(settings);
     let presented = Credential { token: credential, account: None };
+    limit_new_ports(shared, inline).await;
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.snapshot();
         if state.get(&mesh).is_none() {
@@ -75,6 +79,22 @@ pub(crate) async fn register(
         }
     }
     Err(RegistrationError::Contended.into())
+}
+
+/// Waits while the proxy has brought too many new ports. Each is a new listener and cluster in all other proxies. They have
+/// a budget of their own, so that a proxy with many ports gets its first configuration at once.
+async fn limit_new_ports(shared: &SharedContext, inline: &InlineDataplane) {
+    const PORT_COST: Duration = Duration::from_millis(250);
+    let ports = |spec: &Spec| -> BTreeSet<_> {
+        let inbounds = spec.get::<Dataplane>().map_or(&[][..], Dataplane::inbounds).iter();
+        // The order decides which of two ports with the same name counts.
+        inbounds.map(|inbound| (inbound.port, inbound.name.clone(), inbound.protocol.clone())).enumerate().collect()
+    };
+    let stored = shared.store.snapshot().get(&inline.id.dataplane()).map(|stored| ports(&stored.spec));
+    let cost: Duration = ports(&inline.spec).difference(&stored.unwrap_or_default()).map(|_| PORT_COST).sum();
+    if !cost.is_zero() {
+        shared.budgets.of(&format!("ports of {}", inline.id)).spend(cost).await;
+    }
 }
 
 /// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica.

@@ -1,6 +1,8 @@
 //! Runs the controllers on the leader: at the start of a term, after changes that affect them, and at
 //! their deadlines.
 
+mod commit;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use model::{Change, Kind};
 use store::{CommitError, Event, KindFilter, Leadership, Revision, State, Store, Txn, Watch};
 use tokio_util::sync::CancellationToken;
 
+use self::commit::commit_pass;
 use super::index::Index;
 use super::pass::Pass;
 use super::reconcile::{ReconcileState, reconcile_all};
@@ -231,9 +234,9 @@ impl Leader {
         if txn.is_empty() {
             return PassOutcome::Done(deadline);
         }
-        match self.store.commit(txn).await {
-            Ok(committed) => {
-                tracing::debug!(revision = committed.revision.0, "controllers have committed their changes");
+        match commit_pass(&*self.store, txn).await {
+            Ok(()) => {
+                tracing::debug!("controllers have committed their changes");
                 PassOutcome::Done(deadline)
             }
             Err(CommitError::Guard(failure)) => {

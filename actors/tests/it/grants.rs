@@ -211,3 +211,15 @@ pub(crate) async fn revoke(world: &World, token: &str) {
     let spec = key.kind.codec.admit(list).unwrap();
     world.store.commit(Txn::new().put(key, Labels::new(), spec)).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_does_not_replace_many_ports_again_and_again() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let (token, started) = (issue(claims(|_| ())), std::time::Instant::now());
+    for first in [1000, 2000] {
+        let mut document: Value = serde_json::from_str(&dataplane_document("web", &[])).unwrap();
+        document["networking"]["inbound"] = (first..first + 68).map(|port| json!({"port": port})).collect();
+        assert_eq!(refusal(&world, &token, &document.to_string()).await, None);
+    }
+    assert!(started.elapsed() >= Duration::from_secs(2), "after 60 ports there are four a second");
+}
