@@ -22,8 +22,12 @@ pub(crate) fn check<'a>(faults: &mut Violations, path: &str, names: impl ExactSi
     if names.len() > PORTS_MAX {
         faults.add(path, format!("must have at most {PORTS_MAX} items"));
     }
-    for (i, _) in names.enumerate().filter(|(_, name)| name.len() > PORT_NAME_LEN_MAX) {
-        faults.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
+    for (i, name) in names.enumerate() {
+        if name.len() > PORT_NAME_LEN_MAX {
+            faults.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
+        } else if name.contains(char::is_control) {
+            faults.add(format!("{path}[{i}].name"), "must not contain control characters");
+        }
     }
 }
 

@@ -23,7 +23,9 @@ pub(super) fn limit(items: &mut Vec<(Rank, RuleOrigin)>, ports: usize, left_out:
     let mut fits = Vec::new();
     for (_, RuleOrigin { policy, rule_index }) in items.iter().rev() {
         let added = policy.footprints.get(*rule_index).map_or(Ok(()), |footprint| {
-            let is_named = ports > 0 && policy.spec.to[*rule_index].target_ref.label(DISPLAY_NAME).is_some();
+            let target = &policy.spec.to[*rule_index].target_ref;
+            let is_named = ports > 0 && target.label(DISPLAY_NAME).is_some();
+            let ports = if target.section().is_some() { 1 } else { ports };
             let ports = if is_named { ports } else { ports.max(UNKNOWN_PORTS) };
             used.entry(policy.author()).or_default().add(*footprint, ports)
         });

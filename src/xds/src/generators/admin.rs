@@ -7,13 +7,14 @@ use super::envoy_builders::{
 use super::internal_addresses::InternalAddresses;
 use super::tls::{self, inline_bytes};
 use crate::envoy::core::TrafficDirection;
+use crate::envoy::hcm::http_connection_manager::CodecType;
 use crate::envoy::listener::{FilterChain, FilterChainMatch, Listener};
 use crate::envoy::route::{Route, RouteAction, route::Action, route_action::ClusterSpecifier};
 use crate::envoy::tls::{
     CertificateValidationContext, CommonTlsContext, DownstreamTlsContext, TlsCertificate,
     common_tls_context::ValidationContextType, subject_alt_name_matcher::SanType,
 };
-use crate::envoy::{BoolValue, pipe, socket_address};
+use crate::envoy::{BoolValue, UInt32Value, pipe, socket_address};
 use crate::names::{ENVOY_ADMIN, PROBE_READINESS};
 use crate::protocol::Protocol;
 use crate::resource_set::{Chain, ClusterResource, ListenerResource, NetworkFilter, Origin, ResourceSet};
@@ -125,6 +126,23 @@ fn listener(inputs: &AdminInputs<'_>) -> ListenerResource {
         ..Default::default()
     };
     ListenerResource::new(Origin::Admin, Protocol::Http, message, vec![open, guarded])
+}
+
+/// Everybody can ask for readiness and metrics. With HTTP/2 one connection could have Envoy keep a thousand answers.
+pub fn limit_open_listeners(set: &mut ResourceSet) {
+    const BUFFER_BYTES: u32 = 32 << 10;
+    for open in
+        set.listeners.values_mut().filter(|listener| [Origin::Admin, Origin::Prometheus].contains(&listener.origin))
+    {
+        open.listener.per_connection_buffer_limit_bytes.get_or_insert(UInt32Value { value: BUFFER_BYTES });
+        for filter in open.chains.iter_mut().flat_map(|chain| &mut chain.filters) {
+            if let NetworkFilter::Hcm(hcm) = filter
+                && hcm.codec_type() == CodecType::Auto
+            {
+                hcm.set_codec_type(CodecType::Http1);
+            }
+        }
+    }
 }
 
 /// A route that keeps the path and has no timeout.

@@ -1,10 +1,11 @@
 //! Direct connections to the addresses of other dataplanes: plain TCP without routing.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use super::envoy_builders::{original_dst_cluster, tcp_proxy};
 use crate::envoy::core::TrafficDirection;
-use crate::envoy::listener::Listener;
+use crate::envoy::listener::{FilterChainMatch, Listener, filter_chain_match::ConnectionSourceType};
 use crate::envoy::{BoolValue, socket_address};
 use crate::names::DIRECT_ACCESS;
 use crate::protocol::Protocol;
@@ -35,13 +36,26 @@ pub fn generate<'a>(
     let services: BTreeSet<_> = services.iter().map(String::as_str).collect();
     let all = services.contains("*");
     let wanted = |service: Option<&str>| all || service.is_some_and(|s| services.contains(s));
+    // An IPv6 address can be written in many ways, and Envoy refuses a second listener for it.
+    let ip = |address: &str| address.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
+    let mut taken: BTreeSet<_> = taken.iter().map(|(address, port)| (ip(address), *port)).collect();
     for peer in peers {
-        if wanted(peer.service) && !taken.contains(&(peer.address, peer.port)) {
+        if wanted(peer.service) && taken.insert((ip(peer.address), peer.port)) {
             set.add_listener(listener(peer.address, peer.port));
         }
     }
     set.add_cluster(ClusterResource::new(Origin::DirectAccess, original_dst_cluster(DIRECT_ACCESS)));
     set
+}
+
+/// A peer can name a second address of this machine. Envoy's own connection to it comes back to the listener, and is closed.
+pub fn prevent_loops(set: &mut ResourceSet) {
+    let source_type = ConnectionSourceType::SameIpOrLoopback.into();
+    for listener in set.listeners.values_mut().filter(|listener| listener.origin == Origin::DirectAccess) {
+        let mut closing = Chain::of(Vec::new());
+        closing.chain.filter_chain_match = Some(FilterChainMatch { source_type, ..Default::default() });
+        listener.chains.push(closing);
+    }
 }
 
 fn listener(address: &str, port: u16) -> ListenerResource {

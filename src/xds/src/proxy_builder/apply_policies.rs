@@ -3,7 +3,7 @@
 use super::context::ProxyContext;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
-use crate::generators::transparent_proxy;
+use crate::generators::{admin, direct_access, transparent_proxy};
 use crate::policies::{self, Part, PolicyFaults};
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
@@ -14,7 +14,16 @@ impl ProxyContext<'_> {
         let mut found = PolicyFaults::default();
         policies::apply(part, &self.rules, &self.traits(), set, &mut found);
         faults.extend(found.0);
-        if let Some(inputs) = self.passthrough.as_ref().filter(|_| part == Part::Base) {
+        if matches!(part, Part::Base | Part::Whole) {
+            self.protect(set);
+        }
+    }
+
+    /// Protects the listeners that strangers reach. Policies add some of them, and replace filter chains.
+    fn protect(&self, set: &mut ResourceSet) {
+        admin::limit_open_listeners(set);
+        direct_access::prevent_loops(set);
+        if let Some(inputs) = &self.passthrough {
             transparent_proxy::prevent_loops(inputs, set);
         }
     }

@@ -1,10 +1,14 @@
 //! Base resources of a proxy: admin, passthrough, zone listeners, DNS names and secrets.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use model::kinds::dataplane::ListenerType;
-use model::{Key, registry};
+use model::kinds::mesh_zone_address::MeshZoneAddress;
+use model::labels::{ORIGIN, ORIGIN_GLOBAL};
+use model::{Key, Resource, registry};
 
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
@@ -16,7 +20,7 @@ use crate::generators::dns::{self, VipDomains};
 use crate::generators::dynamic_config::ListenerLocation;
 use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, spire_cluster, trust_bundle_secret};
-use crate::generators::outbound::load_assignment;
+use crate::generators::outbound::{Endpoint, load_assignment};
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
 use crate::generators::zone_proxy::ingress::{self, IngressDestination};
 use crate::generators::{direct_access, transparent_proxy};
@@ -26,6 +30,10 @@ use crate::view::Details;
 
 /// Label with the service of a dataplane.
 const SERVICE: &str = "kuma.io/service";
+
+fn ip(address: &str) -> Option<IpAddr> {
+    address.parse::<IpAddr>().ok().map(|ip| ip.to_canonical())
+}
 
 impl ProxyContext<'_> {
     /// The base resources, before policies edit them.
@@ -100,7 +108,6 @@ impl ProxyContext<'_> {
         let others = self.view.dataplanes().filter(|other| *other.name() != self.inputs.dataplane);
         let peers = others.flat_map(|other| peer_inbounds(&other.spec, other.labels.get(SERVICE).map(String::as_str)));
         // Peers choose their addresses. A listener for an address of this proxy would let plain text in.
-        let ip = |address: &str| address.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
         let own = self.inbounds.iter().map(|inbound| inbound.address.as_str()).chain([self.entry.spec.address()]);
         let own: Vec<_> = own.filter_map(ip).collect();
         let is_elsewhere = |ip: IpAddr| !ip.is_unspecified() && !ip.is_loopback() && !own.contains(&ip);
@@ -147,6 +154,17 @@ impl ProxyContext<'_> {
         ListenerLocation { work_dir: &self.inputs.metadata.work_dir, ipv6: self.inputs.metadata.ipv6_enabled }
     }
 
+    /// Where zone ingresses are reached. A proxy that names one as its own address would lead connections in a circle.
+    fn ingress_addresses(&self) -> BTreeSet<(IpAddr, u16)> {
+        let listeners = self.view.dataplanes().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
+        let own_zone = |resource: &&Arc<Resource>| resource.label(ORIGIN) != Some(ORIGIN_GLOBAL);
+        let public = self.view.of_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone).filter_map(|resource| {
+            let spec = resource.spec::<MeshZoneAddress>()?;
+            Some((ip(&spec.address)?, u16::try_from(spec.port).ok()?))
+        });
+        listeners.filter_map(|listener| Some((ip(&listener.address)?, listener.port))).chain(public).collect()
+    }
+
     fn zone_ingress(&self, set: &mut ResourceSet) {
         let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneIngress);
         if listeners.is_empty() {
@@ -159,11 +177,20 @@ impl ProxyContext<'_> {
         };
         let offered = self.view.destinations().filter(|d| is_offered(&d.details, d.is_local));
         let destination_endpoints = offered.filter_map(|destination| self.view.endpoints_of(&destination.key));
+        let ingresses = self.ingress_addresses();
         let destinations: Vec<_> = destination_endpoints
             .flat_map(|resolved| &resolved.ports)
             .map(|port| {
                 let kri = port.port.kri.clone();
-                let endpoints = load_assignment(&kri.to_string(), &port.local.endpoints).into();
+                let mut endpoints = Cow::from(port.local.endpoints.as_slice());
+                let is_workload = |endpoint: &Endpoint| {
+                    ip(&endpoint.address)
+                        .is_some_and(|ip| !ip.is_unspecified() && !ingresses.contains(&(ip, endpoint.port)))
+                };
+                if !endpoints.iter().all(is_workload) {
+                    endpoints.to_mut().retain(is_workload);
+                }
+                let endpoints = load_assignment(&kri.to_string(), &endpoints).into();
                 IngressDestination { kri, endpoints }
             })
             .collect();

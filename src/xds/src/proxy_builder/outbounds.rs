@@ -30,6 +30,8 @@ pub(super) struct OutboundResources {
     listeners: Vec<Arc<EncodedResource>>,
     /// Clusters, each with its destination if its endpoints are delivered over xDS.
     clusters: Vec<(Arc<EncodedResource>, Option<Kri>)>,
+    /// Other destinations that its routes lead to, and the hash of the rules with which their clusters were made.
+    backends: Vec<(Kri, InputsHash)>,
     faults: Vec<PolicyFault>,
 }
 
@@ -102,7 +104,13 @@ impl ProxyContext<'_> {
             let epoch = routed.then(|| (self.view.cache.epoch(), *of_routes.get_or_init(|| self.routes_digest())));
             let place = (&outbound.address, outbound.port, &outbound.destination);
             let key = digest((place, port.client_hash, traits, rules, epoch));
-            let resources = self.view.cache.outbound(key, || self.make_outbound_resources(outbound));
+            let cached = |key| self.view.cache.outbound(key, || self.make_outbound_resources(outbound));
+            let mut resources = cached(key);
+            // Only now the backends are known. This proxy may have other rules for them than the one that came first.
+            let own: Vec<_> = resources.backends.iter().map(|(backend, _)| self.rules_digest(backend)).collect();
+            if resources.backends.iter().map(|(_, rules)| rules).ne(&own) {
+                part._kept.push(std::mem::replace(&mut resources, cached(digest((key, own)))));
+            }
             listeners.extend(resources.listeners.iter().map(entry));
             for (cluster, destination) in &resources.clusters {
                 clusters.push(entry(cluster));
@@ -161,6 +169,9 @@ impl ProxyContext<'_> {
         let mut set = self.routed(std::slice::from_ref(outbound), &WithoutEndpoints(self.view), &mut faults);
         self.edit(Part::Outbound, &mut set, &mut faults);
         self.drop_invalid(&mut set, &mut faults);
+        let backends = set.clusters.values().filter_map(|cluster| cluster.destination.as_ref());
+        let backends = backends.filter(|backend| **backend != outbound.destination);
+        let backends = backends.map(|backend| (backend.clone(), self.rules_digest(backend))).collect();
         let listeners = set.listeners.into_values().map(|listener| {
             let message = listener.pack();
             self.encoded(ResourceType::Listener, &message.name, &message)
@@ -171,7 +182,7 @@ impl ProxyContext<'_> {
             let message = cluster.pack();
             (self.encoded(ResourceType::Cluster, &message.name, &message), destination)
         });
-        OutboundResources { listeners, clusters: clusters.collect(), faults }
+        OutboundResources { listeners, clusters: clusters.collect(), backends, faults }
     }
 
     /// Listeners, clusters and endpoints of outbounds, with routes applied.

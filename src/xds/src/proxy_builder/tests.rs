@@ -2,6 +2,7 @@
 
 mod cost;
 mod egress;
+mod namespaces;
 mod policies;
 mod zones;
 

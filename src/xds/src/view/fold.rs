@@ -99,6 +99,9 @@ impl<'a> Fold<'a> {
         for entry in [&gone, &entry].into_iter().flatten() {
             self.stale.extend(self.view.destinations.candidates(&key.name, &entry.labels).cloned());
             self.are_egresses_stale |= entry.spec.is_zone_proxy();
+            if entry.spec.has_listener(ListenerType::ZoneIngress) {
+                self.view.dataplanes.touch_zone_proxies(ListenerType::ZoneIngress, &mut self.touched);
+            }
         }
         self.view.dataplanes.touch_direct_access(&mut self.touched);
     }
@@ -210,6 +213,8 @@ impl<'a> Fold<'a> {
     }
 
     fn zone_address(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {
+        // They leave out endpoints with the address of an ingress.
+        self.view.dataplanes.touch_zone_proxies(ListenerType::ZoneIngress, &mut self.touched);
         let zone_of = |resource: &Arc<Resource>| Arc::from(resource.label("kuma.io/zone").unwrap_or_default());
         if let Some(stored) = stored {
             let zone: Arc<str> = zone_of(stored);
@@ -346,7 +351,7 @@ impl<'a> Fold<'a> {
     }
 
     /// The callers of the destinations that the policy applies to; `None` when it applies to more than
-    /// destinations.
+    /// destinations, or when routes lead the callers of others there.
     fn callers_of_targets(&self, policy: &Policy) -> Option<Touched> {
         let frame = &policy.spec;
         if !frame.rules.is_empty() || frame.default.is_some() || policy.shadow {
@@ -359,6 +364,9 @@ impl<'a> Fold<'a> {
             for view in [self.before, &self.view] {
                 for target in view.policies.destinations().select(kind, &labels) {
                     let Some(destination) = view.destinations.get(&target.resource.key) else { continue };
+                    if view.policies.routes_to(&destination.labels).next().is_some() {
+                        return None;
+                    }
                     view.dataplanes.touch_callers(kind, &destination.labels, &mut callers);
                     // A zone proxy has filter chains for these destinations, whether it calls them or
                     // not.

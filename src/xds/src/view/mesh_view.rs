@@ -195,9 +195,12 @@ impl MeshView {
         &self.vips
     }
 
-    /// Whether callers send their tags to destinations, because a MeshFaultInjection may match on them.
+    /// Whether callers send their tags to destinations, as Kuma's do in a mesh with a MeshFaultInjection. Nothing here
+    /// matches on them, and they change all proxies, so only policies of the operator count.
     pub fn are_kuma_tags_used(&self) -> bool {
-        self.policies.of_kind(registry::MESH_FAULT_INJECTION).is_some_and(|set| !set.policies().is_empty())
+        self.policies
+            .of_kind(registry::MESH_FAULT_INJECTION)
+            .is_some_and(|set| set.policies().iter().any(|policy| policy.role == policy::PolicyRole::System))
     }
 
     /// The value that a resource takes from a Secret of the mesh; `None` if the Secret does not exist, has other

@@ -239,7 +239,7 @@ fn direct_access_leads_to_no_address_of_the_proxy_itself() {
     let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
     let mut other = dataplane("other", "10.0.0.2");
-    let addresses = ["10.0.0.1", "::ffff:10.0.0.1", "0.0.0.0", "::", "127.0.0.1", "10.0.0.2"];
+    let addresses = ["10.0.0.1", "::ffff:10.0.0.1", "0.0.0.0", "::", "127.0.0.1", "10.0.0.2", "::ffff:10.0.0.2"];
     other["spec"]["networking"]["inbound"] = json!(addresses.map(|address| json!({"address": address, "port": 22})));
     let mut listeners = World::new(&[web, other]).names("web", crate::ResourceType::Listener);
     listeners.retain(|name| name.starts_with("direct_access"));
@@ -260,24 +260,21 @@ fn an_address_leads_to_one_service() {
 }
 
 #[test]
-fn equal_routes_of_two_namespaces_lead_to_their_own_backends() {
-    let named = |name| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}});
-    let mut documents = vec![service("api", "api", "241.0.0.1")];
-    for (namespace, n) in [("first", 2), ("second", 3)] {
-        let rule = json!({"matches": [{}], "default": {"backendRefs": [named("cache")]}});
-        let route = json!({"type": "MeshHTTPRoute", "labels": {"kuma.io/policy-role": "consumer"},
-            "spec": {"to": [{"targetRef": named("api"), "rules": [rule]}]}});
-        let mut web = dataplane("web", "10.0.0.1");
-        web["spec"]["networking"]["transparentProxying"]["reachableBackends"] = json!({"refs": [named("api")]});
-        for mut document in [web, service("cache", "cache", &format!("241.0.0.{n}")), route] {
-            document["name"] = json!(namespace);
-            document["labels"][model::labels::NAMESPACE] = json!(namespace);
-            documents.push(document);
-        }
-    }
-    let mut world = World::new(&documents);
-    for namespace in ["first", "second"] {
-        let clusters = world.names(namespace, crate::ResourceType::Cluster);
-        assert!(clusters.contains(&format!("kri_msvc_m_east_{namespace}_cache_http")), "{clusters:?}");
+fn a_zone_ingress_does_not_connect_to_zone_ingresses() {
+    let ingress = |name: &str, address: &str| {
+        let listener = json!({"type": "ZoneIngress", "address": address, "port": 8080});
+        json!({"type": "Dataplane", "name": name, "spec": {"networking": {"address": address, "listeners": [listener]}}})
+    };
+    let public = json!({"type": "MeshZoneAddress", "name": "in", "spec": {"address": "10.9.0.3", "port": 8080}});
+    let web = service("web", "web", "241.0.0.1");
+    let mut world = World::new(&[ingress("a", "10.9.0.1"), ingress("b", "10.9.0.2"), public, web, identity()]);
+    let versions = |world: &mut World| -> Vec<_> {
+        world.config("a").unwrap().of(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect()
+    };
+    let without_endpoints = versions(&mut world);
+    for (address, is_used) in [("10.9.0.1", false), ("::ffff:10.9.0.2", false), ("10.9.0.3", false), ("10.9.0.4", true)]
+    {
+        world.put(&dataplane("web", address));
+        assert_eq!(versions(&mut world) != without_endpoints, is_used, "{address}");
     }
 }

@@ -81,6 +81,8 @@ fn edit(value: &mut Value) {
         former_timeout(value);
     } else if has("useOriginalDst") {
         without_loop(value);
+    } else if has("filterChains") {
+        open_listener(value);
     } else if value["tableSize"] == "27" {
         value["tableSize"] = json!("29");
     }
@@ -94,6 +96,23 @@ fn without_loop(listener: &mut Value) {
         && chains.iter().any(|chain| chain["filterChainMatch"]["destinationPort"].is_null())
     {
         chains.push(json!({"filterChainMatch": {"destinationPort": port}}));
+    }
+}
+
+/// Listeners for readiness and metrics keep little for a client, and those for direct access do not connect to themselves.
+fn open_listener(listener: &mut Value) {
+    let name = listener["name"].as_str().unwrap_or_default().to_owned();
+    let Some(chains) = listener["filterChains"].as_array_mut() else { return };
+    if name.starts_with("direct_access") {
+        chains.push(json!({"filterChainMatch": {"sourceType": "SAME_IP_OR_LOOPBACK"}}));
+    } else if name == "system_envoy_admin" || name.starts_with("system_meshmetric_prometheus") {
+        let filters = chains.iter_mut().filter_map(|chain| chain["filters"].as_array_mut()).flatten();
+        for filter in filters.filter(|filter| filter["typedConfig"]["@type"] == CONNECTION_MANAGER) {
+            filter["typedConfig"]["codecType"] = json!("HTTP1");
+        }
+        if listener["perConnectionBufferLimitBytes"].is_null() {
+            listener["perConnectionBufferLimitBytes"] = json!(32_768);
+        }
     }
 }
 

@@ -41,7 +41,9 @@ pub(crate) fn delta_response(set: ResourceSet) -> Value {
     json!({"resources": clusters.chain(endpoints).chain(listeners).collect::<Vec<_>>()})
 }
 
-fn holds(set: ResourceSet, golden: &Path) -> Result<(), String> {
+fn holds(mut set: ResourceSet, golden: &Path) -> Result<(), String> {
+    admin::limit_open_listeners(&mut set);
+    direct_access::prevent_loops(&mut set);
     let mut expected = differences::expected(yaml(golden));
     // Kuma leaves out an empty list.
     expected.as_object_mut().ok_or("no object")?.entry("resources").or_insert_with(|| json!([]));

@@ -16,6 +16,8 @@ use crate::{documents, envoy};
 const MINUTES: &str = "ENVOY_ACCEPTS_MINUTES";
 /// The seed of the policies; without it always the same ones are tried.
 const SEED: &str = "ENVOY_ACCEPTS_SEED";
+/// The only kinds that are tried, separated by commas; without it all are.
+const KINDS: &str = "ENVOY_ACCEPTS_KINDS";
 
 const ROUNDS: usize = 15;
 /// How many policies are new in each round.
@@ -36,7 +38,11 @@ struct Tally {
 }
 
 async fn round(mesh: &Mesh, values: &mut Values<'_>, tally: &mut Tally) -> Result<()> {
-    let kinds = documents::kinds();
+    let mut kinds = documents::kinds();
+    if let Ok(only) = std::env::var(KINDS) {
+        kinds.retain(|kind| only.split(',').any(|name| name == kind.name));
+        anyhow::ensure!(!kinds.is_empty(), "{KINDS}: expected kinds of policies, got {only:?}");
+    }
     let mut written: BTreeMap<String, Value> = BTreeMap::new();
     for _ in 0..POLICIES_PER_ROUND {
         let kind = values.one_of(&kinds);

@@ -9,6 +9,9 @@ use model::kinds::mesh_passthrough::{PassthroughMatch, PassthroughMatchType, Pas
 
 use crate::generators::transparent_proxy::IpFamily;
 
+/// Each is a cluster. A match without a port counts for each port of the others, so a short policy could make millions.
+pub(super) const MATCHES_MAX: usize = 10_000;
+
 /// What a filter chain matches, least specific first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Target {
@@ -43,6 +46,8 @@ pub(super) struct Matcher {
 #[derive(Debug, Default)]
 pub(super) struct Matchers {
     pub(super) list: Vec<Matcher>,
+    /// Whether there were more than [`MATCHES_MAX`].
+    pub(super) is_incomplete: bool,
 }
 
 type Place = (Option<u16>, Target);
@@ -64,20 +69,21 @@ impl Matchers {
         let ports: BTreeSet<_> = items.iter().filter_map(port_of).collect();
         let read: Vec<_> = items.iter().filter_map(|item| Some((item, target(item)?))).collect();
         let mut gathered = Gathered::default();
-        for (item, target) in &read {
-            gathered.add(item, port_of(item), target.clone());
-        }
-        for (item, target) in read.iter().filter(|(item, _)| item.port.is_none()) {
-            ports.iter().for_each(|port| gathered.add(item, Some(*port), target.clone()));
+        let for_all_ports = read.iter().filter(|(item, _)| item.port.is_none());
+        let repeated = for_all_ports.flat_map(|matched| ports.iter().map(move |port| (matched, Some(*port))));
+        let mut all = read.iter().map(|matched| (matched, port_of(matched.0))).chain(repeated);
+        for ((item, target), port) in all.by_ref().take(MATCHES_MAX) {
+            gathered.add(item, port, target.clone());
         }
         let matcher =
             |((_, (port, target)), (protocol, mut hosts)): ((u8, Place), (PassthroughProtocol, Vec<Host>))| {
                 hosts.sort_by(Host::order);
+                hosts.dedup();
                 Matcher { protocol, port, target, hosts }
             };
         let mut list: Vec<_> = gathered.list.into_iter().map(matcher).collect();
         list.sort_by(Matcher::order);
-        (Self { list }, gathered.refused)
+        (Self { list, is_incomplete: all.next().is_some() }, gathered.refused)
     }
 
     /// Ports of MySQL, where the server speaks first.
@@ -97,8 +103,8 @@ impl Gathered {
         let key = (name_rank(protocol), (port, target));
         let is_hosts = key.1.1 == Target::Hosts;
         let (_, hosts) = self.list.entry(key).or_insert_with(|| (protocol.clone(), Vec::new()));
-        let host = Host(item.value.clone());
-        if is_hosts && !hosts.contains(&host) {
+        let host = Host(item.value.to_ascii_lowercase());
+        if is_hosts {
             hosts.push(host);
         }
     }
@@ -159,7 +165,9 @@ impl Host {
 }
 
 fn target(item: &PassthroughMatch) -> Option<Target> {
-    let value = item.value.clone();
+    // Envoy ignores the case of names, and refuses one that it has twice.
+    let is_name = item.kind == PassthroughMatchType::Domain;
+    let value = if is_name { item.value.to_ascii_lowercase() } else { item.value.clone() };
     match &item.kind {
         PassthroughMatchType::Domain if item.protocol.is_routed() => Some(Target::Hosts),
         PassthroughMatchType::Domain if value.starts_with('*') => Some(Target::WildcardDomain(value)),

@@ -83,3 +83,22 @@ fn a_family_without_a_match_stays_closed() {
     assert_eq!(set.listeners, World::new().set.listeners);
     assert!(set.clusters.keys().all(|name| !name.starts_with("meshpassthrough")));
 }
+
+#[test]
+fn names_that_differ_in_case_are_one() {
+    for protocol in ["http", "tls"] {
+        let item = |name| json!({"type": "Domain", "value": name, "port": 80, "protocol": protocol});
+        assert_eq!(
+            edited(json!({"appendMatch": [item("A.test"), item("a.test")]})),
+            edited(json!({"appendMatch": [item("a.test")]}))
+        );
+    }
+}
+
+#[test]
+fn names_and_ports_do_not_multiply_without_end() {
+    let item = |n: u16| json!({"type": "Domain", "value": format!("a{n}.test"), "port": (n > 200).then_some(n), "protocol": "tls"});
+    let items: Vec<_> = serde_json::from_value((0..400).map(item).collect()).unwrap();
+    let (matchers, _) = super::Matchers::of(&items);
+    assert_eq!((matchers.list.len(), matchers.is_incomplete), (10_000, true));
+}

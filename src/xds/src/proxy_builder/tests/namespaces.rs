@@ -1,0 +1,82 @@
+//! Proxies of different namespaces share caches, but not their policies.
+
+use serde_json::{Value, json};
+
+use crate::ResourceType;
+use crate::test_mesh::{World, dataplane, identity, service};
+
+fn named(name: &str) -> Value {
+    json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}})
+}
+
+#[test]
+fn equal_routes_of_two_namespaces_lead_to_their_own_backends() {
+    let mut documents = vec![service("api", "api", "241.0.0.1")];
+    for (namespace, n) in [("first", 2), ("second", 3)] {
+        let rule = json!({"matches": [{}], "default": {"backendRefs": [named("cache")]}});
+        let route = json!({"type": "MeshHTTPRoute", "labels": {"kuma.io/policy-role": "consumer"},
+            "spec": {"to": [{"targetRef": named("api"), "rules": [rule]}]}});
+        let mut web = dataplane("web", "10.0.0.1");
+        web["spec"]["networking"]["transparentProxying"]["reachableBackends"] = json!({"refs": [named("api")]});
+        for mut document in [web, service("cache", "cache", &format!("241.0.0.{n}")), route] {
+            document["name"] = json!(namespace);
+            document["labels"][model::labels::NAMESPACE] = json!(namespace);
+            documents.push(document);
+        }
+    }
+    let mut world = World::new(&documents);
+    for namespace in ["first", "second"] {
+        let clusters = world.names(namespace, ResourceType::Cluster);
+        assert!(clusters.contains(&format!("kri_msvc_m_east_{namespace}_cache_http")), "{clusters:?}");
+    }
+}
+
+/// A client in each of two namespaces. They reach only `api`, whose route leads to `bank`.
+fn two_clients() -> World {
+    let rule = json!({"matches": [{}], "default": {"backendRefs": [named("bank")]}});
+    let route =
+        json!({"type": "MeshHTTPRoute", "name": "r", "spec": {"to": [{"targetRef": named("api"), "rules": [rule]}]}});
+    let mut documents =
+        vec![service("api", "api", "241.0.0.1"), service("bank", "bank", "241.0.0.2"), route, identity()];
+    for namespace in ["own", "other"] {
+        let mut client = dataplane(namespace, "10.0.0.1");
+        client["labels"][model::labels::NAMESPACE] = json!(namespace);
+        client["spec"]["networking"]["transparentProxying"]["reachableBackends"] = json!({"refs": [named("api")]});
+        documents.push(client);
+    }
+    World::new(&documents)
+}
+
+#[test]
+fn a_policy_changes_the_proxies_of_its_namespace_and_no_others() {
+    let to_bank = |conf| json!({"to": [{"targetRef": named("bank"), "default": conf}]});
+    let abort = json!({"http": [{"abort": {"httpStatus": 500, "percentage": 1}}]});
+    let versions = |world: &mut World, client| -> Vec<_> {
+        let config = world.config(client).unwrap();
+        let types = [ResourceType::Cluster, ResourceType::Listener, ResourceType::Endpoint];
+        types.into_iter().flat_map(|ty| config.of(ty).iter().map(|entry| entry.version)).collect()
+    };
+    for (kind, spec) in [
+        ("MeshCircuitBreaker", to_bank(json!({"connectionLimits": {"maxRequests": 1}}))),
+        ("MeshHealthCheck", to_bank(json!({"http": {}}))),
+        ("MeshLoadBalancingStrategy", to_bank(json!({"loadBalancer": {"type": "RingHash"}}))),
+        ("MeshTimeout", to_bank(json!({"connectionTimeout": "77s"}))),
+        ("MeshFaultInjection", json!({"rules": [{"default": abort}]})),
+    ] {
+        for clients in [["own", "other"], ["other", "own"]] {
+            let mut world = two_clients();
+            if spec.get("to").is_some() {
+                // Both have rules of this kind.
+                let to = json!([{"targetRef": named("api"), "default": spec["to"][0]["default"]}]);
+                world.put(&json!({"type": kind, "name": "all", "spec": {"to": to}}));
+            }
+            let before = clients.map(|client| versions(&mut world, client));
+            let labels = json!({"kuma.io/policy-role": "consumer", model::labels::NAMESPACE: "own"});
+            let touched = world.put(&json!({"type": kind, "name": "p", "labels": labels, "spec": spec}));
+            assert!(touched.contains("own"), "{kind}");
+            for (client, before) in clients.into_iter().zip(before) {
+                assert_eq!(versions(&mut world, client) != before, client == "own", "{kind} {client}");
+            }
+        }
+    }
+}
