@@ -35,7 +35,7 @@ fn port(probe: &ProbeView, ports: &[ContainerPort]) -> Option<u16> {
     }
 }
 
-/// Points the probes of all containers to the proxy, and returns the paths that they ask for. Commands are left alone.
+/// Points the probes of all containers to the proxy, and returns what they ask for. Commands are left alone.
 pub(super) fn redirect(
     pod: &mut Value,
     proxy_port: u16,
@@ -51,8 +51,7 @@ pub(super) fn redirect(
                 if container.get(field).is_some_and(|probe| !probe.is_null()) {
                     let probe = read(&container[field])?;
                     if let Some(request) = request(&probe, &view.ports, proxy_port)? {
-                        let path = request["path"].as_str().and_then(|path| path.split(['?', '#']).next());
-                        paths.extend(path.map(str::to_owned));
+                        paths.insert(line(&request));
                         let fields = &mut container[field];
                         fields.as_object_mut().into_iter().for_each(|fields| {
                             fields.remove("tcpSocket");
@@ -65,6 +64,17 @@ pub(super) fn redirect(
         }
     }
     Ok(paths)
+}
+
+/// A probe as a line of `KUMA_APPLICATION_PROBES`: path and query, then `name: value` for each header, separated by tabs.
+fn line(request: &Value) -> String {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let mut line = text(&request["path"]).split('#').next().unwrap_or_default().to_owned();
+    for header in request["httpHeaders"].as_array().into_iter().flatten() {
+        line += &format!("\t{}: {}", text(&header["name"]), text(&header["value"]));
+    }
+    // Kubernetes would replace `$(NAME)` in a variable.
+    line.replace('$', "$$")
 }
 
 /// What the kubelet asks the proxy instead.

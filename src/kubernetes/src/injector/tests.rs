@@ -115,7 +115,8 @@ fn a_native_sidecar_starts_after_the_redirection_and_before_the_rest() {
         "httpHeaders": [{"name": "X-Kuma-Probes-Timeout", "value": "5"}]}});
     assert_eq!(pod["spec"]["containers"][0]["readinessProbe"], probe);
     let variables = pod["spec"]["initContainers"][1]["env"].as_array().unwrap();
-    assert!(variables.contains(&json!({"name": "KUMA_APPLICATION_PROBES", "value": "/8080/healthz"})));
+    let probes = "/8080/healthz\tX-Kuma-Probes-Timeout: 5";
+    assert!(variables.contains(&json!({"name": "KUMA_APPLICATION_PROBES", "value": probes})));
     let redirection = pod["metadata"]["annotations"]["traffic.kuma.io/transparent-proxy-config"].as_str().unwrap();
     let redirection = model::yaml::read(redirection).unwrap();
     assert_eq!(redirection["redirect"]["inbound"]["excludePorts"], json!([9001, 9902]));

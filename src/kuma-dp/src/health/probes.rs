@@ -6,7 +6,7 @@
 //!
 //! Everybody who reaches the port can ask, without a certificate of the mesh. So only the Pod's own probes are answered.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,21 +62,39 @@ pub(crate) struct Target {
 pub(crate) enum Probes {
     /// All, when the injector did not say which ones the Pod has.
     All,
-    /// Those with one of these paths, decoded.
-    Of(BTreeSet<Vec<u8>>),
+    /// Those with one of these paths and queries, decoded, with the names and values of their headers.
+    Of(BTreeMap<Vec<u8>, Vec<(String, String)>>),
 }
 
 impl Probes {
-    /// Reads `KUMA_APPLICATION_PROBES`: a path on each line, or `*`.
-    pub(crate) fn read(paths: &str) -> Self {
-        if paths == "*" { Self::All } else { Self::Of(paths.lines().map(decoded).collect()) }
+    /// Reads `KUMA_APPLICATION_PROBES`: `*`, or on each line a path with its query, and its headers after tabs.
+    pub(crate) fn read(text: &str) -> Self {
+        if text == "*" {
+            return Self::All;
+        }
+        let mut probes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for line in text.lines() {
+            let (path, headers) = line.split_once('\t').unwrap_or((line, ""));
+            let headers = headers.split('\t').filter_map(|header| header.split_once(':'));
+            let headers = headers.map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned()));
+            probes.entry(decoded(path)).or_default().extend(headers);
+        }
+        Self::Of(probes)
     }
 
-    fn contain(&self, path: &str) -> bool {
-        match self {
-            Self::All => true,
-            Self::Of(paths) => paths.contains(&decoded(path)),
-        }
+    /// The request with only the headers that the kubelet would send; `None` when the Pod has no such probe.
+    fn admit(&self, mut asked: Parts) -> Option<Parts> {
+        let Self::Of(probes) = self else { return Some(asked) };
+        let own = probes.get(&decoded(asked.uri.path_and_query()?.as_str()))?;
+        let is_sent = |(name, value): &(&HeaderName, &HeaderValue)| {
+            let version = value.as_bytes().strip_prefix(b"kube-probe/").filter(|_| *name == header::USER_AGENT);
+            version.is_some_and(|version| version.iter().all(|byte| b"0123456789.+".contains(byte)))
+                || *name == header::ACCEPT && *value == "*/*"
+                || own.iter().any(|own| own.0 == name.as_str() && own.1.as_bytes() == value.as_bytes())
+        };
+        asked.headers =
+            asked.headers.iter().filter(is_sent).map(|(name, value)| (name.clone(), value.clone())).collect();
+        Some(asked)
     }
 }
 
@@ -113,10 +131,7 @@ pub(crate) async fn serve(server: HttpServer, target: Target, stop: Cancellation
 }
 
 async fn answer(State(target): State<Arc<Target>>, request: Request) -> Answer {
-    let (asked, _) = request.into_parts();
-    if !target.probes.contain(asked.uri.path()) {
-        return NOT_OF_THE_POD;
-    }
+    let Some(asked) = target.probes.admit(request.into_parts().0) else { return NOT_OF_THE_POD };
     let seconds = probe_header(&asked.headers, "timeout").and_then(|text| text.parse().ok());
     let timeout = seconds.map_or(TIMEOUT, Duration::from_secs);
     let probe = async {
@@ -289,9 +304,11 @@ mod tests {
 
     #[tokio::test]
     async fn only_probes_of_the_pod_are_answered() {
-        let (base, port) = proxy(|port| format!("/{port}/ok\n/{port}/a b")).await;
+        let headers = "X-Kuma-Probes-Host: app.example\tX-Mine: 1\tX-Kuma-Probes-Timeout: 20";
+        let (base, port) = proxy(|port| format!("/{port}/ok?x=1\t{headers}\n/{port}/a b\t{headers}")).await;
         for (path, status) in [
             (format!("/{port}/ok?x=1"), 200),
+            (format!("/{port}/ok?x=2"), 403),
             (format!("/{port}/a%20b"), 404),
             (format!("/{port}/bad"), 403),
             (format!("/{port}/ok/../bad"), 403),
@@ -300,6 +317,14 @@ mod tests {
         ] {
             assert_eq!(ask(format!("{base}{path}")).await.0, status, "{path}");
         }
-        assert_eq!(Probes::read(""), Probes::Of(BTreeSet::new()), "a Pod without probes");
+        assert_eq!(Probes::read(""), Probes::Of(BTreeMap::new()), "a Pod without probes");
+    }
+
+    #[test]
+    fn a_probe_has_no_headers_of_strangers() {
+        let request = http::Request::get("/80/").header("user-agent", "kube-probe/1.33+").header("x-mine", "1");
+        let request = request.header("x-mine", "2").header("x-forwarded-client-cert", "URI=spiffe://a/admin");
+        let admitted = Probes::read("/80/\tX-Mine: 1").admit(request.body(()).unwrap().into_parts().0).unwrap();
+        assert_eq!(admitted.headers.values().collect::<Vec<_>>(), ["kube-probe/1.33+", "1"]);
     }
 }

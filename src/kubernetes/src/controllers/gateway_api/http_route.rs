@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use model::producer::{Footprint, costly_call};
-use model::{Labels, labels, registry};
+use model::{Document, Labels, labels, registry};
 use serde_json::{Value, json};
 
-use super::backends::{ReferenceFault, RouteFacts};
+use super::backends::{ReferenceFault, RouteFacts, mesh_service_ref};
 use super::parents::{Attachment, attach};
 use super::route_objects::HttpRouteView;
 use super::{rules, status};
@@ -48,6 +48,16 @@ fn route_name(meta: &ObjectMeta, parent: &str) -> String {
     if is_of_owner { name } else { format!("{name}-{:08x}", hash(&meta.namespace, &meta.name)) }
 }
 
+/// Checks rules as those of a MeshHTTPRoute that a user writes. Envoy would refuse others.
+fn check(rules: &[Value]) -> Result<(), ReferenceFault> {
+    let codec = &registry::MESH_HTTP_ROUTE.codec;
+    let to = json!({"targetRef": mesh_service_ref("any", "any", None), "rules": rules});
+    let spec = codec.admit(json!({"to": [to]})).map_err(unsupported)?;
+    (codec.validate)(&Document { mesh: "", name: "", labels: &Labels::new(), spec: &spec })
+        .into_result()
+        .map_err(unsupported)
+}
+
 fn unsupported(why: impl ToString) -> ReferenceFault {
     ReferenceFault::new("UnsupportedValue", why.to_string())
 }
@@ -65,6 +75,7 @@ pub fn http_route(
     let (rules, fault) = rules::rules(route, facts);
     // The MeshHTTPRoutes are in the system namespace, but their author has only the rights of his own.
     let costly = rules.iter().find_map(|rule| costly_call(&rule["default"])).map(unsupported);
+    let invalid = check(&rules).err();
     let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &json!({"rules": rules}));
     let mut used: BTreeMap<String, Footprint> = BTreeMap::new();
     let mut parents = Vec::new();
@@ -73,6 +84,7 @@ pub fn http_route(
         let refusal = match attach(parent, &meta.namespace, facts) {
             Attachment::Foreign => continue,
             Attachment::Refused(reason) => Some(ReferenceFault::new("NoMatchingParent", reason)),
+            Attachment::Attached { .. } if invalid.is_some() => invalid.clone(),
             Attachment::Attached { target, .. } if target["kind"] == "Mesh" && costly.is_some() => costly.clone(),
             Attachment::Attached { name, target, to } => {
                 let added = used.entry(name.clone()).or_default().add(footprint, to.len());
