@@ -68,7 +68,9 @@ fn status(end: &StreamEnd) -> Option<Status> {
         StreamEnd::Closed | StreamEnd::Broken(_) => None,
         StreamEnd::Stopped => Some(Status::unavailable(end.to_string())),
         StreamEnd::Inbox(_) => Some(Status::aborted(end.to_string())),
-        StreamEnd::Unreadable(_) | StreamEnd::Unexpected(_) => Some(Status::invalid_argument(end.to_string())),
+        StreamEnd::Unreadable(_) | StreamEnd::Unexpected(_) | StreamEnd::LongNonce => {
+            Some(Status::invalid_argument(end.to_string()))
+        }
         StreamEnd::Unread => Some(Status::resource_exhausted(end.to_string())),
     }
 }

@@ -27,7 +27,6 @@ pub(crate) struct Publisher {
     identifier: String,
     direction: Direction,
     view: View,
-    last_nonce: u64,
     exchanges: BTreeMap<Kind, Exchange>,
 }
 
@@ -55,7 +54,7 @@ pub(crate) struct Answered {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnexpectedRequest {
     /// Everything would be sent again and again.
-    #[error("{0} was subscribed again before the first response was answered")]
+    #[error("{0} was subscribed twice on one stream")]
     SubscribedTwice(Kind),
 }
 
@@ -73,7 +72,6 @@ impl Publisher {
             identifier: identifier.to_owned(),
             direction,
             view: View::new(state, receiver),
-            last_nonce: 0,
             exchanges: BTreeMap::new(),
         }
     }
@@ -88,7 +86,7 @@ impl Publisher {
         };
         let exchange = self.exchanges.get_mut(&kind);
         if request.response_nonce.is_empty() {
-            if exchange.is_some_and(|exchange| exchange.unanswered.is_some()) {
+            if exchange.is_some() {
                 return Err(UnexpectedRequest::SubscribedTwice(kind));
             }
             return Ok((None, vec![self.subscribe(kind)]));
@@ -166,8 +164,8 @@ impl Publisher {
     }
 
     fn respond(&mut self, kind: Kind, resources: Vec<Bytes>, removed: BTreeSet<Key>) -> DeltaDiscoveryResponse {
-        self.last_nonce += 1;
-        let nonce = self.last_nonce.to_string();
+        // Who could guess it could acknowledge responses without reading them, and they would gather.
+        let nonce = rand::random::<u64>().to_string();
         if let Some(exchange) = self.exchanges.get_mut(&kind) {
             exchange.unanswered = Some(nonce.clone());
         }

@@ -36,7 +36,12 @@ pub(crate) enum StreamEnd {
     /// The other side sends, but does not read the answers.
     #[error("{QUEUE_LEN_MAX} messages wait, and none of them is read")]
     Unread,
+    /// A nonce is sent back, so long ones would fill the queue.
+    #[error("a nonce is longer than {NONCE_LEN_MAX} bytes")]
+    LongNonce,
 }
+
+const NONCE_LEN_MAX: usize = 128;
 
 /// So many messages may wait to be sent on a stream. Of each kind at most one waits for its answer, so the other side
 /// never lets as many wait while it reads.
@@ -116,6 +121,7 @@ pub(crate) async fn subscribe(
     let mut has_begun = false;
     loop {
         let response = match responses.next().await {
+            Some(Ok(response)) if response.nonce.len() > NONCE_LEN_MAX => return StreamEnd::LongNonce,
             Some(Ok(response)) => response,
             Some(Err(status)) => return StreamEnd::Broken(status),
             None => return StreamEnd::Closed,

@@ -394,6 +394,7 @@ async fn everything_is_sent_once_until_it_is_answered() {
     assert_eq!(publisher.request(request("")), Err(UnexpectedRequest::SubscribedTwice(MESH)));
     assert!(publisher.request(request(&nonce)).unwrap().0.is_some());
     assert_eq!(publisher.request(request(&nonce)), Ok((None, Vec::new())), "it is answered already");
+    assert!(publisher.request(request("")).is_err(), "everything is sent only once");
 }
 
 #[tokio::test]
