@@ -43,7 +43,7 @@ pub(crate) fn of_pod(view: &NamespaceView, old: Option<&PodView>, new: Option<&P
     let (namespace, name) = (&pod.metadata.namespace, &pod.metadata.name);
     work.insert(Work::pod(namespace, name));
     let is_gateway = |pod: &PodView| pod.metadata.annotations.contains_key(GATEWAY);
-    let addresses = |pod: &PodView| pod.status.pod_ips.clone();
+    let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
     if old.map(is_gateway) != new.map(is_gateway) || old.map(addresses) != new.map(addresses) {
         let targets = |slice: &&EndpointSliceView| targets(slice).any(|target| target == name);
         work.extend(view.slices.iter().filter(targets).filter_map(service_of).map(|s| Work::service(namespace, s)));

@@ -111,12 +111,15 @@ pub fn dataplane(
     facts: &DataplaneFacts<'_>,
     settings: &DataplaneSettings,
 ) -> Result<Derived, DataplaneFault> {
+    // First, because the owner of a Pod can change its annotations.
+    if pod.status.has_ended() {
+        return Ok(Derived::NONE);
+    }
     let is_injected = Annotations(&pod.metadata.annotations).enabled(annotations::SIDECAR_INJECTED)?;
     if is_injected != Some(true) || facts.namespace.deletion_timestamp.is_some() {
         return Ok(Derived::Unchanged);
     }
-    let status = &pod.status;
-    if status.phase == "Succeeded" || status.pod_ip.is_empty() || status.reason == "Evicted" {
+    if pod.status.pod_ip.is_empty() {
         return Ok(Derived::NONE);
     }
     let mesh = annotations::mesh_of(&pod.metadata.labels, &facts.namespace.labels);

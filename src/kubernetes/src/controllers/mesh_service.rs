@@ -115,7 +115,7 @@ fn headless(service: &ServiceView, mesh: &str, endpoints: &[&SliceEndpoint], pod
         object.status = Some(json!({"vips": vips}));
         object
     };
-    targets.into_values().map(of_pod).collect()
+    targets.into_values().filter(|(_, vips)| !vips.is_empty()).map(of_pod).collect()
 }
 
 /// What all MeshServices of a Service have in common.

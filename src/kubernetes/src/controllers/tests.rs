@@ -134,7 +134,12 @@ fn endpoints_do_not_give_a_pod_addresses_of_others() {
     };
     let Derived::Exactly(objects) = mesh_services(&service[0], &facts) else { panic!("unchanged") };
     let vips: Vec<_> = objects.iter().map(|object| object.status.clone().unwrap()["vips"].clone()).collect();
-    assert_eq!(vips, [json!([]), json!([{"ip": "10.0.0.1"}, {"ip": "fd00::1"}])]);
+    assert_eq!(vips, [json!([{"ip": "10.0.0.1"}, {"ip": "fd00::1"}])]);
+    for phase in ["Succeeded", "Failed"] {
+        let mut ended = facts.pods.to_vec();
+        phase.clone_into(&mut ended[0].status.phase);
+        assert_eq!(mesh_services(&service[0], &MeshServiceFacts { pods: &ended, ..facts }), Derived::NONE);
+    }
 }
 
 #[test]

@@ -225,9 +225,14 @@ pub struct PodAddress {
 }
 
 impl PodStatus {
-    /// Whether this is an address of the Pod.
+    /// Whether the Pod has ended. Its status still has its addresses, but Kubernetes gives them to other Pods.
+    pub fn has_ended(&self) -> bool {
+        self.phase == "Succeeded" || self.phase == "Failed" || self.reason == "Evicted"
+    }
+
+    /// Whether this is an address of the Pod now.
     pub fn has_address(&self, ip: &str) -> bool {
-        self.pod_ip == ip || self.pod_ips.iter().any(|own| own.ip == ip)
+        !self.has_ended() && (self.pod_ip == ip || self.pod_ips.iter().any(|own| own.ip == ip))
     }
 }
 
