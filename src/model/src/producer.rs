@@ -15,6 +15,7 @@ use crate::descriptor::Kind;
 use crate::envoy::format::operator_beyond_call;
 use crate::envoy::size::{COUNTED, expanded_len};
 use crate::labels::NAMESPACE;
+use crate::registry::MESH_HEALTH_CHECK;
 use crate::resource::{Resource, Spec};
 use crate::violation::Violations;
 
@@ -36,6 +37,9 @@ pub enum Confinement {
     /// author chooses.
     #[error("all backends must be MeshServices of this namespace")]
     Backends,
+    /// Clients would connect without a call, read answers of any length, and not get ready before the first check.
+    #[error("only the operator can have them check health")]
+    HealthChecks,
     /// It is too large.
     #[error("a policy must not be larger than {LEN_MAX} bytes in Envoy: {COUNTED}")]
     Large,
@@ -67,6 +71,9 @@ pub fn is_confined(policy: &Resource) -> bool {
 
 /// Why a policy of this namespace applies only to the clients in it.
 pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confinement> {
+    if kind == MESH_HEALTH_CHECK {
+        return Some(Confinement::HealthChecks);
+    }
     let spec = value(spec)?;
     if expanded_len(&spec) > LEN_MAX {
         return Some(Confinement::Large);

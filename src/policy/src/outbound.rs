@@ -142,30 +142,35 @@ impl ResolvedSet {
             named.add(*entry, resolved);
         }
         let mut made = ResourceRules::default();
-        let mut add = |kri: Kri, resource, ports, entries: &[(Rank, ToEntry)]| {
-            let item = |(rank, entry): &(Rank, ToEntry)| {
+        let items = |entries: &mut dyn Iterator<Item = (Rank, ToEntry)>| -> Vec<_> {
+            let item = |(rank, entry): (Rank, ToEntry)| {
                 let policy = Arc::clone(set.policies().get(entry.policy as usize)?);
-                Some((*rank, RuleOrigin { policy, rule_index: entry.item as usize }))
+                Some((rank, RuleOrigin { policy, rule_index: entry.item as usize }))
             };
-            let mut items = entries.iter().filter_map(item).collect();
-            authors::limit(&mut items, ports, &mut made.left_out);
+            entries.filter_map(item).collect()
+        };
+        let mut add = |kri: Kri, resource, items: Vec<_>| {
             if !items.is_empty() {
                 let rule = build(strategy(set.kind()), resource, Arc::clone(&kri.section), items);
                 made.rules.insert(kri, Arc::new(rule));
             }
         };
-        match destinations.mesh() {
-            Some(mesh) => add(Kri::mesh(&mesh.key.name), mesh, 0, &named.mesh),
-            None => named.mesh.clear(),
+        let mut for_mesh = Vec::new();
+        if let Some(mesh) = destinations.mesh() {
+            for_mesh = items(&mut named.mesh.iter().copied());
+            authors::limit(&mut for_mesh, 0, &mut made.left_out);
+            add(Kri::mesh(&mesh.key.name), mesh, for_mesh.clone());
         }
         for (destination, entries) in named.destinations.values() {
-            let sections: BTreeSet<_> = entries.iter().map(|(_, section, _)| Arc::clone(section)).collect();
-            for section in sections {
-                let own = entries.iter().filter(|(_, s, _)| s.is_empty() || *s == section);
-                let mut relevant: Vec<_> =
-                    own.map(|(rank, _, entry)| (*rank, *entry)).chain(named.mesh.iter().copied()).collect();
-                relevant.sort_by_key(|(rank, _)| *rank);
-                add(destination.kri.with_section(&section), &destination.resource, destination.ports.len(), &relevant);
+            let mut all = items(&mut entries.iter().map(|(rank, _, entry)| (*rank, *entry)));
+            all.extend(for_mesh.iter().cloned());
+            all.sort_by_key(|(rank, _)| *rank);
+            authors::limit(&mut all, destination.ports.len(), &mut made.left_out);
+            let sections: BTreeMap<_, _> = entries.iter().map(|(rank, section, _)| (rank, section)).collect();
+            for section in sections.values().collect::<BTreeSet<_>>() {
+                let own =
+                    all.iter().filter(|(rank, _)| sections.get(rank).is_none_or(|s| s.is_empty() || s == section));
+                add(destination.kri.with_section(section), &destination.resource, own.cloned().collect());
             }
         }
         made

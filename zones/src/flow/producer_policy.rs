@@ -3,7 +3,6 @@
 //! Such a policy selects proxies in zones where its author has no rights. So what goes there is cut down to what
 //! concerns the services of the author's zone.
 
-use model::kinds::mesh_health_check::MeshHealthCheck;
 use model::labels::{DISPLAY_NAME, NAMESPACE, POLICY_ROLE, ZONE};
 use model::{Resource, Spec, producer};
 use serde_json::{Map, Value};
@@ -22,7 +21,7 @@ const TARGET_LABELS: [&str; 3] = [DISPLAY_NAME, NAMESPACE, ZONE];
 pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
     // The label alone is not believed, so the rest is checked as well.
     let namespace = policy.label(NAMESPACE).filter(|_| policy.label(POLICY_ROLE) == Some(PRODUCER))?;
-    if has_http_check(&policy.spec) || producer::is_confined(policy) {
+    if producer::is_confined(policy) {
         return None;
     }
     let mut spec: Map<String, Value> = serde_json::from_str(policy.spec.json()).ok()?;
@@ -39,13 +38,8 @@ pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
             return None;
         }
     }
-    (policy.key.kind.codec.decode)(Value::Object(spec)).ok()
-}
-
-/// Health checks by HTTP are requests that no application has made. The zone would choose their address, path and headers,
-/// and they would have the identity of the client.
-fn has_http_check(spec: &Spec) -> bool {
-    spec.get::<MeshHealthCheck>().is_some_and(|check| check.to.iter().any(|to| to.default.http.is_some()))
+    // Some limits are only in the schema, which the zone may not have checked.
+    policy.key.kind.codec.admit(Value::Object(spec)).ok()
 }
 
 fn is_kind(reference: &Value, kinds: &[&str]) -> bool {

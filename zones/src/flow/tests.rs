@@ -160,7 +160,7 @@ fn a_policy_of_a_zone_is_for_its_own_services_in_other_zones() {
 
     let route = |backend: Value| {
         let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}});
-        let rule = |default: Value| json!({"rules": [{"matches": [], "default": default}]});
+        let rule = |default: Value| json!({"rules": [{"matches": [{}], "default": default}]});
         [rule(json!({"backendRefs": [backend]})), rule(json!({"filters": [mirror]}))]
     };
     let own = json!({"kind": "MeshService", "labels": {DISPLAY_NAME: "canary"}});
@@ -188,7 +188,7 @@ fn a_policy_of_a_zone_is_for_its_own_services_in_other_zones() {
     for (value, goes) in [("%REQ(x-id)%", true), ("%ENVIRONMENT(KUMA_DATAPLANE_RUNTIME_TOKEN)%", false)] {
         let headers = json!({"set": [{"name": "x", "value": value}]});
         let filter = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": headers});
-        let route = json!({"rules": [{"matches": [], "default": {"filters": [filter]}}]});
+        let route = json!({"rules": [{"matches": [{}], "default": {"filters": [filter]}}]});
         assert_eq!(received(&producer(registry::MESH_HTTP_ROUTE, route)).is_some(), goes, "{value}");
     }
 }
@@ -401,9 +401,19 @@ proptest! {
 #[test]
 fn a_zone_makes_no_requests_with_the_identities_of_another() {
     let labels = [(ORIGIN, "zone"), (ZONE, "east"), (NAMESPACE, "shop"), (POLICY_ROLE, "producer")];
-    for (protocol, goes) in [("tcp", true), ("http", false)] {
+    for protocol in ["tcp", "http", "grpc"] {
         let to =
             json!({"targetRef": {"kind": "MeshService", "labels": {DISPLAY_NAME: "a"}}, "default": {protocol: {}}});
-        assert_eq!(sent(&resource(registry::MESH_HEALTH_CHECK, "a", &labels, json!({"to": [to]})), "west"), goes);
+        assert!(!sent(&resource(registry::MESH_HEALTH_CHECK, "a", &labels, json!({"to": [to]})), "west"));
     }
+}
+
+#[test]
+fn a_policy_that_breaks_its_schema_stays_in_its_zone() {
+    let kind = registry::MESH_LOAD_BALANCING_STRATEGY;
+    let conf = json!({"loadBalancer": {"type": "LeastRequest", "leastRequest": {"choiceCount": 7}}});
+    let mut policy = producer(kind, json!({"default": conf}));
+    assert!(sent(&policy, "west"));
+    policy.spec = (kind.codec.restore)(&policy.spec.json().replace('7', "0")).unwrap();
+    assert!(!sent(&policy, "west"));
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use self::Limit::{Absent, Any, AtMost, Collector, Interval, Items, OwnBackend};
+use self::Limit::{Absent, Any, AtMost, Collector, Interval, Items, OwnBackend, Text};
 use super::Confinement;
 use crate::descriptor::Kind;
 use crate::kinds::duration::GoDuration;
@@ -23,6 +23,8 @@ enum Limit {
     Any,
     Absent,
     AtMost(u64),
+    /// A text of at most so many bytes.
+    Text(u64),
     /// At least [`INTERVAL_MIN`].
     Interval,
     /// A list of at most this length. The fields of its items have their own rows.
@@ -36,10 +38,9 @@ enum Limit {
 /// Fields below `default`: the beginning of their paths, the ends, and their limit. Paths have no indexes.
 type Row = (&'static str, &'static [&'static str], Limit);
 
-const KINDS: [(Kind, &[Row]); 8] = [
+const KINDS: [(Kind, &[Row]); 7] = [
     (registry::MESH_ACCESS_LOG, ACCESS_LOG),
     (registry::MESH_CIRCUIT_BREAKER, CIRCUIT_BREAKER),
-    (registry::MESH_HEALTH_CHECK, HEALTH_CHECK),
     (registry::MESH_HTTP_ROUTE, HTTP_ROUTE),
     (registry::MESH_LOAD_BALANCING_STRATEGY, LOAD_BALANCING),
     (registry::MESH_RETRY, RETRY),
@@ -70,17 +71,6 @@ const CIRCUIT_BREAKER: &[Row] = &[
 
 const HEADERS: &[&str] = &["add.name", "add.value", "set.name", "set.value"];
 
-const HEALTH_CHECK: &[Row] = &[
-    ("", &["eventLogPath", "tcp.send"], Absent),
-    ("", &["interval", "noTrafficInterval"], Interval),
-    ("", &["timeout", "initialJitter", "intervalJitter", "intervalJitterPercent", "reuseConnection"], Any),
-    ("", &["healthyThreshold", "unhealthyThreshold", "failTrafficOnPanic", "alwaysLogHealthCheckFailures"], Any),
-    ("grpc.", &["authority", "disabled", "serviceName"], Any),
-    ("http.", &["disabled", "expectedStatuses", "path"], Any),
-    ("http.requestHeadersToAdd.", HEADERS, Any),
-    ("tcp.", &["disabled", "receive"], Any),
-];
-
 const PATH: &[&str] = &["type", "replaceFullPath", "replacePrefixMatch"];
 
 const HTTP_ROUTE: &[Row] = &[
@@ -97,7 +87,9 @@ const HTTP_ROUTE: &[Row] = &[
 
 const LOAD_BALANCING: &[Row] = &[
     ("hashPolicies.", &["type", "terminal", "connection.sourceIP", "filterState.key", "header.name"], Any),
-    ("hashPolicies.", &["cookie.name", "cookie.path", "cookie.ttl", "queryParameter.name"], Any),
+    // Sticky sessions repeat them for each backend of each route, the name as a regular expression.
+    ("hashPolicies.", &["cookie.name", "cookie.path"], Text(64)),
+    ("hashPolicies.", &["cookie.ttl", "queryParameter.name"], Any),
     ("loadBalancer.", &["type", "random", "roundRobin", "leastRequest.activeRequestBias"], Any),
     ("loadBalancer.", &["leastRequest.choiceCount"], AtMost(100)),
     ("loadBalancer.", &["maglev.tableSize"], AtMost(65_537)),
@@ -170,6 +162,10 @@ fn check_field(rows: &[Row], path: String, given: &Value, namespace: &str) -> Op
         Some(Any) => None,
         Some(Absent) => Some(Confinement::Set(path)),
         Some(AtMost(most)) => given.as_u64().is_none_or(|given| given > most).then_some(Confinement::Above(path, most)),
+        Some(Text(most)) => {
+            let is_long = given.as_str().is_none_or(|text| text.len() as u64 > most);
+            is_long.then(|| Confinement::Above(format!("the length of {path}"), most))
+        }
         Some(Interval) => {
             let interval = given.as_str().and_then(|text| text.parse::<GoDuration>().ok());
             interval.is_none_or(|interval| interval.to_std() < INTERVAL_MIN).then_some(Confinement::Often(path))
@@ -237,6 +233,7 @@ mod tests {
                     Any => continue,
                     Absent => (None, json!("YQ==")),
                     AtMost(most) => (Some(json!(most)), json!(most + 1)),
+                    Text(most) => (Some(json!("a".repeat(most as usize))), json!("a".repeat(most as usize + 1))),
                     Interval => (Some(json!("500ms")), json!("499ms")),
                     Items(most) => {
                         (Some((0..most).map(|_| json!({})).collect()), (0..=most).map(|_| json!({})).collect())

@@ -40,10 +40,14 @@ impl Footprint {
     /// That of an item for one port. `conf` is its `default`, or an object with its `rules`.
     pub fn of(kind: Kind, conf: &Value) -> Self {
         let count = |list: &Value| list.as_array().map_or(1, |items| items.len().max(1));
-        let rules = conf["rules"].as_array().into_iter().flatten();
-        // Sticky sessions need a route for each backend.
-        let routes = rules.map(|rule| count(&rule["matches"]) * count(&rule["default"]["backendRefs"])).sum();
-        let bytes = expanded_len(conf);
+        let (mut routes, mut bytes) = (0, expanded_len(conf));
+        for rule in conf["rules"].as_array().into_iter().flatten() {
+            // Sticky sessions need a copy of the route for each backend.
+            let (matches, backends) = (count(&rule["matches"]), count(&rule["default"]["backendRefs"]));
+            routes += matches * backends;
+            bytes +=
+                (backends - 1) * (expanded_len(&rule["matches"]) + matches * expanded_len(&rule["default"]["filters"]));
+        }
         let is_in_routes = [MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY].contains(&kind);
         Self { routes, bytes, bytes_in_route: if is_in_routes { bytes } else { 0 } }
     }

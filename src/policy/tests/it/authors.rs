@@ -14,7 +14,8 @@ const CONSUMER: &[&str] = &["role=consumer", "ns=web"];
 
 /// A policy for the service `api`, which has two ports.
 fn policy(kind: Kind, name: &str, author: &[&str], mut item: Value) -> Arc<Resource> {
-    item["targetRef"] = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "api"}});
+    item["targetRef"]["kind"] = json!("MeshService");
+    item["targetRef"]["labels"] = json!({"kuma.io/display-name": "api"});
     resource(kind, name, author, json!({"to": [item]}))
 }
 
@@ -66,7 +67,7 @@ fn a_producer_does_not_switch_off_the_logs_of_others() {
 
 #[test]
 fn policies_and_ports_of_a_namespace_do_not_multiply() {
-    let cookie = json!({"default": {"hashPolicies": [{"type": "Cookie", "cookie": {"name": "a".repeat(4096)}}]}});
+    let cookie = json!({"default": {"hashPolicies": [{"type": "Header", "header": {"name": "a".repeat(4096)}}]}});
     let routes = json!({"rules": [{"matches": vec![json!({}); 256], "default": {}}]});
     for (author, left_out) in [(PRODUCER, &["c"][..]), (CONSUMER, &["c"]), (OPERATOR, &[])] {
         assert_eq!(
@@ -74,5 +75,15 @@ fn policies_and_ports_of_a_namespace_do_not_multiply() {
             left_out
         );
         assert_eq!(merged(&[policy(MESH_LOAD_BALANCING_STRATEGY, "c", author, cookie.clone())]).1, left_out);
+    }
+}
+
+#[test]
+fn routes_for_single_ports_count_once_and_together() {
+    for (matches, left_out) in [(512, 0), (513, 1)] {
+        let rules = json!([{"matches": vec![json!({}); matches], "default": {}}]);
+        let route =
+            |port| policy(MESH_HTTP_ROUTE, port, CONSUMER, json!({"targetRef": {"sectionName": port}, "rules": rules}));
+        assert_eq!(merged(&["http", "81"].map(route)).1.len(), left_out);
     }
 }

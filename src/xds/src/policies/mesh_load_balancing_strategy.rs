@@ -149,10 +149,10 @@ fn balance(cluster: &mut Cluster, balancer: &LoadBalancer) {
             (LbPolicy::RingHash, config.map(LbConfig::RingHashLbConfig))
         }
         LoadBalancerType::Maglev => {
-            let config = balancer
-                .maglev
-                .as_ref()
-                .map(|conf| LbConfig::MaglevLbConfig(MaglevLbConfig { table_size: conf.table_size.map(long) }));
+            // Envoy crashes with a size of 1, which Kuma may have stored.
+            let config = balancer.maglev.as_ref().map(|conf| {
+                LbConfig::MaglevLbConfig(MaglevLbConfig { table_size: conf.table_size.map(|size| long(size.max(2))) })
+            });
             (LbPolicy::Maglev, config)
         }
         LoadBalancerType::Unknown(_) => return,

@@ -10,16 +10,19 @@ use crate::values::Values;
 /// Name of the MeshOpenTelemetryBackend.
 pub(crate) const COLLECTOR: &str = "collector";
 
+/// Envoy builds its hash tables only for endpoints. Large ones take seconds, so one service is enough.
+const WITH_ENDPOINTS: &str = "http-0";
+
 const PROTOCOLS: [&str; 4] = ["http", "http2", "grpc", "tcp"];
 /// How many destinations of each protocol there are.
 const SERVICES: usize = 5;
 
-/// A service without endpoints, so that nothing is called however odd its policies are.
+/// A service. Only [`WITH_ENDPOINTS`] has Dataplanes.
 fn service(name: &str, protocol: &str) -> Value {
     json!({
         "type": "MeshService", "mesh": MESH, "name": name,
         "spec": {
-            "selector": {"dataplaneLabels": {"matchLabels": {"app": "nobody"}}},
+            "selector": {"dataplaneLabels": {"matchLabels": {"app": name}}},
             "ports": [{"port": 80, "name": "main", "targetPort": 80, "appProtocol": protocol}],
         },
     })
@@ -44,7 +47,7 @@ pub(crate) fn dataplane(name: &str, redirect: [u16; 2]) -> Value {
     })
 }
 
-/// Everything but policies and proxies.
+/// Everything but the random policies and their proxy.
 pub(crate) fn mesh() -> Vec<Value> {
     let identity = json!({
         "type": "MeshIdentity", "mesh": MESH, "name": "identity",
@@ -60,13 +63,27 @@ pub(crate) fn mesh() -> Vec<Value> {
         "spec": {"endpoint": {"address": "127.0.0.1", "port": 4317}},
     });
     let services = names().map(|(name, protocol)| service(&name, protocol));
-    [identity, collector].into_iter().chain(services).collect()
+    let server = |n: u8| {
+        json!({
+            "type": "Dataplane", "mesh": MESH, "name": format!("server-{n}"), "labels": {"app": WITH_ENDPOINTS},
+            "networking": {"address": format!("127.0.0.{n}"), "inbound": [{"port": 80}]},
+        })
+    };
+    // Envoy would wait up to minutes for the first check. This policy wins against the random ones.
+    let unchecked = json!({
+        "type": "MeshHealthCheck", "mesh": MESH, "name": "a-without-checks",
+        "spec": {"targetRef": {"kind": "Dataplane"}, "to": [{
+            "targetRef": {"kind": "MeshService", "labels": {"kuma.io/display-name": WITH_ENDPOINTS}},
+            "default": {"http": {"disabled": true}, "tcp": {"disabled": true}},
+        }]},
+    });
+    [identity, collector, server(2), server(3), unchecked].into_iter().chain(services).collect()
 }
 
 /// A reference to some service.
 pub(crate) fn service_ref(values: &mut Values<'_>) -> Value {
     let names: Vec<_> = names().collect();
-    let (name, _) = values.one_of(&names);
+    let name = if values.below(4) == 0 { WITH_ENDPOINTS.to_owned() } else { values.one_of(&names).0 };
     json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}})
 }
 
@@ -102,6 +119,10 @@ pub(crate) fn policy(kind: Kind, values: &mut Values<'_>, refused: &mut usize) -
             spec = changed;
         }
     }
+    // Zones send the stored form, which is checked again.
+    let stored = kind.codec.admit(spec.clone()).ok()?;
+    let again = kind.codec.admit(serde_json::from_str(stored.json()).ok()?);
+    assert!(spec.get("to").is_none() || again.is_ok(), "{kind} {stored:?}: {again:?}");
     Some(json!({"type": kind.name, "mesh": MESH, "spec": spec}))
 }
 

@@ -136,6 +136,7 @@ impl Mesh {
             }
         };
         let answers = tokio::time::timeout(ANSWER_TIMEOUT, settled).await;
+        anyhow::ensure!(!self.control_plane.proxies().is_empty(), "Envoy is gone: it may have crashed");
         answers.with_context(|| format!("a proxy does not answer: {:?}", self.control_plane.standing()))
     }
 }

@@ -13,6 +13,9 @@ use crate::kinds::target_ref::{self, RefKind};
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
+/// Envoy's largest table for Maglev.
+const TABLE_SIZE_MAX: u32 = 5_000_011;
+
 impl SpecType for MeshLoadBalancingStrategy {
     fn schema() -> Option<&'static Schema> {
         static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
@@ -50,7 +53,6 @@ fn locality_schema() -> Schema {
 
 fn load_balancer_schema() -> Schema {
     const RING_SIZE_MAX: u32 = 8_000_000;
-    const TABLE_SIZE_MAX: u32 = 5_000_011;
     let size = |max| schema::int32().at_least(1).at_most(max);
     let least_request =
         schema::object([("choiceCount", schema::int32().at_least(2)), ("activeRequestBias", schema::int_or_string())]);
@@ -139,17 +141,19 @@ impl LoadBalancer {
         {
             faults.add("ringHash.minRingSize", format!("must not exceed maxRingSize, which is {max}"));
         }
-        if let Some(size) = self.maglev.as_ref().and_then(|maglev| maglev.table_size).filter(|size| !is_prime(*size)) {
-            let next = (size..).find(|size| is_prime(*size)).unwrap_or_default();
+        if let Some(size) =
+            self.maglev.as_ref().and_then(|maglev| maglev.table_size).filter(|size| !is_table_size(*size))
+        {
+            let next = (size..TABLE_SIZE_MAX).find(|size| is_table_size(*size)).unwrap_or(TABLE_SIZE_MAX);
             faults.add("maglev.tableSize", format!("must be a prime number, for example {next}"));
         }
         faults
     }
 }
 
-/// Whether it is a prime number, or the 1 that Envoy takes for one.
-fn is_prime(number: u32) -> bool {
-    number > 0 && (2..).take_while(|divisor| divisor * divisor <= number).all(|divisor| !number.is_multiple_of(divisor))
+/// Whether it is a prime number up to Envoy's maximum. Envoy accepts 1 as well, and then divides by zero.
+fn is_table_size(size: u32) -> bool {
+    (2..=TABLE_SIZE_MAX).contains(&size) && (2..=size.isqrt()).all(|divisor| !size.is_multiple_of(divisor))
 }
 
 impl LocalZone {

@@ -89,6 +89,10 @@ fn durations_and_sizes_fit_together() {
             ),
             (balancer("Maglev", "maglev", json!({"tableSize": 65537})), ""),
             (
+                balancer("Maglev", "maglev", json!({"tableSize": 1})),
+                &format!("{CONF}.loadBalancer.maglev.tableSize: must be a prime number, for example 2"),
+            ),
+            (
                 balancer("Maglev", "maglev", json!({"tableSize": 1000})),
                 &format!("{CONF}.loadBalancer.maglev.tableSize: must be a prime number, for example 1009"),
             ),
