@@ -1,8 +1,10 @@
 //! The encoded configuration of one proxy.
 
+pub(crate) mod digest;
 mod layers;
 
 use std::fmt;
+use std::hash::Hasher;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -46,14 +48,17 @@ impl ResourceType {
     }
 }
 
-/// The xDS version of a resource: a hash of its content, equal in every process.
+/// The xDS version of a resource: a hash of its content, equal in every process. It is short and public, so it never decides
+/// alone that resources of different proxies are equal.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContentHash(pub u64);
 
 impl ContentHash {
     /// The hash of these bytes.
     pub fn of(bytes: &[u8]) -> Self {
-        Self(xxhash_rust::xxh3::xxh3_64(bytes))
+        let mut hasher = digest::InputsHasher::default();
+        hasher.write(bytes);
+        Self(hasher.finish())
     }
 
     /// The version of a listener with this content and address. It includes a hash of the address, so that versions

@@ -2,27 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use model::Key;
-use xxhash_rust::xxh3::Xxh3;
 
 use super::assemble::EncodedPart;
 use super::inbounds::InboundTemplates;
 use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
+pub(super) use crate::proxy_config::digest::{InputsHash, digest};
 use crate::proxy_config::{ContentHash, EncodedResource, Layer, ResourceType, VersionedResource};
-
-/// A hash of all inputs of a cached value.
-pub(super) type InputsHash = u128;
-
-pub(super) fn digest(value: impl Hash) -> InputsHash {
-    let mut hasher = Xxh3::new();
-    value.hash(&mut hasher);
-    hasher.digest128()
-}
 
 /// Counts work since the first view of the mesh. Tests use differences to check the cost of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -191,20 +181,20 @@ impl MeshCache {
         self.inbounds.get_or_make(key, make)
     }
 
-    /// Deduplicates a resource.
+    /// Deduplicates a resource. Its version can be forged, so the content decides.
     pub(super) fn intern(&self, resource: EncodedResource) -> Arc<EncodedResource> {
-        let key = (resource.ty, Arc::clone(&resource.name), resource.hash);
-        lock(&self.across_views.resources).get_or_insert(key, || Arc::new(resource))
+        let (key, own) = ((resource.ty, Arc::clone(&resource.name), resource.hash), Arc::new(resource));
+        let known = lock(&self.across_views.resources).get_or_insert(key, || Arc::clone(&own));
+        if known == own { known } else { own }
     }
 
-    /// Deduplicates a list of resources.
+    /// Deduplicates a list of resources in the same way.
     pub(super) fn intern_layer(&self, entries: Vec<VersionedResource>) -> Layer {
-        let layer: Layer = entries.into_iter().collect();
-        let mut hasher = Xxh3::new();
-        for entry in layer.entries() {
-            (&entry.resource.name, entry.version, entry.resource.hash).hash(&mut hasher);
-        }
-        Layer(lock(&self.across_views.layers).get_or_insert(hasher.digest128(), || layer.0))
+        let own: Layer = entries.into_iter().collect();
+        let key = digest(own.0.iter().map(|entry| entry.version.0).collect::<Vec<_>>());
+        let known = lock(&self.across_views.layers).get_or_insert(key, || Arc::clone(&own.0));
+        let is_same = known.iter().map(|entry| &entry.resource).eq(own.0.iter().map(|entry| &entry.resource));
+        if is_same { Layer(known) } else { own }
     }
 
     /// The resources of an outbound with these inputs.
@@ -286,5 +276,23 @@ impl<V> StrongCache<V> {
             self.entries.retain(|_, value| Arc::strong_count(value) > 1);
             self.sweep_at = 2 * self.entries.len() + SLACK_LEN;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forged_version_gets_no_resource_of_another_proxy() {
+        let (cache, version) = (MeshCache::default(), ContentHash(1));
+        let layers = ["private key", "forged", "private key"].map(|body| {
+            let resource =
+                EncodedResource { ty: ResourceType::Cluster, name: "a".into(), hash: version, body: body.into() };
+            let layer = cache.intern_layer(vec![VersionedResource { resource: cache.intern(resource), version }]);
+            assert_eq!(layer.0[0].resource.body, body);
+            layer
+        });
+        assert!(Arc::ptr_eq(&layers[0].0, &layers[2].0), "equal ones are shared");
     }
 }

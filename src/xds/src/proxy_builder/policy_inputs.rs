@@ -4,11 +4,11 @@ use std::hash::Hash;
 
 use model::Kind;
 use policy::{InboundKey, Rules};
-use xxhash_rust::xxh3::Xxh3;
 
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
 use crate::policies::{POLICIES, Part, Reads};
+use crate::proxy_config::digest::InputsHasher;
 
 impl ProxyContext<'_> {
     /// The rules of all policies that edit a part, each with what the policy reads.
@@ -32,7 +32,7 @@ impl ProxyContext<'_> {
     /// Hash of all rules for a part of this proxy.
     pub(super) fn rules_for(&self, part: Part) -> InputsHash {
         let policies = self.view.policies();
-        let mut hasher = Xxh3::new();
+        let mut hasher = InputsHasher::default();
         for (rules, reads) in self.editors(part) {
             for read in reads {
                 match read {
@@ -48,7 +48,7 @@ impl ProxyContext<'_> {
                 }
             }
         }
-        hasher.digest128()
+        hasher.digest()
     }
 
     /// Whether policies read nothing but their rules to edit inbounds, so that proxies can share them.
@@ -57,7 +57,7 @@ impl ProxyContext<'_> {
     }
 
     /// Hashes of the rules for one inbound.
-    pub(super) fn inbound_rules(&self, address: &str, port: u16) -> Vec<(Kind, u64)> {
+    pub(super) fn inbound_rules(&self, address: &str, port: u16) -> Vec<(Kind, InputsHash)> {
         let at = InboundKey { address: address.into(), port: u32::from(port) };
         let rules = self.editors(Part::Inbounds).filter_map(|(rules, _)| Some((rules.kind, rules.inbound.get(&at)?)));
         rules.map(|(kind, rules)| (kind, self.view.policies().inbound_digest(rules))).collect()

@@ -2,7 +2,6 @@
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -16,7 +15,7 @@ use model::{Kri, Labels};
 use super::MeshView;
 use super::destinations::{Destination, Details, Port};
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality};
-use crate::proxy_config::ContentHash;
+use crate::proxy_config::digest::{InputsHash, digest};
 
 /// Label with the zone of a dataplane or zone address.
 const ZONE: &str = "kuma.io/zone";
@@ -36,21 +35,17 @@ pub struct EndpointSet {
     /// In a fixed order.
     pub endpoints: Vec<Endpoint>,
     /// A hash of the endpoints.
-    pub hash: ContentHash,
+    pub hash: InputsHash,
 }
 
 impl EndpointSet {
     fn new(endpoints: Vec<Endpoint>) -> Arc<Self> {
-        let mut hasher = xxhash_rust::xxh3::Xxh3::new();
-        endpoints.hash(&mut hasher);
-        Arc::new(Self { hash: ContentHash(hasher.finish()), endpoints })
+        Arc::new(Self { hash: digest(&endpoints), endpoints })
     }
 }
 
-fn client_hash(port: &DestinationPort) -> ContentHash {
-    let mut hasher = xxhash_rust::xxh3::Xxh3::new();
-    (&port.kri, port.protocol, &port.spiffe_ids).hash(&mut hasher);
-    ContentHash(hasher.finish())
+fn client_hash(port: &DestinationPort) -> InputsHash {
+    digest((&port.kri, port.protocol, &port.spiffe_ids))
 }
 
 /// A port of a destination with its endpoints.
@@ -58,7 +53,7 @@ fn client_hash(port: &DestinationPort) -> ContentHash {
 pub struct PortEndpoints {
     pub port: DestinationPort,
     /// A hash of `port`.
-    pub client_hash: ContentHash,
+    pub client_hash: InputsHash,
     pub endpoints: Arc<EndpointSet>,
     /// Endpoints in this zone. A zone ingress forwards to them.
     pub local: Arc<EndpointSet>,

@@ -1,7 +1,7 @@
 //! The policies of a mesh and their rules.
 
 use std::collections::BTreeMap;
-use std::hash::{Hash, Hasher};
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use imbl::OrdMap;
@@ -9,15 +9,15 @@ use model::kinds::target_ref::BackendRef;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
 use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRule, ResourceRules};
 use serde_json::Value;
-use xxhash_rust::xxh3::Xxh3;
 
 use super::label_index::SelectorIndex;
+use crate::proxy_config::digest::{InputsHash, InputsHasher};
 
 /// Policies that send traffic to other destinations than their target.
 const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
 
 /// Hashes of confs, by the target of the rule.
-type DigestsByKri = Arc<BTreeMap<Kri, u64>>;
+type DigestsByKri = Arc<BTreeMap<Kri, InputsHash>>;
 
 /// Rules with their hash.
 type Digested<R, D> = (Arc<R>, D);
@@ -26,7 +26,7 @@ type Digested<R, D> = (Arc<R>, D);
 #[derive(Debug, Default)]
 struct Digests {
     to: Mutex<BTreeMap<usize, Digested<ResourceRules, DigestsByKri>>>,
-    inbound: Mutex<BTreeMap<usize, Digested<InboundRules, u64>>>,
+    inbound: Mutex<BTreeMap<usize, Digested<InboundRules, InputsHash>>>,
 }
 
 /// All policies of a mesh and everything that they can refer to. It is immutable: while two views share
@@ -132,16 +132,16 @@ impl Policies {
     }
 
     /// A hash of the rules for an inbound. Computed once per set of rules.
-    pub(crate) fn inbound_digest(&self, rules: &Arc<InboundRules>) -> u64 {
+    pub(crate) fn inbound_digest(&self, rules: &Arc<InboundRules>) -> InputsHash {
         let mut digests = self.digests.inbound.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, made) = digests.entry(Arc::as_ptr(rules) as usize).or_insert_with(|| {
-            let mut hasher = Xxh3::new();
+            let mut hasher = InputsHasher::default();
             for rule in &rules.rules {
                 let matched = serde_json::to_string(&rule.matched).unwrap_or_default();
                 let origin = &rule.origin.policy.resource.key;
                 (matched, rule.conf.value().to_string(), origin, rule.origin.rule_index).hash(&mut hasher);
             }
-            (Arc::clone(rules), hasher.finish())
+            (Arc::clone(rules), hasher.digest())
         });
         *made
     }
@@ -162,14 +162,14 @@ impl Policies {
 }
 
 /// Routes with the same text differ by their policies: these give them names, and the namespace of their backends.
-fn rule_digest(rule: &ResourceRule) -> u64 {
-    let mut hasher = Xxh3::new();
+fn rule_digest(rule: &ResourceRule) -> InputsHash {
+    let mut hasher = InputsHasher::default();
     rule.conf.value().to_string().hash(&mut hasher);
     let origins = rule.origin.iter().chain(rule.origin_by_matches.values());
     for origin in origins.filter(|origin| ROUTES.contains(&origin.policy.kri.kind)) {
         (&origin.policy.kri, origin.rule_index).hash(&mut hasher);
     }
-    hasher.finish()
+    hasher.digest()
 }
 
 /// The labels of all backends of a route.

@@ -1,16 +1,14 @@
 //! The virtual addresses of the destinations of a mesh.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use model::labels::IS_HEADLESS_SERVICE;
-use xxhash_rust::xxh3::Xxh3;
 
 use super::MeshView;
 use super::destinations::{Destination, Port};
 use crate::generators::outbound::OutboundListener;
-use crate::proxy_config::ContentHash;
+use crate::proxy_config::digest::{InputsHash, digest};
 
 /// The outbounds of a proxy. Proxies share equal ones.
 #[derive(Clone, Debug, Default)]
@@ -18,16 +16,13 @@ pub struct Outbounds {
     /// In the order of [`MeshView::destinations`].
     pub list: Arc<Vec<OutboundListener>>,
     /// A hash of the outbounds.
-    pub hash: ContentHash,
+    pub hash: InputsHash,
 }
 
 impl Outbounds {
     pub fn new(list: Vec<OutboundListener>) -> Self {
-        let mut hasher = Xxh3::new();
-        for outbound in &list {
-            (&outbound.address, outbound.port, &outbound.destination).hash(&mut hasher);
-        }
-        Self { list: Arc::new(list), hash: ContentHash(hasher.finish()) }
+        let places = list.iter().map(|outbound| (&outbound.address, outbound.port, &outbound.destination));
+        Self { hash: digest(places.collect::<Vec<_>>()), list: Arc::new(list) }
     }
 }
 

@@ -40,7 +40,7 @@ const FLOORS: &[(&str, &str, u8)] = &[
 const ABSENT: &[(&str, &[&str])] = &[
     ("model", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("policy", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
-    ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store"]),
+    ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store", "xxhash-rust"]),
     ("store", &["openraft", "sled", "axum", "envoy-types"]),
     ("kubernetes-api", &["model", "store", "axum"]),
     ("kubernetes-store", &["kube", "openraft", "sled", "axum"]),

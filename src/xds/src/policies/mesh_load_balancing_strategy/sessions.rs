@@ -2,14 +2,13 @@
 //! after it has chosen a backend, so with this cookie alone the second request could go to another backend. A second
 //! cookie contains the backend that answered.
 
-use xxhash_rust::xxh3::xxh3_64;
-
 use super::super::mesh_http_route::matches::{header, string};
 use crate::envoy::core::{HeaderValue, HeaderValueOption};
 use crate::envoy::matcher::{RegexMatcher, string_matcher::MatchPattern};
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
 use crate::envoy::route::route_action::{ClusterSpecifier, HashPolicy, hash_policy};
 use crate::envoy::route::{Route, route::Action};
+use crate::proxy_config::ContentHash;
 
 /// The route, after one route for the sessions of each backend.
 pub(super) fn keep(mut route: Route) -> Vec<Route> {
@@ -19,7 +18,7 @@ pub(super) fn keep(mut route: Route) -> Vec<Route> {
     let mut backends = Vec::new();
     for backend in &mut weighted.clusters {
         // A short identifier of a backend that does not depend on the other backends.
-        let pair = format!("{}-backend={:08x}", cookie.name, xxh3_64(backend.name.as_bytes()) >> 32);
+        let pair = format!("{}-backend={:08x}", cookie.name, ContentHash::of(backend.name.as_bytes()).0 >> 32);
         backend.response_headers_to_add.push(set_cookie(&pair, &cookie));
         backends.push((backend.name.clone(), pair));
     }
