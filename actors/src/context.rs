@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use limits::{Budget, Budgets, OpenCalls};
+use model::Labels;
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -25,6 +26,14 @@ const STREAMS_OF_PROXY_MAX: usize = 8;
 
 /// What a new stream or a change of health takes from the budget of a proxy. Both can change all other proxies.
 pub(crate) const CHANGE_COST: Duration = Duration::from_millis(500);
+
+/// What the endpoints of a changed Dataplane take from a budget. Its callers get its labels once for each inbound.
+pub(crate) fn endpoints_cost(labels: &Labels, inbounds: usize) -> Duration {
+    const ENDPOINT_LEN: usize = 128;
+    const BYTES_A_MILLISECOND: usize = 20;
+    let len = ENDPOINT_LEN + labels.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+    Duration::from_millis((inbounds * len / BYTES_A_MILLISECOND) as u64)
+}
 
 pub(crate) struct SharedContext {
     pub(crate) settings: ActorSettings,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
-use model::{Key, Spec};
+use model::{Key, Labels, Spec};
 use store::{CommitError, GuardFailure, Put, StatusChange, Txn};
 use tracing::{info, warn};
 
@@ -16,7 +16,7 @@ use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::inline_dataplane::InlineDataplane;
 use super::presented_token::PresentedToken;
-use crate::context::SharedContext;
+use crate::context::{SharedContext, endpoints_cost};
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.
@@ -35,7 +35,7 @@ pub(crate) async fn register(
     let mesh = Key::global(MESH, &inline.id.mesh);
     let labels = inline.stored_labels(settings);
     let presented = Credential { token: credential, account: None };
-    limit_new_ports(shared, inline).await;
+    limit_changes(shared, inline, &labels).await;
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.snapshot();
         if state.get(&mesh).is_none() {
@@ -81,20 +81,22 @@ pub(crate) async fn register(
     Err(RegistrationError::Contended.into())
 }
 
-/// Waits while the proxy has brought too many new ports. Each is a new listener and cluster in all other proxies. They have
+/// Waits while the proxy has brought too many new ports or endpoints, which all other proxies get. They have
 /// a budget of their own, so that a proxy with many ports gets its first configuration at once.
-async fn limit_new_ports(shared: &SharedContext, inline: &InlineDataplane) {
+async fn limit_changes(shared: &SharedContext, inline: &InlineDataplane, labels: &Labels) {
     const PORT_COST: Duration = Duration::from_millis(250);
     let ports = |spec: &Spec| -> BTreeSet<_> {
         let inbounds = spec.get::<Dataplane>().map_or(&[][..], Dataplane::inbounds).iter();
         // The order decides which of two ports with the same name counts.
         inbounds.map(|inbound| (inbound.port, inbound.name.clone(), inbound.protocol.clone())).enumerate().collect()
     };
-    let stored = shared.store.snapshot().get(&inline.id.dataplane()).map(|stored| ports(&stored.spec));
-    let cost: Duration = ports(&inline.spec).difference(&stored.unwrap_or_default()).map(|_| PORT_COST).sum();
-    if !cost.is_zero() {
-        shared.budgets.of(&format!("ports of {}", inline.id)).spend(cost).await;
+    let stored = shared.store.snapshot().get(&inline.id.dataplane()).cloned();
+    if stored.as_ref().is_some_and(|stored| stored.spec == inline.spec && stored.meta.labels == *labels) {
+        return;
     }
+    let (new, old) = (ports(&inline.spec), stored.map(|stored| ports(&stored.spec)).unwrap_or_default());
+    let cost = new.difference(&old).map(|_| PORT_COST).sum::<Duration>() + endpoints_cost(labels, new.len());
+    shared.budgets.of(&format!("ports of {}", inline.id)).spend(cost).await;
 }
 
 /// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica.

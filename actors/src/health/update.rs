@@ -1,20 +1,15 @@
 //! Writes the health of workloads into their Dataplanes.
 
-use std::time::Duration;
-
 use model::kinds::dataplane::Dataplane;
 use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
 use crate::admission::{AdmissionError, Grants};
-use crate::context::{CHANGE_COST, SharedContext};
+use crate::context::{CHANGE_COST, SharedContext, endpoints_cost};
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.
 const ATTEMPTS_MAX: usize = 5;
-
-/// What each inbound of a changed Dataplane takes from the budget of its proxy.
-const INBOUND_COST: Duration = Duration::from_millis(20);
 
 /// A proxy that reports the health of its workload.
 pub(super) struct Reporter<'a> {
@@ -46,7 +41,7 @@ pub(super) async fn update(
             return tracing::warn!(%error, "the report of a proxy does not count");
         }
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
-        shared.budget(id).charge(CHANGE_COST.max(changed.inbounds().iter().map(|_| INBOUND_COST).sum()));
+        shared.budget(id).charge(CHANGE_COST.max(endpoints_cost(&stored.meta.labels, changed.inbounds().len())));
         let written = match Spec::of(changed) {
             Ok(spec) => shared.store.commit(write(stored, spec)).await,
             Err(error) => return tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),

@@ -209,18 +209,18 @@ impl ProxyMetadata {
             dataplane_resource: Some(fields.text("dataplane.resource")?).filter(|text| !text.is_empty()),
             admin_port: fields.port("dataplane.admin.port")?,
             admin_address: fields.text("dataplane.admin.address")?,
-            admin_socket_path: fields.text("dataplane.admin.socketPath")?,
+            admin_socket_path: fields.path("dataplane.admin.socketPath")?,
             readiness_port: fields.port("dataplane.readinessReporter.port")?,
             dns_port: fields.port("dataplane.dns.port")?,
             app_probe_proxy_enabled: fields.text("dataplane.appProbeProxy.enabled")? == "true",
             version: fields.document("version")?,
             features: fields.document::<Vec<String>>("features")?.unwrap_or_default().into_iter().collect(),
-            work_dir: fields.text("workdir")?,
-            metrics_cert_path: fields.text("metricsCertPath")?,
-            metrics_key_path: fields.text("metricsKeyPath")?,
-            system_ca_path: fields.text("systemCaPath")?,
+            work_dir: fields.path("workdir")?,
+            metrics_cert_path: fields.path("metricsCertPath")?,
+            metrics_key_path: fields.path("metricsKeyPath")?,
+            system_ca_path: fields.path("systemCaPath")?,
             ipv6_enabled: fields.document("ipv6Enabled")?.unwrap_or(true),
-            spire_socket_path: fields.text("spireAgent.socketPath")?,
+            spire_socket_path: fields.path("spireAgent.socketPath")?,
             transparent_proxy: fields.document("transparentProxy")?,
             otel_env_inventory: fields.document("otelEnvInventory")?,
             dynamic_metadata: fields.document("dynamicMetadata")?.unwrap_or_default(),
@@ -273,6 +273,12 @@ impl Fields<'_> {
             Some(Value::String(text)) => Ok(text.clone()),
             Some(_) => Err(MetadataError::Type { field, expected: "a string" }),
         }
+    }
+
+    /// A path. It is copied into many resources.
+    fn path(&self, field: &'static str) -> Result<String, MetadataError> {
+        let path = Some(self.text(field)?).filter(|path| path.len() <= 4096);
+        path.ok_or(MetadataError::Type { field, expected: "a path of at most 4096 bytes" })
     }
 
     fn port(&self, field: &'static str) -> Result<u32, MetadataError> {

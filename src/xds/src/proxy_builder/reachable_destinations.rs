@@ -65,5 +65,10 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Vec<OutboundListe
             destination: destination.port_kri(port),
         })
     };
-    entry.spec.outbounds().iter().filter_map(outbound).collect()
+    // A listener has the name of its destination, so only the last outbound for one counts.
+    let mut seen = BTreeSet::new();
+    let last_first = entry.spec.outbounds().iter().rev().filter_map(outbound);
+    let mut list: Vec<_> = last_first.filter(|outbound| seen.insert(outbound.destination.clone())).collect();
+    list.reverse();
+    list
 }
