@@ -24,6 +24,8 @@ pub struct ActorSettings {
     pub internal_addresses: InternalAddresses,
     /// Socket of the SPIRE agent, unless a proxy sets its own.
     pub spire_socket_path: String,
+    /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
+    pub trusts_producers: bool,
     pub authentication: Authentication,
     /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
     /// its identity, and its roles.
@@ -71,6 +73,7 @@ impl Default for ActorSettings {
             zone: "default".into(),
             kubernetes: false,
             internal_addresses: InternalAddresses::default(),
+            trusts_producers: false,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
             trust_inline_dataplanes: false,

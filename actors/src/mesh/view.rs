@@ -18,6 +18,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         mode: Mode::Zone,
         kubernetes: settings.kubernetes,
         internal_addresses: settings.internal_addresses.clone(),
+        trusts_producers: settings.trusts_producers,
         spire_socket_path: settings.spire_socket_path.clone(),
     })
 }

@@ -35,6 +35,7 @@ pub struct ProxySubject {
     /// Section names of inbounds and listeners.
     inbounds: BTreeMap<InboundKey, Arc<str>>,
     is_delegated_gateway: bool,
+    trusts_producers: bool,
 }
 
 #[derive(Deserialize)]
@@ -93,7 +94,14 @@ impl ProxySubject {
             zone_origin: PolicyOrigin::of(dataplane) == PolicyOrigin::Zone,
             inbounds: inbounds.collect(),
             is_delegated_gateway: networking.gateway.is_some_and(|gateway| gateway.ty == "DELEGATED"),
+            trusts_producers: false,
         })
+    }
+
+    /// Sets whether all policies of the producers in its zone apply, as in Kuma (`policies.trustProducers`).
+    #[must_use]
+    pub fn trusting_producers(self, trusts_producers: bool) -> Self {
+        Self { trusts_producers, ..self }
     }
 
     /// The inbounds and the zone proxy listeners, with their section names.
@@ -182,7 +190,9 @@ fn zone_allows(policy: &Policy, subject: &ProxySubject) -> bool {
 fn namespace_allows(policy: &Policy, subject: &ProxySubject) -> bool {
     match policy.role {
         PolicyRole::System => true,
-        PolicyRole::Producer => is_for_all_clients(policy) || is_in_namespace(policy, subject),
+        PolicyRole::Producer => {
+            subject.trusts_producers || is_for_all_clients(policy) || is_in_namespace(policy, subject)
+        }
         PolicyRole::Consumer | PolicyRole::WorkloadOwner => is_in_namespace(policy, subject),
     }
 }

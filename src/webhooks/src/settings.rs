@@ -45,6 +45,7 @@ impl WebhookSettings {
                 checks_origin: !tree.flag("multizone.zone.disableOriginLabelValidation"),
                 allows_unsafe_delete: tree.flag("store.unsafeDelete"),
                 allows_user_addresses: tree.flag(&of_kubernetes("allowUserAddresses")),
+                trusts_producers: tree.flag("policies.trustProducers"),
                 skips_mesh_owner: tree.flag(&of_kubernetes("skipMeshOwnerReference")),
                 one_mesh_a_namespace: tree.flag(&of_kubernetes("disallowMultipleMeshesPerNamespace")),
                 rules_of_envoy,

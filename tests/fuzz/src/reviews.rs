@@ -18,6 +18,7 @@ pub(crate) fn review(data: &[u8]) {
         allowed_users: Vec::new(),
         checks_origin: true,
         allows_unsafe_delete: false,
+        trusts_producers: false,
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: true,

@@ -27,7 +27,7 @@ pub(crate) async fn of_policy(call: Call, kind: Kind) -> Answer {
     call.may_access(kind)?;
     let policy = find(&call, &state, kind)?;
     let policy = Policy::read(&policy).map_err(|e| Problem::internal("failed inspect", e))?;
-    page(&call, &state, |dataplane| selects(&policy, dataplane))
+    page(&call, &state, |dataplane| selects(&policy, dataplane, call.api.view_settings.trusts_producers))
 }
 
 /// `…/meshservices/{name}/_dataplanes`: the proxies of a service.
@@ -51,9 +51,9 @@ fn find(call: &Call, state: &State, kind: Kind) -> Result<Arc<Resource>, Problem
     state.get(&key).cloned().ok_or_else(|| Problem::not_found(TITLE))
 }
 
-/// A policy selects no proxy without inbounds, because it would have no effect there.
-fn selects(policy: &Policy, dataplane: &Resource) -> bool {
-    ProxySubject::read(dataplane).is_ok_and(|subject| select(policy, &subject) != Selection::None)
+fn selects(policy: &Policy, dataplane: &Resource, trusts_producers: bool) -> bool {
+    ProxySubject::read(dataplane)
+        .is_ok_and(|subject| select(policy, &subject.trusting_producers(trusts_producers)) != Selection::None)
 }
 
 /// A page of the dataplanes that satisfy `matches`. The last page has no `next`.
@@ -81,7 +81,11 @@ pub(crate) async fn attached_to(call: Call, kind: Kind) -> Answer {
     let mesh = call.param("mesh");
     let items: Vec<_> = policy
         .iter()
-        .flat_map(|policy| state.in_mesh(registry::DATAPLANE, mesh).filter(|dataplane| selects(policy, dataplane)))
+        .flat_map(|policy| {
+            state
+                .in_mesh(registry::DATAPLANE, mesh)
+                .filter(|dataplane| selects(policy, dataplane, call.api.view_settings.trusts_producers))
+        })
         .map(|dataplane| {
             json!({
                 "kind": "SidecarDataplane",

@@ -26,6 +26,8 @@ pub struct AdmissionSettings {
     pub allows_unsafe_delete: bool,
     /// Whether users may write Dataplanes, and change generated MeshServices, in the namespaces of applications.
     pub allows_user_addresses: bool,
+    /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
+    pub trusts_producers: bool,
     /// Whether resources survive their mesh.
     pub skips_mesh_owner: bool,
     /// Whether a namespace is in one mesh only.

@@ -18,6 +18,7 @@ fn settings(federated: bool) -> AdmissionSettings {
         allowed_users: vec![CONTROL_PLANE.to_owned()],
         checks_origin: true,
         allows_unsafe_delete: false,
+        trusts_producers: false,
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: true,

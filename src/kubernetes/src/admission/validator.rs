@@ -47,7 +47,7 @@ pub fn check_resource(
     }
     faults.append((resource.kind.codec.validate)(&document));
     faults.append((settings.rules_of_envoy)(&resource.spec));
-    let is_for_clients = is_for_clients(request, &resource, settings);
+    let is_for_clients = !settings.trusts_producers && is_for_clients(request, &resource, settings);
     if is_for_clients {
         faults.append(producer::disclosures(&resource.spec));
     }

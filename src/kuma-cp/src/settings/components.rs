@@ -101,6 +101,7 @@ impl Settings {
             kubernetes: self.kubernetes,
             internal_addresses: self.internal_addresses(),
             spire_socket_path: self.spire_socket_path(),
+            trusts_producers: self.tree.flag("policies.trustProducers"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
@@ -144,6 +145,7 @@ impl Settings {
         ViewSettings {
             internal_addresses: self.internal_addresses(),
             spire_socket_path: self.spire_socket_path(),
+            trusts_producers: self.tree.flag("policies.trustProducers"),
             ..base.clone()
         }
     }

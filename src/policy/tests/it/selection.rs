@@ -52,6 +52,11 @@ fn a_producer_learns_nothing_but_calls_of_clients_elsewhere() {
                 let selected = selecting(&[Arc::clone(&policy)], &web(&[namespace, zone, "origin=zone"]));
                 let is_own = (namespace, zone) == ("ns=a", "zone=east");
                 assert_eq!(!selected.is_empty(), is_own || !is_confined, "{spec} in {namespace} {zone}");
+                let trusting = web(&[namespace, zone, "origin=zone"]).trusting_producers(true);
+                assert_eq!(
+                    !selecting(&[Arc::clone(&policy)], &trusting).is_empty(),
+                    zone == "zone=east" || !is_confined
+                );
             }
         }
     }

@@ -33,6 +33,7 @@ fn settings() -> WebhookSettings {
             allowed_users: vec!["system:serviceaccount:kuma-system:kuma-control-plane".to_owned()],
             checks_origin: true,
             allows_unsafe_delete: false,
+            trusts_producers: false,
             allows_user_addresses: false,
             skips_mesh_owner: false,
             one_mesh_a_namespace: true,

@@ -39,9 +39,10 @@ impl DataplaneEntry {
     ///
     /// # Errors
     /// When it is invalid.
-    pub(super) fn read(resource: &Arc<Resource>) -> Result<Self, String> {
+    pub(super) fn read(resource: &Arc<Resource>, settings: &super::ViewSettings) -> Result<Self, String> {
         let spec = resource.spec.shared::<Dataplane>().ok_or("its spec is not that of a Dataplane")?;
-        let subject = Arc::new(ProxySubject::read(resource).map_err(|e| e.to_string())?);
+        let subject = ProxySubject::read(resource).map_err(|e| e.to_string())?;
+        let subject = Arc::new(subject.trusting_producers(settings.trusts_producers));
         let labels = labels_of(resource);
         let reach = ReachableBackends::of(&spec, &labels);
         Ok(Self { resource: Arc::clone(resource), spec, subject, labels, reach })

@@ -76,7 +76,7 @@ impl<'a> Fold<'a> {
     }
 
     fn dataplane(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
-        let entry = after.and_then(|resource| match DataplaneEntry::read(resource) {
+        let entry = after.and_then(|resource| match DataplaneEntry::read(resource, &self.view.settings) {
             Ok(entry) => Some(Arc::new(entry)),
             Err(why) => {
                 self.view.faults.insert(key.clone(), why);

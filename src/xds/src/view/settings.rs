@@ -26,6 +26,8 @@ pub struct ViewSettings {
     pub internal_addresses: InternalAddresses,
     /// Socket of the SPIRE agent, unless a proxy sets its own.
     pub spire_socket_path: String,
+    /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
+    pub trusts_producers: bool,
 }
 
 impl Default for ViewSettings {
@@ -35,6 +37,7 @@ impl Default for ViewSettings {
             mode: Mode::Zone,
             kubernetes: false,
             internal_addresses: InternalAddresses::default(),
+            trusts_producers: false,
             spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
         }
     }

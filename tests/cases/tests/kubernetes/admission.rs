@@ -39,6 +39,7 @@ fn settings(site: Site) -> AdmissionSettings {
         allowed_users: vec!["system:serviceaccount:kuma-system:kuma-control-plane".to_owned()],
         checks_origin: true,
         allows_unsafe_delete: false,
+        trusts_producers: false,
         allows_user_addresses: true,
         skips_mesh_owner: false,
         one_mesh_a_namespace: false,
