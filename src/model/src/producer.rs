@@ -86,7 +86,14 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
 
 /// What makes one call with this configuration too costly.
 pub fn costly_call(conf: &Value) -> Option<Confinement> {
-    let mirrors = conf["filters"].as_array().into_iter().flatten().filter(|filter| filter["type"] == "RequestMirror");
+    // The Envoy of the client obeys these headers, and with them retries without a limit.
+    let changes = list(&conf["filters"]).map(|filter| &filter["requestHeaderModifier"]);
+    let headers = changes.flat_map(|change| list(&change["set"]).chain(list(&change["add"])));
+    let mut names = headers.filter_map(|header| header["name"].as_str().map(str::to_ascii_lowercase));
+    if let Some(name) = names.find(|name| name.starts_with("x-envoy-")) {
+        return Some(Confinement::Set(format!("the header {name}")));
+    }
+    let mirrors = list(&conf["filters"]).filter(|filter| filter["type"] == "RequestMirror");
     let counts = [
         ("the number of command operators of a rule", conf.to_string().matches('%').count() / 2, OPERATORS_MAX),
         ("the number of mirrors of a rule", mirrors.count(), MIRRORS_MAX),
@@ -95,6 +102,10 @@ pub fn costly_call(conf: &Value) -> Option<Confinement> {
     counts
         .into_iter()
         .find_map(|(what, count, most)| (count as u64 > most).then(|| Confinement::Above(what.to_owned(), most)))
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
 }
 
 fn longest_list(value: &Value) -> usize {
@@ -149,7 +160,9 @@ mod tests {
     fn a_producer_does_not_make_a_call_costly() {
         let backend = json!({"kind": "MeshService", "labels": {DISPLAY_NAME: "api"}, "port": 80});
         let set = json!({"set": [{"name": "b", "value": "%REQ(a)%"}]});
+        let retries = json!({"add": [{"name": "x-envoy-max-retries", "value": "1000"}]});
         for (filter, most) in [
+            (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": retries}), 0),
             (json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}}), 4),
             (json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": set}), 48),
             (json!({"type": "URLRewrite", "urlRewrite": {}}), 64),

@@ -20,6 +20,11 @@ pub struct ServicePort {
 }
 
 impl ServicePort {
+    /// The number that a section name stands for. Each other spelling, such as `080`, would get rules and clusters of its own.
+    pub fn number_in(section: &str) -> Option<u32> {
+        section.parse().ok().filter(|_| !section.starts_with(['0', '+']))
+    }
+
     /// The section name of the port: its name, or its number if it has none.
     pub fn section(&self) -> Arc<str> {
         if self.name.is_empty() { self.number.to_string().into() } else { Arc::clone(&self.name) }
@@ -74,7 +79,7 @@ impl PolicyTarget {
 
     /// The port that a policy refers to: by name, or by number if the port has no name.
     pub fn port_of_policy(&self, section: &str) -> Option<&ServicePort> {
-        let number = section.parse().ok();
+        let number = ServicePort::number_in(section);
         self.ports
             .iter()
             .find(|port| if port.name.is_empty() { Some(port.number) == number } else { *port.name == *section })
@@ -88,7 +93,7 @@ impl PolicyTarget {
             [only] if section.is_empty() || self.resource.key.kind == registry::MESH_EXTERNAL_SERVICE => Some(only),
             _ if section.is_empty() => None,
             ports => {
-                let number = section.parse().ok();
+                let number = ServicePort::number_in(section);
                 ports.iter().find(|port| *port.name == *section || Some(port.number) == number)
             }
         }

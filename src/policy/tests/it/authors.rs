@@ -87,3 +87,11 @@ fn routes_for_single_ports_count_once_and_together() {
         assert_eq!(merged(&["http", "81"].map(route)).1.len(), left_out);
     }
 }
+
+#[test]
+fn a_port_has_one_spelling() {
+    for (section, count) in [("81", 1), ("081", 0), ("+81", 0)] {
+        let route = policy(MESH_HTTP_ROUTE, "r", PRODUCER, json!({"targetRef": {"sectionName": section}, "rules": []}));
+        assert_eq!(rules(&[route], &[service("api", &["ns=shop"])], &web(&[])).to.iter().count(), count, "{section}");
+    }
+}

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::kinds::dataplane::Dataplane;
 use policy::PolicyTarget as Candidate;
 
 use crate::generators::outbound::OutboundListener;
@@ -18,7 +17,7 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, by_vip: bool) -
     if !by_vip {
         return Outbounds::new(named_outbounds(view, entry));
     }
-    let own = own_addresses(&entry.spec);
+    let own = view.own_addresses(entry);
     if entry.reach.all || entry.spec.networking.as_ref().is_none_or(|n| n.transparent_proxying.is_none()) {
         return view.vip_outbounds_without(&own);
     }
@@ -26,7 +25,7 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, by_vip: bool) -
     for reference in &entry.reach.refs {
         for destination in destinations_of(view, reference) {
             for outbound in vip_outbounds(&destination, reference.ports(&destination)) {
-                if !own.contains(&(outbound.address.as_str(), outbound.port)) {
+                if !own.contains(outbound.address.as_str()) {
                     let kind = DESTINATION_KINDS.iter().position(|kind| *kind == destination.key.kind);
                     let place = (kind, destination.key.clone(), outbound.port, outbound.address.clone());
                     found.insert(place, outbound);
@@ -35,12 +34,6 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, by_vip: bool) -
         }
     }
     Outbounds::new(view.one_for_each_address(found.into_values().collect()))
-}
-
-fn own_addresses(spec: &Dataplane) -> BTreeSet<(&str, u16)> {
-    let Some(networking) = &spec.networking else { return BTreeSet::new() };
-    let inbounds = networking.inbound.iter();
-    inbounds.filter_map(|i| Some((networking.inbound_address(i), u16::try_from(i.port).ok()?))).collect()
 }
 
 fn candidates(view: &MeshView, reference: &BackendSelector) -> Vec<Arc<Candidate>> {

@@ -99,8 +99,8 @@ impl Destination {
             [only] if section.is_empty() || self.key.kind == registry::MESH_EXTERNAL_SERVICE => Some(only),
             ports => {
                 let named = ports.iter().find(|port| *port.section == *section);
-                let number = section.parse().ok();
-                named.or_else(|| ports.iter().find(|port| Some(port.number) == number))
+                let number = policy::ServicePort::number_in(section);
+                named.or_else(|| ports.iter().find(|port| Some(port.number.into()) == number))
             }
         }
     }
@@ -261,6 +261,11 @@ impl Destinations {
     /// Local services that may select a dataplane with this name and these labels.
     pub(super) fn candidates<'a>(&'a self, name: &str, labels: &'a Labels) -> impl Iterator<Item = &'a Key> {
         self.by_selector.candidates(labels).chain(self.by_dataplane.get(name).into_iter().flatten())
+    }
+
+    /// Local services that select this dataplane by its name.
+    pub(super) fn of_dataplane(&self, name: &str) -> impl Iterator<Item = &Arc<Destination>> {
+        self.by_dataplane.get(name).into_iter().flatten().filter_map(|key| self.get(key))
     }
 
     /// Services of another zone.

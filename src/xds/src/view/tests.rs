@@ -278,3 +278,21 @@ fn a_zone_ingress_does_not_connect_to_zone_ingresses() {
         assert_eq!(versions(&mut world) != without_endpoints, is_used, "{address}");
     }
 }
+
+#[test]
+fn a_proxy_has_no_outbound_at_its_own_addresses() {
+    for (address, reachable) in [("10.0.0.1", false), ("fd00::1", false), ("10.0.0.1", true), ("fd00::1", true)] {
+        let mut headless = service("db", "db", address);
+        headless["labels"][model::labels::IS_HEADLESS_SERVICE] = json!("true");
+        headless["spec"]["selector"] = json!({"dataplaneRef": {"name": "db"}});
+        let mut db = dataplane("db", "10.0.0.1");
+        if reachable {
+            let refs = json!([{"kind": "MeshService", "name": "db"}]);
+            db["spec"]["networking"]["transparentProxying"]["reachableBackends"] = json!({"refs": refs});
+        }
+        let mut world = World::new(&[db, dataplane("web", "10.0.0.2"), headless]);
+        let has_outbound =
+            |proxy| world.names(proxy, crate::ResourceType::Listener).iter().any(|name| name.starts_with("kri_"));
+        assert_eq!(["db", "web"].map(has_outbound), [false, true], "{address}");
+    }
+}

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use model::labels::IS_HEADLESS_SERVICE;
 
-use super::MeshView;
 use super::destinations::{Destination, Port};
+use super::{DataplaneEntry, MeshView};
 use crate::generators::outbound::OutboundListener;
 use crate::proxy_config::digest::{InputsHash, digest};
 
@@ -30,13 +30,13 @@ impl Outbounds {
 #[derive(Debug)]
 pub(crate) struct Vips {
     outbounds: Outbounds,
-    addresses: BTreeSet<(String, u16)>,
+    addresses: BTreeSet<String>,
 }
 
 impl Vips {
     fn of(view: &MeshView) -> Self {
         let list = view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
-        let addresses = list.iter().map(|outbound| (outbound.address.clone(), outbound.port)).collect();
+        let addresses = list.iter().map(|outbound| outbound.address.clone()).collect();
         Self { outbounds: Outbounds::new(list), addresses }
     }
 }
@@ -52,18 +52,19 @@ pub(crate) fn vip_outbounds(destination: &Destination, ports: &[Port]) -> impl I
     })
 }
 
+fn is_headless(service: &Destination) -> bool {
+    service.labels.get(IS_HEADLESS_SERVICE).is_some_and(|label| label == "true")
+}
+
 impl MeshView {
     /// Envoy refuses a second listener for an address, and several headless Services can lead to the same port of a Pod.
     /// The first one counts, but a cluster IP comes before the address of a Pod.
     pub(crate) fn one_for_each_address(&self, list: Vec<OutboundListener>) -> Vec<OutboundListener> {
-        let is_headless = |index: usize| {
-            let label = self.destination(&list[index].destination).and_then(|d| d.labels.get(IS_HEADLESS_SERVICE));
-            label.is_some_and(|label| label == "true")
-        };
+        let is_of_pod = |index: usize| self.destination(&list[index].destination).is_some_and(|d| is_headless(d));
         let mut owners = BTreeMap::new();
         for (index, outbound) in list.iter().enumerate() {
             let owner = owners.entry((&outbound.address, outbound.port)).or_insert(index);
-            if *owner != index && is_headless(*owner) && !is_headless(index) {
+            if *owner != index && is_of_pod(*owner) && !is_of_pod(index) {
                 *owner = index;
             }
         }
@@ -71,12 +72,21 @@ impl MeshView {
         list.into_iter().enumerate().filter_map(|(index, outbound)| kept.contains(&index).then_some(outbound)).collect()
     }
 
-    /// The outbounds of a proxy that can call every destination. Addresses on which the proxy itself
-    /// listens are left out: an outbound there would intercept its own inbound traffic.
-    pub(crate) fn vip_outbounds_without(&self, own: &BTreeSet<(&str, u16)>) -> Outbounds {
+    /// The known addresses of a proxy's machine. Headless services have them too, also the second one of a dual-stack Pod.
+    /// An outbound there would take inbound connections of strangers, and give them the identity of the proxy.
+    pub(crate) fn own_addresses<'a>(&'a self, entry: &'a DataplaneEntry) -> BTreeSet<&'a str> {
+        let Some(networking) = &entry.spec.networking else { return BTreeSet::new() };
+        let of_inbounds = networking.inbound.iter().map(|inbound| networking.inbound_address(inbound));
+        let headless = self.destinations.of_dataplane(entry.name()).filter(|service| is_headless(service));
+        let of_services = headless.flat_map(|service| &service.vips).map(String::as_str);
+        of_inbounds.chain([entry.spec.address()]).chain(of_services).collect()
+    }
+
+    /// The outbounds of a proxy that can call every destination, without those at its own addresses.
+    pub(crate) fn vip_outbounds_without(&self, own: &BTreeSet<&str>) -> Outbounds {
         let vips = self.vips.get_or_init(|| Vips::of(self));
-        let is_own = |outbound: &&OutboundListener| own.contains(&(outbound.address.as_str(), outbound.port));
-        if !own.iter().any(|(address, port)| vips.addresses.contains(&((*address).to_owned(), *port))) {
+        let is_own = |outbound: &&OutboundListener| own.contains(outbound.address.as_str());
+        if !own.iter().any(|address| vips.addresses.contains(*address)) {
             return vips.outbounds.clone();
         }
         Outbounds::new(vips.outbounds.list.iter().filter(|outbound| !is_own(outbound)).cloned().collect())

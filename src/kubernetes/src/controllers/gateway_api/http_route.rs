@@ -86,12 +86,12 @@ pub fn http_route(
             Attachment::Refused(reason) => Some(ReferenceFault::new("NoMatchingParent", reason)),
             Attachment::Attached { .. } if invalid.is_some() => invalid.clone(),
             Attachment::Attached { target, .. } if target["kind"] == "Mesh" && costly.is_some() => costly.clone(),
-            Attachment::Attached { name, target, to } => {
+            Attachment::Attached { name, target, mut to } => {
+                to.retain(|port| routes.get(&name).is_none_or(|(_, all)| !all.contains(port)));
                 let added = used.entry(name.clone()).or_default().add(footprint, to.len());
                 if added.is_ok() {
                     let (_, all) = routes.entry(name).or_insert_with(|| (target, Vec::new()));
-                    let new: Vec<_> = to.into_iter().filter(|port| !all.contains(port)).collect();
-                    all.extend(new);
+                    all.extend(to);
                 }
                 added.err().map(unsupported)
             }
