@@ -47,7 +47,7 @@ pub(crate) struct SharedContext {
     /// The streams of tokens that are bound to a name, admitted or not.
     pub(crate) streams_by_name: OpenCalls,
     /// Limits the work that each proxy causes, by the same names: `mesh/name`.
-    pub(crate) budgets: Budgets,
+    budgets: Budgets,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
     /// Cancelled when insights receive no further changes.
@@ -108,7 +108,11 @@ impl SharedContext {
 
     /// The budget of a proxy that has authenticated.
     pub(crate) fn budget(&self, id: &ProxyId) -> Budget {
-        self.budgets.of(&format!("{}/{}", id.mesh, id.name))
+        self.budget_of(&format!("{}/{}", id.mesh, id.name))
+    }
+
+    pub(crate) fn budget_of(&self, name: &str) -> Budget {
+        if self.settings.keeps_budgets { self.budgets.of(name) } else { Budgets::default().of(name) }
     }
 
     pub(crate) fn publishers(&self) -> Vec<Arc<MeshPublisher>> {

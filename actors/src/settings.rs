@@ -26,6 +26,8 @@ pub struct ActorSettings {
     pub spire_socket_path: String,
     /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
     pub trusts_producers: bool,
+    /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
+    pub keeps_budgets: bool,
     pub authentication: Authentication,
     /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
     /// its identity, and its roles.
@@ -74,6 +76,7 @@ impl Default for ActorSettings {
             kubernetes: false,
             internal_addresses: InternalAddresses::default(),
             trusts_producers: false,
+            keeps_budgets: true,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
             trust_inline_dataplanes: false,

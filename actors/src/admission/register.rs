@@ -96,7 +96,7 @@ async fn limit_changes(shared: &SharedContext, inline: &InlineDataplane, labels:
     }
     let (new, old) = (ports(&inline.spec), stored.map(|stored| ports(&stored.spec)).unwrap_or_default());
     let cost = new.difference(&old).map(|_| PORT_COST).sum::<Duration>() + endpoints_cost(labels, new.len());
-    shared.budgets.of(&format!("ports of {}", inline.id)).spend(cost).await;
+    shared.budget_of(&format!("ports of {}", inline.id)).spend(cost).await;
 }
 
 /// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica.

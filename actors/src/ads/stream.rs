@@ -49,7 +49,7 @@ where
         Err(why) => return end(&out, unauthenticated(why)).await,
     };
     if let Some(proxy) = token.proxy() {
-        shared.budgets.of(proxy).spend(CHANGE_COST).await;
+        shared.budget_of(proxy).spend(CHANGE_COST).await;
     }
     let (requests, first) = match shared.draining.run_until_cancelled(read_first(&client, &token, requests)).await {
         Some(Ok(Some(read))) => read,

@@ -98,7 +98,7 @@ async fn serve(
     let token = PresentedToken::of(headers, Timestamp::now())?;
     let call = require_token(shared, &token)?;
     if let Some(call) = &call {
-        shared.budgets.of(call.caller()).spend(MESSAGE_COST).await;
+        shared.budget_of(call.caller()).spend(MESSAGE_COST).await;
     }
     let Some(first) = client.in_time(requests.message()).await.map_err(unauthenticated)?? else {
         return Ok(());

@@ -35,6 +35,7 @@ static CONTROL_PLANE: LazyLock<(Runtime, ControlPlane)> = LazyLock::new(|| {
         authentication: Authentication::None,
         deregistration_delay: Duration::ZERO,
         arbiters: Some(1),
+        keeps_budgets: false,
         ..ActorSettings::default()
     };
     let control_plane = runtime.block_on(async {
