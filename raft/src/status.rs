@@ -1,9 +1,9 @@
 //! The status of a replica, from openraft's metrics.
 
-use openraft::ServerState;
+use openraft::{Membership, ServerState};
 
 use crate::election::leadership::Contact;
-use crate::format::raft_types::{Raft, ReplicaId};
+use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::latency::Percentiles;
 
 /// The role of a replica in its group.
@@ -28,7 +28,7 @@ pub struct Member {
     pub id: ReplicaId,
     /// Its address; empty without a replica listener.
     pub address: String,
-    /// Whether it votes.
+    /// Whether it votes. A learner that is being promoted does not count yet.
     pub voter: bool,
     /// The last log entry that it is known to have. Only the leader knows this.
     pub replicated: Option<u64>,
@@ -75,7 +75,7 @@ pub(crate) fn of(
         .map(|(id, replica)| Member {
             id: *id,
             address: replica.address.clone(),
-            voter: group.voter_ids().any(|voter| voter == *id),
+            voter: is_voter(&group, *id),
             replicated: metrics.replication.as_ref().and_then(|r| r.get(id)).and_then(|log_id| log_id.map(|l| l.index)),
         })
         .collect();
@@ -83,9 +83,9 @@ pub(crate) fn of(
         _ if metrics.running_state.is_err() => Role::Stopped,
         ServerState::Leader if contact.lost_quorum => Role::Voter,
         ServerState::Leader => Role::Leader,
-        ServerState::Follower => Role::Voter,
+        ServerState::Follower if is_voter(&group, metrics.id) => Role::Voter,
         ServerState::Candidate => Role::Candidate,
-        ServerState::Learner => Role::Learner,
+        ServerState::Follower | ServerState::Learner => Role::Learner,
         ServerState::Shutdown => Role::Stopped,
     };
     Status {
@@ -100,5 +100,29 @@ pub(crate) fn of(
         revision,
         commit,
         fsync,
+    }
+}
+
+/// During joint consensus an election needs a quorum of the old voters too. A group that grows from two voters to three
+/// cannot lose one of the two yet, so it must not be shown as a group of three.
+fn is_voter(group: &Membership<ReplicaId, Replica>, id: ReplicaId) -> bool {
+    let voter_sets = group.get_joint_config();
+    !voter_sets.is_empty() && voter_sets.iter().all(|voters| voters.contains(&id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_learner_is_a_voter_only_after_joint_consensus() {
+        let voters = |sets: &[&[ReplicaId]]| {
+            let group = Membership::new(sets.iter().map(|set| set.iter().copied().collect()).collect(), ());
+            (1..=3).filter(|id| is_voter(&group, *id)).collect::<Vec<_>>()
+        };
+        assert_eq!(voters(&[&[1, 2], &[1, 2, 3]]), [1, 2]);
+        assert_eq!(voters(&[&[1, 2, 3]]), [1, 2, 3]);
+        assert_eq!(voters(&[&[1, 2, 3], &[1, 2]]), [1, 2]);
+        assert!(voters(&[]).is_empty());
     }
 }

@@ -61,7 +61,8 @@ pub(crate) async fn surely(store: &RaftStore, txn: Txn) -> Committed {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, acknowledged).await.expect("an acknowledgement")
+    let committed = tokio::time::timeout(PATIENCE, acknowledged).await;
+    committed.unwrap_or_else(|_| panic!("no acknowledgement: {:#?}", store.status()))
 }
 
 /// A group of replicas in this process.
