@@ -26,6 +26,8 @@ pub struct ActorSettings {
     pub spire_socket_path: String,
     /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
     pub trusts_producers: bool,
+    /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
+    pub resolves_backends_anywhere: bool,
     /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
     pub keeps_budgets: bool,
     pub authentication: Authentication,
@@ -76,6 +78,7 @@ impl Default for ActorSettings {
             kubernetes: false,
             internal_addresses: InternalAddresses::default(),
             trusts_producers: false,
+            resolves_backends_anywhere: false,
             keeps_budgets: true,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },

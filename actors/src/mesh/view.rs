@@ -19,6 +19,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         kubernetes: settings.kubernetes,
         internal_addresses: settings.internal_addresses.clone(),
         trusts_producers: settings.trusts_producers,
+        resolves_backends_anywhere: settings.resolves_backends_anywhere,
         spire_socket_path: settings.spire_socket_path.clone(),
     })
 }

@@ -1,10 +1,12 @@
 //! A rate limit for the work that one client causes: a token bucket whose tokens are seconds. It gains one each second.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::gate::lock;
 
 /// The size of the bucket.
 const BURST: Duration = Duration::from_secs(15);
@@ -69,10 +71,6 @@ impl Budgets {
         }
         all.budgets.entry(name.to_owned()).or_insert_with(|| Budget(Arc::new(Mutex::new(Instant::now())))).clone()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

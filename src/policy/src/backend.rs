@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
+use model::kinds::target_ref::BackendRef;
+use model::labels::{DISPLAY_NAME, NAMESPACE, ZONE};
+use model::{Kind, Kri, Labels, registry};
+use serde::Deserialize;
+use serde_json::Value;
+
 use crate::destinations::{PolicyTarget, PolicyTargets};
 use crate::target_ref::{section_of, service_kind};
-use model::Kri;
-use model::kinds::target_ref::BackendRef;
 
 /// The destination of a backend reference.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,20 +21,92 @@ pub struct ResolvedBackend {
     pub weight: u32,
 }
 
-/// Finds the destination of `backend`. The reference is in a resource of namespace `namespace` (empty for
-/// none), and a name without a namespace refers to the same one. If several match, one of the own zone is used, and
-/// the oldest of these. `None` if there is none.
-pub fn resolve(namespace: &str, backend: &BackendRef, destinations: &PolicyTargets) -> Option<ResolvedBackend> {
-    let kind = service_kind(&backend.target.kind)?;
-    let mut labels = backend.target.labels.clone().filter(|labels| !labels.is_empty())?;
-    if !namespace.is_empty()
-        && backend.target.label("kuma.io/display-name").is_some()
-        && backend.target.label("k8s.kuma.io/namespace").is_none()
-    {
-        labels.insert("k8s.kuma.io/namespace".to_owned(), namespace.to_owned());
+/// Where a reference stands.
+///
+/// Every namespace and zone chooses the names and labels of its MeshServices. So a reference must name the namespace and
+/// the zone of a service, unless these are its own, or those of the called service, whose owner gets the calls anyway.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Referrer<'a> {
+    /// The namespace of the route or the Dataplane; empty for none.
+    pub namespace: &'a str,
+    /// The destination whose calls a route leads elsewhere.
+    pub called: Option<&'a Kri>,
+    /// `policies.resolveBackendsAnywhere`: services of all namespaces and zones match, as in Kuma.
+    pub anywhere: bool,
+}
+
+/// Why a reference has no destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unresolved {
+    /// Nothing has its labels. That is usual while a service is not deployed.
+    #[error("it matches no service")]
+    NoMatch,
+    /// See [`Referrer`].
+    #[error(
+        "it matches only services of other namespaces or zones; if you mean one of them, refer to it with the labels \
+         {NAMESPACE} (on Kubernetes) and {ZONE}"
+    )]
+    OnlyElsewhere,
+}
+
+impl Referrer<'_> {
+    /// The destination that labels refer to. Of several, one of the own zone is used, then one of the own namespace, then
+    /// the oldest.
+    ///
+    /// # Errors
+    /// When there is none.
+    pub fn choose(&self, kind: Kind, labels: &Labels, all: &PolicyTargets) -> Result<Arc<PolicyTarget>, Unresolved> {
+        let matching = all.select(kind, labels);
+        let none = if matching.is_empty() { Unresolved::NoMatch } else { Unresolved::OnlyElsewhere };
+        let is_scoped = !self.anywhere && kind == registry::MESH_SERVICE;
+        let allowed = matching.into_iter().filter(|found| !is_scoped || self.may_mean(found, labels));
+        let order = |found: &Arc<PolicyTarget>| {
+            let is_in_other_namespace = is_scoped && *found.kri.namespace != *self.namespace;
+            (!found.is_local(), is_in_other_namespace, found.resource.meta.creation_time, found.kri.clone())
+        };
+        allowed.min_by_key(order).ok_or(none)
     }
-    let candidates = destinations.select(kind, &labels);
-    let destination = candidates.into_iter().min_by_key(|candidate| candidate.precedence())?;
-    let kri = destination.kri.with_section(&section_of(backend));
-    Some(ResolvedBackend { kri, destination, weight: backend.weight })
+
+    /// A service without zone or namespace was written by the operator.
+    fn may_mean(&self, service: &PolicyTarget, labels: &Labels) -> bool {
+        let Kri { zone, namespace, .. } = &service.kri;
+        let called = self.called.filter(|called| called.kind == registry::MESH_SERVICE);
+        let is_zone_meant = labels.contains_key(ZONE)
+            || zone.is_empty()
+            || service.is_local()
+            || called.is_some_and(|called| called.zone == *zone);
+        let is_namespace_meant = labels.contains_key(NAMESPACE)
+            || namespace.is_empty()
+            || **namespace == *self.namespace
+            || called.is_some_and(|called| called.namespace == *namespace);
+        is_zone_meant && is_namespace_meant
+    }
+
+    /// The destination of a route's backend. In a namespace, a name without a namespace refers to the same one.
+    ///
+    /// # Errors
+    /// When there is none.
+    pub fn resolve(&self, backend: &BackendRef, all: &PolicyTargets) -> Result<ResolvedBackend, Unresolved> {
+        let target = &backend.target;
+        let kind = service_kind(&target.kind).ok_or(Unresolved::NoMatch)?;
+        let mut labels = target.labels.clone().filter(|labels| !labels.is_empty()).ok_or(Unresolved::NoMatch)?;
+        if !self.namespace.is_empty() && target.label(DISPLAY_NAME).is_some() && target.label(NAMESPACE).is_none() {
+            labels.insert(NAMESPACE.to_owned(), self.namespace.to_owned());
+        }
+        let destination = self.choose(kind, &labels, all)?;
+        let kri = destination.kri.with_section(&section_of(backend));
+        Ok(ResolvedBackend { kri, destination, weight: backend.weight })
+    }
+}
+
+/// The backends and mirrors in the conf of one item of a MeshHTTPRoute or MeshTCPRoute.
+pub fn of_route(conf: &Value) -> impl Iterator<Item = BackendRef> {
+    fn items(list: &Value) -> impl Iterator<Item = &Value> {
+        list.as_array().into_iter().flatten()
+    }
+    let references = items(&conf["rules"]).chain([conf]).flat_map(|rule| {
+        let mirrors = items(&rule["default"]["filters"]).map(|filter| &filter["requestMirror"]["backendRef"]);
+        items(&rule["default"]["backendRefs"]).chain(mirrors)
+    });
+    references.filter_map(|reference| BackendRef::deserialize(reference).ok())
 }

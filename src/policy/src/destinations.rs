@@ -59,11 +59,9 @@ struct RawPort {
 }
 
 impl PolicyTarget {
-    /// Which of several matching ones a reference means: the least. Those of the own zone come before those of others,
-    /// which may have the same names; then the oldest.
-    pub fn precedence(&self) -> impl Ord + use<> {
-        let is_remote = !matches!(self.resource.label(ORIGIN), None | Some("" | ORIGIN_ZONE));
-        (is_remote, self.resource.meta.creation_time, self.kri.clone())
+    /// Whether it was created in this zone.
+    pub(crate) fn is_local(&self) -> bool {
+        matches!(self.resource.label(ORIGIN), None | Some("" | ORIGIN_ZONE))
     }
 
     /// Reads a resource. If its spec is invalid, it has no ports.

@@ -1,8 +1,8 @@
 //! Every setting: its path, its environment variable, and its default. These are Kuma's settings, and our own
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`,
 //! `multizone.global.kds.auth`, `multizone.global.kds.maxZoneSize`, `multizone.global.kds.sendAllSecrets`,
-//! `multizone.zone.kds.auth`, `policies.trustProducers`, `runtime.kubernetes.allowUserAddresses` and
-//! `runtime.kubernetes.admissionServer.certificate`.
+//! `multizone.zone.kds.auth`, `policies.trustProducers`, `policies.resolveBackendsAnywhere`,
+//! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 
 mod access;
 mod client_limits;

@@ -44,6 +44,11 @@ pub fn seconds(seconds: i64) -> envoy_types::pb::google::protobuf::Duration {
     envoy_types::pb::google::protobuf::Duration { seconds, nanos: 0 }
 }
 
+/// An IP address in the form in which all its spellings are equal; `None` for other texts.
+pub(crate) fn canonical_ip(address: &str) -> Option<std::net::IpAddr> {
+    address.parse::<std::net::IpAddr>().ok().map(|ip| ip.to_canonical())
+}
+
 /// An address on a TCP port.
 pub fn socket_address(address: &str, port: u16) -> core::Address {
     core::Address {

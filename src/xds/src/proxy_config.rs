@@ -131,7 +131,7 @@ pub struct VersionedResource {
 }
 
 /// A policy or other resource that could not be applied to a proxy.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PolicyFault {
     /// The resource.
     pub key: Key,

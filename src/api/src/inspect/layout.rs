@@ -86,8 +86,7 @@ fn outbounds(view: &DataplaneView) -> Value {
         view.mesh.destinations().for_each(|destination| show(destination, &destination.ports));
     }
     for reference in &reach.refs {
-        let selected = view.mesh.policies().destinations().select(reference.kind, &reference.labels);
-        for destination in selected.iter().filter_map(|found| view.mesh.destination(&found.kri)) {
+        for destination in view.mesh.selected_by(reference) {
             show(destination, reference.ports(destination));
         }
     }

@@ -102,6 +102,7 @@ impl Settings {
             internal_addresses: self.internal_addresses(),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
+            resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
@@ -146,6 +147,7 @@ impl Settings {
             internal_addresses: self.internal_addresses(),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
+            resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
             ..base.clone()
         }
     }

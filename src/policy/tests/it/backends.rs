@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use model::Kri;
 use model::{Resource, Timestamp, registry};
-use policy::{PolicyTargets, backend};
+use policy::PolicyTargets;
+use policy::backend::{Referrer, Unresolved};
 use serde_json::{Value, json};
 
 use crate::fixtures::{resource, service};
@@ -17,7 +18,8 @@ fn created(resource: Arc<Resource>, seconds: i64) -> Arc<Resource> {
 
 fn resolved(namespace: &str, reference: Value, destinations: &[Arc<Resource>]) -> Option<String> {
     let reference = serde_json::from_value(reference).expect("a backend");
-    backend::resolve(namespace, &reference, &PolicyTargets::new(destinations)).map(|found| found.kri.to_string())
+    let referrer = Referrer { namespace, ..Referrer::default() };
+    referrer.resolve(&reference, &PolicyTargets::new(destinations)).ok().map(|found| found.kri.to_string())
 }
 
 #[test]
@@ -25,7 +27,7 @@ fn a_name_without_namespace_refers_to_the_own_one() {
     let services = [service("b.a", &["display=b", "ns=a"]), service("b.b", &["display=b", "ns=b"])];
     let by_name = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "b"}, "port": 80});
     assert_eq!(resolved("b", by_name.clone(), &services), Some("kri_msvc_m__b_b_80".to_owned()));
-    assert_eq!(resolved("", by_name.clone(), &services), Some("kri_msvc_m__a_b_80".to_owned()));
+    assert_eq!(resolved("", by_name.clone(), &services), None);
     assert_eq!(resolved("c", by_name, &services), None);
 }
 
@@ -83,4 +85,32 @@ fn a_destination_can_be_replaced_and_removed() {
     assert_eq!(count(&all, ("kuma.io/display-name", "b")), 1);
     all.remove(&service("b", &[]).key);
     assert_eq!(count(&all, ("kuma.io/display-name", "b")), 0);
+}
+
+#[test]
+fn no_other_namespace_or_zone_takes_a_reference() {
+    let called = Kri::parse("kri_msvc_m_west_bank_front_").expect("an identifier");
+    let (zone, namespace) = (("kuma.io/zone", "north"), ("k8s.kuma.io/namespace", "other"));
+    let cases: [(&[&str], &[_], bool); 10] = [
+        (&["ns=shop"], &[], true),
+        (&["ns=other"], &[], false),
+        (&["ns=other"], &[namespace], true),
+        (&["origin=global"], &[], true),
+        (&["origin=global", "zone=west", "ns=bank"], &[], true),
+        (&["origin=global", "zone=north"], &[], false),
+        (&["origin=global", "zone=north", "ns=shop"], &[], false),
+        (&["origin=global", "zone=north", "ns=other"], &[namespace], false),
+        (&["origin=global", "zone=north", "ns=other"], &[zone], false),
+        (&["origin=global", "zone=north", "ns=other"], &[zone, namespace], true),
+    ];
+    for (place, named, is_meant) in cases {
+        let all = PolicyTargets::new([&service("pay", &[place, &["app=pay"]].concat())]);
+        let labels = named.iter().chain(&[("app", "pay")]).map(|&(key, value)| (key.into(), value.into())).collect();
+        let error = |anywhere| {
+            let referrer = Referrer { namespace: "shop", called: Some(&called), anywhere };
+            referrer.choose(registry::MESH_SERVICE, &labels, &all).err()
+        };
+        assert_eq!(error(false), (!is_meant).then_some(Unresolved::OnlyElsewhere), "{place:?} {named:?}");
+        assert_eq!(error(true), None);
+    }
 }

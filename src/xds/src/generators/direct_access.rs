@@ -1,12 +1,11 @@
 //! Direct connections to the addresses of other dataplanes: plain TCP without routing.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use super::envoy_builders::{original_dst_cluster, tcp_proxy};
 use crate::envoy::core::TrafficDirection;
 use crate::envoy::listener::{FilterChainMatch, Listener, filter_chain_match::ConnectionSourceType};
-use crate::envoy::{BoolValue, socket_address};
+use crate::envoy::{BoolValue, canonical_ip, socket_address};
 use crate::names::DIRECT_ACCESS;
 use crate::protocol::Protocol;
 use crate::resource_set::{Chain, ClusterResource, ListenerResource, NetworkFilter, Origin, ResourceSet};
@@ -37,10 +36,9 @@ pub fn generate<'a>(
     let all = services.contains("*");
     let wanted = |service: Option<&str>| all || service.is_some_and(|s| services.contains(s));
     // An IPv6 address can be written in many ways, and Envoy refuses a second listener for it.
-    let ip = |address: &str| address.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
-    let mut taken: BTreeSet<_> = taken.iter().map(|(address, port)| (ip(address), *port)).collect();
+    let mut taken: BTreeSet<_> = taken.iter().map(|(address, port)| (canonical_ip(address), *port)).collect();
     for peer in peers {
-        if wanted(peer.service) && taken.insert((ip(peer.address), peer.port)) {
+        if wanted(peer.service) && taken.insert((canonical_ip(peer.address), peer.port)) {
             set.add_listener(listener(peer.address, peer.port));
         }
     }

@@ -67,13 +67,22 @@ pub struct Endpoint {
 }
 
 /// The address of an outbound listener and its destination.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OutboundListener {
     /// A virtual address, or the address from the Dataplane.
     pub address: String,
     pub port: u16,
     /// The destination port.
     pub destination: Kri,
+    /// Whether it is not the first address of the destination, as with a dual-stack Pod. Its name then has the address.
+    pub is_additional: bool,
+}
+
+impl OutboundListener {
+    /// The listener at the first or only address of a destination port.
+    pub fn new(address: &str, port: u16, destination: Kri) -> Self {
+        Self { address: address.to_owned(), port, destination, is_additional: false }
+    }
 }
 
 /// What all outbounds of a proxy have in common. Proxies with equal traits have equal outbounds.
@@ -245,7 +254,7 @@ fn listener(
         bind_to_port: (!traits.bind_to_port).then_some(BoolValue { value: false }),
         metadata: Some(name_metadata(&name)),
         stat_prefix: name.clone(),
-        name,
+        name: if outbound.is_additional { format!("{name}_{}", outbound.address) } else { name },
         ..Default::default()
     };
     ListenerResource {

@@ -213,7 +213,7 @@ fn an_outbound_has_listener_cluster_and_endpoints() {
     let http = destination(MESH_SERVICE, Protocol::Grpc, &["spiffe://b", "spiffe://a"]);
     let by_number = http.kri.with_section("80");
     let me = TlsIdentity::issued("kri_mid_m___id_");
-    let out = OutboundListener { address: "241.0.0.1".to_owned(), port: 80, destination: http.kri.clone() };
+    let out = OutboundListener::new("241.0.0.1", 80, http.kri.clone());
     let route = super::envoy_builders::cluster_route(super::envoy_builders::prefix_match("/"), &by_number.to_string());
     set.add_listener(outbound::http_listener(&out, http.protocol, &traits, vec![Route { ..route }]));
     set.add_cluster(outbound::cluster(&by_number, &http, Some(&me)).expect("a server name"));
@@ -231,11 +231,7 @@ fn an_outbound_has_listener_cluster_and_endpoints() {
 fn a_tcp_outbound_splits_connections_or_closes_them() {
     let traits = OutboundTraits { bind_to_port: true, internal: internal(), kuma_tags: None };
     let external = destination(MESH_EXTERNAL_SERVICE, Protocol::Tcp, &["spiffe://egress"]);
-    let out = |port| OutboundListener {
-        address: "241.0.0.1".to_owned(),
-        port,
-        destination: external.kri.with_section(&port.to_string()),
-    };
+    let out = |port| OutboundListener::new("241.0.0.1", port, external.kri.with_section(&port.to_string()));
     let split = |cluster: &str, weight| Split { cluster: cluster.to_owned(), weight, external: false };
     let mut set = ResourceSet::new();
     set.add_listener(outbound::tcp_listener(&out(1), Protocol::Tcp, &traits, &[split("a", 1), split("b", 2)]));

@@ -22,9 +22,9 @@ pub trait Destinations {
     /// port.
     fn port(&self, kri: &Kri) -> Option<DestinationPort>;
 
-    /// Resolves a backend of a route in `namespace`. The section is kept as written; for a MeshService
-    /// without one it is its only port, if it has a single one.
-    fn resolve(&self, namespace: &str, backend: &BackendRef) -> Option<Kri>;
+    /// Resolves a backend of a route in `namespace` for calls to `called`. The section is kept as written; for a
+    /// MeshService without one it is its only port, if it has a single one.
+    fn resolve(&self, namespace: &str, called: &Kri, backend: &BackendRef) -> Option<Kri>;
 
     /// The endpoints of a destination port for the cluster `cluster`.
     fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment>;
@@ -35,8 +35,13 @@ impl Destinations for MeshView {
         Some(MeshView::port(self, kri)?.port.clone())
     }
 
-    fn resolve(&self, namespace: &str, backend: &BackendRef) -> Option<Kri> {
-        let kri = policy::backend::resolve(namespace, backend, self.policies().destinations())?.kri;
+    fn resolve(&self, namespace: &str, called: &Kri, backend: &BackendRef) -> Option<Kri> {
+        let kri = self
+            .settings()
+            .referrer(namespace, Some(called))
+            .resolve(backend, self.policies().destinations())
+            .ok()?
+            .kri;
         let only_port = MeshView::port(self, &kri).filter(|_| kri.kind == MESH_SERVICE && kri.section.is_empty());
         Some(only_port.map_or(kri, |port| port.port.kri.clone()))
     }
@@ -72,8 +77,13 @@ pub(super) struct Backend {
 
 impl Backend {
     /// Resolves a backend; `None` when it does not exist.
-    pub(super) fn resolve(destinations: &dyn Destinations, namespace: &str, backend: &BackendRef) -> Option<Self> {
-        let name = destinations.resolve(namespace, backend)?;
+    pub(super) fn resolve(
+        destinations: &dyn Destinations,
+        namespace: &str,
+        called: &Kri,
+        backend: &BackendRef,
+    ) -> Option<Self> {
+        let name = destinations.resolve(namespace, called, backend)?;
         let port = destinations.port(&name)?;
         Some(Self { name, port, weight: backend.weight })
     }

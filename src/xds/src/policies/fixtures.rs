@@ -243,7 +243,7 @@ fn add_outbounds(set: &mut ResourceSet, identity: Option<&TlsIdentity>) {
         let kri = kri(name);
         let spiffe_ids = Some(Arc::new([format!("spiffe://td.local/{name}")].into()));
         let port = DestinationPort { kri: kri.clone(), protocol, spiffe_ids };
-        let outbound = OutboundListener { address: "241.0.0.1".to_owned(), port: 80, destination: kri.clone() };
+        let outbound = OutboundListener::new("241.0.0.1", 80, kri.clone());
         let cluster = kri.to_string();
         let listener = if protocol.is_http() {
             let mut route = cluster_route(prefix_match("/"), &cluster);

@@ -66,12 +66,12 @@ fn splits(rules: &TcpRules, own: &Backend, inputs: &OutboundInputs<'_>, clusters
     };
     let itself = own.name.with_section("");
     let resolve = |reference: &BackendRef| {
-        let name = inputs.destinations.resolve(&rules.namespace, reference)?;
+        let name = inputs.destinations.resolve(&rules.namespace, &own.name, reference)?;
         // Without a port, the destination itself means the port that is called.
         if name == itself {
             return Some(Backend { weight: reference.weight, ..own.clone() });
         }
-        Backend::resolve(inputs.destinations, &rules.namespace, reference)
+        Backend::resolve(inputs.destinations, &rules.namespace, &own.name, reference)
     };
     let backends = refs.iter().filter(|reference| reference.weight > 0).filter_map(resolve);
     backends.map(|backend| clusters.split(&backend)).collect()

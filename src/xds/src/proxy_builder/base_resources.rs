@@ -14,6 +14,7 @@ use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
 use super::{IdentitySource, WorkloadIdentity};
 use crate::bootstrap::Feature;
+use crate::envoy::canonical_ip;
 use crate::generators::admin::{self, AdminCerts};
 use crate::generators::dataplane::{peer_inbounds, zone_listeners};
 use crate::generators::dns::{self, VipDomains};
@@ -30,10 +31,6 @@ use crate::view::Details;
 
 /// Label with the service of a dataplane.
 const SERVICE: &str = "kuma.io/service";
-
-fn ip(address: &str) -> Option<IpAddr> {
-    address.parse::<IpAddr>().ok().map(|ip| ip.to_canonical())
-}
 
 impl ProxyContext<'_> {
     /// The base resources, before policies edit them.
@@ -108,10 +105,9 @@ impl ProxyContext<'_> {
         let others = self.view.dataplanes().filter(|other| *other.name() != self.inputs.dataplane);
         let peers = others.flat_map(|other| peer_inbounds(&other.spec, other.labels.get(SERVICE).map(String::as_str)));
         // Peers choose their addresses. A listener for an address of this proxy would let plain text in.
-        let own = self.inbounds.iter().map(|inbound| inbound.address.as_str()).chain([self.entry.spec.address()]);
-        let own: Vec<_> = own.filter_map(ip).collect();
+        let own: Vec<_> = self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect();
         let is_elsewhere = |ip: IpAddr| !ip.is_unspecified() && !ip.is_loopback() && !own.contains(&ip);
-        let peers = peers.filter(|peer| ip(peer.address).is_some_and(is_elsewhere));
+        let peers = peers.filter(|peer| canonical_ip(peer.address).is_some_and(is_elsewhere));
         let taken = self.outbounds.list.iter().map(|outbound| (outbound.address.as_str(), outbound.port)).collect();
         direct_access::generate(services, peers, &taken)
     }
@@ -133,7 +129,8 @@ impl ProxyContext<'_> {
         if !self.asks_for_names() {
             return;
         }
-        let addresses: BTreeSet<_> = self.outbounds.list.iter().map(|outbound| outbound.address.as_str()).collect();
+        let named = self.outbounds.names_only.iter().chain(self.outbounds.list.iter());
+        let addresses: BTreeSet<_> = named.clone().map(|outbound| outbound.address.as_str()).collect();
         let inputs = dns::DnsInputs {
             mesh: self.view.mesh(),
             labels: &self.entry.resource.meta.labels,
@@ -141,8 +138,7 @@ impl ProxyContext<'_> {
             ipv6_mapped: self.redirection.enabled_ipv6(),
         };
         let mut last: Option<&Key> = None;
-        let destinations =
-            self.outbounds.list.iter().filter_map(|outbound| self.view.destination(&outbound.destination));
+        let destinations = named.filter_map(|outbound| self.view.destination(&outbound.destination));
         let distinct = destinations.filter(|destination| last.replace(&destination.key) != Some(&destination.key));
         let vips = distinct.filter_map(|destination| {
             Some(VipDomains { address: destination.vips.first()?, domains: &destination.hostnames })
@@ -156,13 +152,14 @@ impl ProxyContext<'_> {
 
     /// Where zone ingresses are reached. A proxy that names one as its own address would lead connections in a circle.
     fn ingress_addresses(&self) -> BTreeSet<(IpAddr, u16)> {
-        let listeners = self.view.dataplanes().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
+        let listeners =
+            self.view.zone_proxies().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
         let own_zone = |resource: &&Arc<Resource>| resource.label(ORIGIN) != Some(ORIGIN_GLOBAL);
         let public = self.view.of_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone).filter_map(|resource| {
             let spec = resource.spec::<MeshZoneAddress>()?;
-            Some((ip(&spec.address)?, u16::try_from(spec.port).ok()?))
+            Some((canonical_ip(&spec.address)?, u16::try_from(spec.port).ok()?))
         });
-        listeners.filter_map(|listener| Some((ip(&listener.address)?, listener.port))).chain(public).collect()
+        listeners.filter_map(|listener| Some((canonical_ip(&listener.address)?, listener.port))).chain(public).collect()
     }
 
     fn zone_ingress(&self, set: &mut ResourceSet) {
@@ -184,7 +181,7 @@ impl ProxyContext<'_> {
                 let kri = port.port.kri.clone();
                 let mut endpoints = Cow::from(port.local.endpoints.as_slice());
                 let is_workload = |endpoint: &Endpoint| {
-                    ip(&endpoint.address)
+                    canonical_ip(&endpoint.address)
                         .is_some_and(|ip| !ip.is_unspecified() && !ingresses.contains(&(ip, endpoint.port)))
                 };
                 if !endpoints.iter().all(is_workload) {

@@ -36,7 +36,7 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
 impl ProxyContext<'_> {
     /// The whole configuration in one part, for policies that can edit anything.
     pub(super) fn whole_part(&self) -> EncodedPart {
-        let mut faults = Vec::new();
+        let mut faults = self.outbounds.faults.clone();
         let mut set = self.base_resources(&mut faults);
         self.dns(&mut set);
         set.append(self.inbound_resources());

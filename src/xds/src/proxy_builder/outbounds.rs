@@ -8,6 +8,7 @@ use std::sync::Arc;
 use model::kinds::target_ref::BackendRef;
 use model::{Kind, Kri, registry};
 use policy::Rules;
+use policy::backend::{self, Unresolved};
 use prost::Message;
 
 use super::apply_policies::is_eds;
@@ -65,8 +66,8 @@ impl Destinations for WithoutEndpoints<'_> {
         Destinations::port(self.0, kri)
     }
 
-    fn resolve(&self, namespace: &str, backend: &BackendRef) -> Option<Kri> {
-        Destinations::resolve(self.0, namespace, backend)
+    fn resolve(&self, namespace: &str, called: &Kri, backend: &BackendRef) -> Option<Kri> {
+        Destinations::resolve(self.0, namespace, called, backend)
     }
 
     fn load_assignment(&self, cluster: &str, _: &Kri) -> Arc<ClusterLoadAssignment> {
@@ -92,7 +93,7 @@ impl ProxyContext<'_> {
     }
 
     fn make_outbound_part(&self, traits: InputsHash) -> OutboundPart {
-        let mut part = OutboundPart::default();
+        let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
         let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
         let of_routes = OnceCell::new();
         // Without rules that edit endpoints, all proxies have the same ones.
@@ -102,8 +103,7 @@ impl ProxyContext<'_> {
             let rules = self.rules_digest(&outbound.destination);
             let routed = self.is_routed(&outbound.destination);
             let epoch = routed.then(|| (self.view.cache.epoch(), *of_routes.get_or_init(|| self.routes_digest())));
-            let place = (&outbound.address, outbound.port, &outbound.destination);
-            let key = digest((place, port.client_hash, traits, rules, epoch));
+            let key = digest((outbound, port.client_hash, traits, rules, epoch));
             let cached = |key| self.view.cache.outbound(key, || self.make_outbound_resources(outbound));
             let mut resources = cached(key);
             // Only now the backends are known. This proxy may have other rules for them than the one that came first.
@@ -203,7 +203,23 @@ impl ProxyContext<'_> {
             |outbound| TcpRules::of(&tcp, &http, &outbound.destination, faults),
             &mut set,
         );
+        for outbound in outbounds {
+            faults
+                .extend([&http, &tcp].into_iter().flat_map(|rules| self.backend_faults(rules, &outbound.destination)));
+        }
         set
+    }
+
+    /// The first backend of each item of a route that would have a destination if it named its namespace and zone.
+    fn backend_faults(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = PolicyFault> {
+        routes.to.compute(called).into_iter().flat_map(|rule| &rule.origin).filter_map(move |item| {
+            let referrer = self.view.settings().referrer(&item.policy.kri.namespace, Some(called));
+            let (index, why) = (item.rule_index, Unresolved::OnlyElsewhere);
+            let backend = backend::of_route(&item.policy.spec.to[index].conf)
+                .find(|backend| referrer.resolve(backend, self.view.policies().destinations()).err() == Some(why))?;
+            let message = format!("spec.to[{index}]: the backend {:?} is not used: {why}", backend.target.labels?);
+            Some(PolicyFault { key: item.policy.resource.key.clone(), message })
+        })
     }
 
     fn endpoint_set(&self, cluster: &Arc<str>, destination: &Kri, traits: Option<InputsHash>) -> Arc<EncodedResource> {

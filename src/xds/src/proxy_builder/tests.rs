@@ -3,6 +3,7 @@
 mod cost;
 mod egress;
 mod namespaces;
+mod outbounds;
 mod policies;
 mod zones;
 

@@ -134,6 +134,11 @@ impl MeshView {
         self.dataplanes.iter()
     }
 
+    /// The dataplanes that are zone ingresses or egresses.
+    pub(crate) fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
+        self.dataplanes.zone_proxies()
+    }
+
     /// The dataplanes that a service selects, by name, healthy or not.
     pub fn dataplanes_of(&self, service: &MeshService) -> Vec<&Arc<DataplaneEntry>> {
         self.selected_dataplanes(&service.selector)

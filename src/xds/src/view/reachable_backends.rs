@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use model::kinds::dataplane::{Dataplane, OutboundRef, ReachableBackendRef};
 use model::{Kind, Labels, registry};
 
+use super::MeshView;
 use super::destinations::{Destination, Port};
 
 /// Label with the display name of a resource.
@@ -28,6 +29,14 @@ impl BackendSelector {
             None => &destination.ports,
             Some(section) => destination.port(section).map(std::slice::from_ref).unwrap_or_default(),
         }
+    }
+}
+
+impl MeshView {
+    /// All destinations with the labels of a selector, ordered by key.
+    pub fn selected_by(&self, selector: &BackendSelector) -> impl Iterator<Item = &Destination> {
+        let selected = self.policies().destinations().select(selector.kind, &selector.labels);
+        selected.into_iter().filter_map(|found| self.destination(&found.kri)).map(AsRef::as_ref)
     }
 }
 

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use model::Kri;
+use policy::backend::Referrer;
+
 use crate::generators::internal_addresses::InternalAddresses;
 
 /// The mode of the control plane.
@@ -28,6 +31,14 @@ pub struct ViewSettings {
     pub spire_socket_path: String,
     /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
     pub trusts_producers: bool,
+    /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
+    pub resolves_backends_anywhere: bool,
+}
+
+impl ViewSettings {
+    pub(crate) fn referrer<'a>(&self, namespace: &'a str, called: Option<&'a Kri>) -> Referrer<'a> {
+        Referrer { namespace, called, anywhere: self.resolves_backends_anywhere }
+    }
 }
 
 impl Default for ViewSettings {
@@ -38,6 +49,7 @@ impl Default for ViewSettings {
             kubernetes: false,
             internal_addresses: InternalAddresses::default(),
             trusts_producers: false,
+            resolves_backends_anywhere: false,
             spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
         }
     }

@@ -8,6 +8,7 @@ use model::labels::IS_HEADLESS_SERVICE;
 use super::destinations::{Destination, Port};
 use super::{DataplaneEntry, MeshView};
 use crate::generators::outbound::OutboundListener;
+use crate::proxy_config::PolicyFault;
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// The outbounds of a proxy. Proxies share equal ones.
@@ -15,14 +16,33 @@ use crate::proxy_config::digest::{InputsHash, digest};
 pub struct Outbounds {
     /// In the order of [`MeshView::destinations`].
     pub list: Arc<Vec<OutboundListener>>,
-    /// A hash of the outbounds.
+    /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
+    pub names_only: Arc<Vec<OutboundListener>>,
+    /// Outbounds of the Dataplane that its owner has to correct.
+    pub faults: Vec<PolicyFault>,
+    /// A hash of the other fields.
     pub hash: InputsHash,
 }
 
 impl Outbounds {
-    pub fn new(list: Vec<OutboundListener>) -> Self {
-        let places = list.iter().map(|outbound| (&outbound.address, outbound.port, &outbound.destination));
-        Self { hash: digest(places.collect::<Vec<_>>()), list: Arc::new(list) }
+    pub(crate) fn new(
+        list: Vec<OutboundListener>,
+        names_only: Vec<OutboundListener>,
+        faults: Vec<PolicyFault>,
+    ) -> Self {
+        let hash = digest((&list, &names_only, &faults));
+        Self { list: Arc::new(list), names_only: Arc::new(names_only), faults, hash }
+    }
+
+    /// The same without listeners at these addresses.
+    pub(crate) fn without(&self, addresses: &BTreeSet<&str>) -> Self {
+        let is_left_out = |outbound: &OutboundListener| addresses.contains(outbound.address.as_str());
+        if !self.list.iter().any(is_left_out) {
+            return self.clone();
+        }
+        let (mut names_only, list): (Vec<_>, _) = self.list.iter().cloned().partition(is_left_out);
+        names_only.extend_from_slice(&self.names_only);
+        Self::new(list, names_only, self.faults.clone())
     }
 }
 
@@ -35,19 +55,19 @@ pub(crate) struct Vips {
 
 impl Vips {
     fn of(view: &MeshView) -> Self {
-        let list = view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
-        let addresses = list.iter().map(|outbound| outbound.address.clone()).collect();
-        Self { outbounds: Outbounds::new(list), addresses }
+        let outbounds =
+            view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
+        let addresses = outbounds.list.iter().map(|outbound| outbound.address.clone()).collect();
+        Self { outbounds, addresses }
     }
 }
 
 /// These ports of a destination, each with every virtual address.
 pub(crate) fn vip_outbounds(destination: &Destination, ports: &[Port]) -> impl Iterator<Item = OutboundListener> {
     ports.iter().flat_map(|port| {
-        destination.vips.iter().map(|vip| OutboundListener {
-            address: vip.clone(),
-            port: port.number,
-            destination: destination.port_kri(port),
+        destination.vips.iter().enumerate().map(|(index, vip)| OutboundListener {
+            is_additional: index > 0,
+            ..OutboundListener::new(vip, port.number, destination.port_kri(port))
         })
     })
 }
@@ -59,7 +79,7 @@ fn is_headless(service: &Destination) -> bool {
 impl MeshView {
     /// Envoy refuses a second listener for an address, and several headless Services can lead to the same port of a Pod.
     /// The first one counts, but a cluster IP comes before the address of a Pod.
-    pub(crate) fn one_for_each_address(&self, list: Vec<OutboundListener>) -> Vec<OutboundListener> {
+    pub(crate) fn one_for_each_address(&self, list: Vec<OutboundListener>) -> Outbounds {
         let is_of_pod = |index: usize| self.destination(&list[index].destination).is_some_and(|d| is_headless(d));
         let mut owners = BTreeMap::new();
         for (index, outbound) in list.iter().enumerate() {
@@ -69,7 +89,11 @@ impl MeshView {
             }
         }
         let kept: BTreeSet<_> = owners.into_values().collect();
-        list.into_iter().enumerate().filter_map(|(index, outbound)| kept.contains(&index).then_some(outbound)).collect()
+        let (mut listeners, mut names_only) = (Vec::new(), Vec::new());
+        for (index, outbound) in list.into_iter().enumerate() {
+            if kept.contains(&index) { listeners.push(outbound) } else { names_only.push(outbound) }
+        }
+        Outbounds::new(listeners, names_only, Vec::new())
     }
 
     /// The known addresses of a proxy's machine. Headless services have them too, also the second one of a dual-stack Pod.
@@ -85,10 +109,9 @@ impl MeshView {
     /// The outbounds of a proxy that can call every destination, without those at its own addresses.
     pub(crate) fn vip_outbounds_without(&self, own: &BTreeSet<&str>) -> Outbounds {
         let vips = self.vips.get_or_init(|| Vips::of(self));
-        let is_own = |outbound: &&OutboundListener| own.contains(outbound.address.as_str());
         if !own.iter().any(|address| vips.addresses.contains(*address)) {
             return vips.outbounds.clone();
         }
-        Outbounds::new(vips.outbounds.list.iter().filter(|outbound| !is_own(outbound)).cloned().collect())
+        vips.outbounds.without(own)
     }
 }

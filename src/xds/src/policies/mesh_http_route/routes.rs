@@ -42,7 +42,7 @@ pub(super) fn routes(
     let mut entries: Vec<Entry<'_>> = Vec::new();
     for (rule, source) in rules.iter() {
         let (splits, unresolved) = splits(rule, source, own, destinations, clusters);
-        let filters = filters(rule, source, destinations, clusters);
+        let filters = filters(rule, source, own, destinations, clusters);
         for matches in &rule.matches {
             entries.push(Entry {
                 name: &source.route_name,
@@ -81,7 +81,7 @@ fn splits(
     let mut splits = Vec::new();
     let mut unresolved: u32 = 0;
     for reference in refs.iter().filter(|reference| reference.weight > 0) {
-        match Backend::resolve(destinations, &source.namespace, reference) {
+        match Backend::resolve(destinations, &source.namespace, &own.name, reference) {
             Some(backend) if backend.port.protocol.is_http() => splits.push(clusters.split(&backend)),
             Some(_) | None => unresolved = unresolved.saturating_add(reference.weight),
         }
@@ -92,13 +92,14 @@ fn splits(
 fn filters<'a>(
     rule: &'a HttpRouteRule,
     source: &RuleSource,
+    own: &Backend,
     destinations: &dyn Destinations,
     clusters: &mut Clusters,
 ) -> Vec<RouteFilter<'a>> {
     let mut resolved = Vec::new();
     for filter in rule.default.filters.iter().flatten() {
         let filter = RouteFilter::resolve(filter, |mirror| {
-            let backend = Backend::resolve(destinations, &source.namespace, &mirror.backend_ref)
+            let backend = Backend::resolve(destinations, &source.namespace, &own.name, &mirror.backend_ref)
                 .filter(|backend| backend.weight > 0 && backend.port.protocol.is_http())?;
             Some(clusters.cluster(&backend))
         });

@@ -44,7 +44,7 @@ impl Destinations for Services {
         Some(DestinationPort { kri: service(&kri.name, section), protocol, spiffe_ids: None })
     }
 
-    fn resolve(&self, _namespace: &str, backend: &BackendRef) -> Option<Kri> {
+    fn resolve(&self, _namespace: &str, _called: &Kri, backend: &BackendRef) -> Option<Kri> {
         let name = backend.target.label("kuma.io/display-name")?;
         Some(service(name, &backend.port.map(|port| port.to_string()).unwrap_or_default()))
     }
@@ -59,7 +59,7 @@ fn generated(rules: Value) -> ResourceSet {
     let source = RuleSource { route_name: "r".to_owned(), namespace: String::new() };
     let sources = vec![source; conf.rules.len()];
     let rules = HttpRules { conf: Arc::new(conf), sources };
-    let outbounds = [OutboundListener { address: "241.0.0.1".to_owned(), port: 80, destination: service("web", "80") }];
+    let outbounds = [OutboundListener::new("241.0.0.1", 80, service("web", "80"))];
     let traits =
         OutboundTraits { bind_to_port: false, internal: Default::default(), kuma_tags: Some("&a=b&".to_owned()) };
     let inputs = OutboundInputs { outbounds: &outbounds, traits: &traits, identity: None, destinations: &Services };

@@ -32,7 +32,7 @@ impl Destinations for Services {
         Some(DestinationPort { kri: kri.clone(), protocol, spiffe_ids: None })
     }
 
-    fn resolve(&self, _namespace: &str, backend: &BackendRef) -> Option<Kri> {
+    fn resolve(&self, _namespace: &str, _called: &Kri, backend: &BackendRef) -> Option<Kri> {
         backend.target.label("kuma.io/display-name").map(service)
     }
 
@@ -45,7 +45,7 @@ impl Destinations for Services {
 fn clusters(name: &str, refs: Option<Value>, has_http_route: bool) -> Option<Vec<String>> {
     let rule = refs.map(|refs| serde_json::from_value(json!({"default": {"backendRefs": refs}})).expect("a rule"));
     let rules = TcpRules { rule, namespace: String::new(), has_http_route };
-    let outbounds = [OutboundListener { address: "241.0.0.1".to_owned(), port: 80, destination: service(name) }];
+    let outbounds = [OutboundListener::new("241.0.0.1", 80, service(name))];
     let traits = OutboundTraits { bind_to_port: false, internal: Default::default(), kuma_tags: None };
     let inputs = OutboundInputs { outbounds: &outbounds, traits: &traits, identity: None, destinations: &Services };
     let mut set = ResourceSet::new();

@@ -20,7 +20,7 @@ fn client(to: &Value) -> Value {
 }
 
 #[test]
-fn an_outbound_to_a_name_leads_to_the_own_zone_first() {
+fn an_outbound_to_a_name_leads_to_the_own_zone_only() {
     let by_name = client(&json!({"kind": "MeshService", "name": "backend", "port": 80}));
     let remote = service_of("central", "backend");
     let local = service("backend", "backend", "241.0.0.1");
@@ -28,7 +28,7 @@ fn an_outbound_to_a_name_leads_to_the_own_zone_first() {
     let leads_to = |world: &mut World, service: &str| {
         world.names("client", ResourceType::Cluster).iter().any(|name| name.contains(service))
     };
-    assert!(leads_to(&mut world, "kri_msvc_m_central__backend_http"));
+    assert!(!leads_to(&mut world, "kri_msvc_m_central__backend_http"));
     world.put(&local);
     assert!(leads_to(&mut world, "kri_msvc_m_east__backend_http"));
     assert!(!leads_to(&mut world, "kri_msvc_m_central__backend_http"));

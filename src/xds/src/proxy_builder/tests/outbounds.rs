@@ -1,0 +1,76 @@
+//! Which destinations get listeners and DNS names.
+
+use serde_json::{Value, json};
+
+use crate::proxy_config::ResourceType;
+use crate::test_mesh::{World, dataplane, service};
+
+fn outbounds(world: &mut World, proxy: &str, ty: ResourceType) -> Vec<String> {
+    world.names(proxy, ty).iter().filter_map(|name| name.strip_prefix("kri_msvc_m_")).map(str::to_owned).collect()
+}
+
+/// A headless service of the Pod `db`.
+fn headless(name: &str) -> Value {
+    let mut headless = service(name, "db", "10.0.0.1");
+    headless["labels"][model::labels::IS_HEADLESS_SERVICE] = json!("true");
+    headless["spec"]["selector"] = json!({"dataplaneRef": {"name": "db"}});
+    headless
+}
+
+#[test]
+fn names_of_headless_services_resolve_without_a_listener() {
+    let mut world =
+        World::new(&[dataplane("db", "10.0.0.1"), dataplane("web", "10.0.0.2"), headless("a"), headless("b")]);
+    for (proxy, count) in [("db", 0), ("web", 1)] {
+        assert_eq!(outbounds(&mut world, proxy, ResourceType::Listener).len(), count);
+        let config = world.config(proxy).unwrap();
+        let listeners = config.of(ResourceType::Listener).iter();
+        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+        assert!(text.contains("a.svc.mesh.local") && text.contains("b.svc.mesh.local"), "{proxy}");
+    }
+}
+
+#[test]
+fn a_dual_stack_pod_has_an_outbound_for_each_address() {
+    let mut both = headless("db");
+    both["status"]["vips"] = json!([{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]);
+    let mut world = World::new(&[dataplane("db", "10.0.0.1"), dataplane("web", "10.0.0.2"), both]);
+    assert_eq!(outbounds(&mut world, "web", ResourceType::Listener), ["east__db_http", "east__db_http_fd00::1"]);
+    assert_eq!(outbounds(&mut world, "web", ResourceType::Cluster), ["east__db_http"]);
+    assert!(outbounds(&mut world, "db", ResourceType::Listener).is_empty());
+}
+
+#[test]
+fn calls_do_not_go_to_another_zone_when_their_service_is_gone() {
+    let backend = |name| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}, "port": 80});
+    let route = |kind, mut rule: Value| {
+        if kind == "MeshHTTPRoute" {
+            rule["matches"] = json!([{"method": "GET"}]);
+        }
+        let front = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "front"}});
+        Some(json!({"type": kind, "name": "route", "spec": {"to": [{"targetRef": front, "rules": [rule]}]}}))
+    };
+    let to_pay = json!({"default": {"backendRefs": [backend("pay")]}});
+    let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend("pay")}});
+    for (called, route, blamed) in [
+        ("pay", None, "web"),
+        ("front", route("MeshTCPRoute", to_pay.clone()), "route"),
+        ("front", route("MeshHTTPRoute", to_pay), "route"),
+        ("front", route("MeshHTTPRoute", json!({"default": {"filters": [mirror]}})), "route"),
+    ] {
+        let mut web = dataplane("web", "10.0.0.2");
+        web["spec"]["networking"] =
+            json!({"address": "10.0.0.2", "outbound": [{"port": 1, "backendRef": backend(called)}]});
+        let (pay, mut of_west) = (service("pay", "pay", "241.0.0.1"), service("of-west", "pay", "241.0.0.2"));
+        of_west["labels"] = json!({"kuma.io/display-name": "pay", "kuma.io/zone": "west", "kuma.io/origin": "global"});
+        let all = [web, pay.clone(), of_west, service("front", "front", "241.0.0.3")];
+        let mut world = World::new(&all.into_iter().chain(route).collect::<Vec<_>>());
+        assert!(outbounds(&mut world, "web", ResourceType::Cluster).concat().contains("east__pay"));
+        assert_eq!(world.config("web").unwrap().faults, []);
+
+        world.delete(&pay);
+        assert!(!outbounds(&mut world, "web", ResourceType::Cluster).concat().contains("pay"));
+        let config = world.config("web").unwrap();
+        assert_eq!(config.faults.iter().map(|fault| &*fault.key.name).collect::<Vec<_>>(), [blamed]);
+    }
+}
