@@ -90,7 +90,7 @@ fn render(template: &GoTemplate, destination: &Resource, local_zone: &str) -> Re
     if faults.is_empty() {
         Ok(hostname)
     } else {
-        Err(format!("generated hostname \"{hostname}\" is not a valid DNS name: {}", faults.join(", ")))
+        Err(format!("generated hostname \"{hostname:.320}\" is not a valid DNS name: {}", faults.join(", ")))
     }
 }
 

@@ -279,7 +279,7 @@ mod tests {
         std::fs::create_dir(&founder.data_dir).unwrap();
         Pki::of_shared_secret_before(secret).unwrap().save(&founder.data_dir.join("cluster.pki")).unwrap();
         let founder = crate::RaftStore::open(founder).await.unwrap();
-        let own = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let own = std::net::SocketAddr::from(([127, 0, 0, 1], free_ports::free_port().unwrap()));
         let addresses = vec![founder.address().to_owned(), own.to_string()];
         let peers = Peers { addresses, own: own.to_string(), secret: secret.to_owned() };
         let newcomer = RaftSettings { listen: Some(own), peers: Some(peers), ..settings(1) };

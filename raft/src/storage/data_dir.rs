@@ -13,7 +13,7 @@
 
 use std::fs::{File, Permissions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -60,7 +60,7 @@ impl DataDir {
             move |error| OpenError::of(path, &file, error)
         };
         // It contains keys and secrets.
-        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(fail(path))?;
+        private_files::create_dir(path).map_err(fail(path))?;
         make_private(path).map_err(fail(path))?;
         let lock_path = path.join("lock");
         let lock =

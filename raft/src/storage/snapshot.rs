@@ -4,9 +4,7 @@
 //! record`. The first record is the header; each other one is a resource, ordered by key. A file is written
 //! under a temporary name, synced, renamed, and its directory is synced. Only then may the log be purged.
 
-use std::fs::File;
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use model::Resource;
@@ -126,7 +124,7 @@ impl SnapshotDir {
 /// Writes a snapshot to any path, atomically.
 pub(crate) fn write_file(path: &Path, meta: &SnapshotMeta, state: &State, keys: &Keyring) -> io::Result<()> {
     let temporary = path.with_extension(TEMPORARY);
-    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+    let file = private_files::create(&temporary, private_files::OWNER_ONLY)?;
     write_contents(&file, meta, state, keys)?;
     file.sync_all()?;
     std::fs::rename(&temporary, path)?;

@@ -1,7 +1,7 @@
 //! Membership: removed replicas, bootstrap with peers, a lost disk, different versions, and a rotated join
 //! token.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -62,8 +62,7 @@ async fn a_returning_replica_learns_about_removals() {
 
 /// Addresses that are not in use.
 pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let bound: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    bound.iter().map(|listener| listener.local_addr().unwrap()).collect()
+    (0..count).map(|_| ([127, 0, 0, 1], free_ports::free_port().unwrap()).into()).collect()
 }
 
 /// The settings of the peer at `own`.

@@ -14,6 +14,7 @@ mod json;
 mod open_connections;
 mod server;
 mod settings;
+mod sockets;
 mod strangers;
 mod timed_stream;
 mod unread;

@@ -1,19 +1,20 @@
 //! Accepts connections, and finishes open requests during shutdown.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::connection::{self, Shared};
 use crate::handshake_log::HandshakeLog;
 use crate::settings::HttpServerSettings;
+use crate::sockets;
 
 /// Pause after a connection could not be accepted, for example because no file descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -26,27 +27,24 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub struct HttpServer {
     listener: TcpListener,
+    other_loopback: Option<TcpSocket>,
     settings: HttpServerSettings,
 }
 
 impl HttpServer {
-    /// Binds the port. The address `::` means all interfaces, also on a machine without IPv6.
+    /// Binds the port. As in Go, `0.0.0.0` and `::` both mean all interfaces, with IPv6 if the machine has it.
     ///
     /// # Errors
     /// If the port cannot be bound.
     pub async fn bind(address: SocketAddr, settings: HttpServerSettings) -> io::Result<Self> {
-        let listener = match TcpListener::bind(address).await {
-            Err(error) if is_without_ipv6(address, &error) => {
-                TcpListener::bind(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port())).await?
-            }
-            bound => bound?,
-        };
+        let listener = sockets::listen(address)?;
+        let other_loopback = sockets::hold_other_loopback(listener.local_addr()?)?;
         // Accepted connections inherit this option.
         let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
         if let Err(error) = SockRef::from(&listener).set_tcp_keepalive(&keepalive) {
             tracing::warn!(server = settings.name, %error, "dead connections are noticed late");
         }
-        Ok(Self { listener, settings })
+        Ok(Self { listener, other_loopback, settings })
     }
 
     /// The name in logs.
@@ -65,7 +63,7 @@ impl HttpServer {
     /// Serves until `stop`, then finishes open requests. Returns `false` if some were still open after the timeout:
     /// their connections are closed.
     pub async fn run(self, router: Router, stop: CancellationToken) -> bool {
-        let Self { listener, settings } = self;
+        let Self { listener, other_loopback, settings } = self;
         let (name, drain_timeout) = (settings.name, settings.drain_timeout);
         let (stopping, abort) = (CancellationToken::new(), CancellationToken::new());
         let tasks = TaskTracker::new();
@@ -76,7 +74,7 @@ impl HttpServer {
             Shared { router, settings, stopping: stopping.clone(), handshakes: Arc::new(HandshakeLog::default()) };
         while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
             let (stream, peer) = match accepted {
-                Ok(accepted) => accepted,
+                Ok((stream, peer)) => (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port())),
                 Err(error) => {
                     tracing::warn!(server = name, %error, "could not accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -97,7 +95,7 @@ impl HttpServer {
                 }
             });
         }
-        drop(listener);
+        drop((listener, other_loopback));
         tasks.close();
         stopping.cancel();
         let is_drained = tokio::time::timeout(drain_timeout, tasks.wait()).await.is_ok();
@@ -105,12 +103,6 @@ impl HttpServer {
         tracing::info!(server = name, is_drained, "stopped");
         is_drained
     }
-}
-
-/// Whether the address means all interfaces, on a machine without IPv6.
-fn is_without_ipv6(address: SocketAddr, error: &io::Error) -> bool {
-    let without = [nix::libc::EAFNOSUPPORT, nix::libc::EADDRNOTAVAIL].map(Some);
-    address.ip() == Ipv6Addr::UNSPECIFIED && without.contains(&error.raw_os_error())
 }
 
 #[cfg(test)]

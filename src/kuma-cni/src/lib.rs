@@ -3,3 +3,4 @@
 
 pub mod installer;
 pub mod plugin;
+mod plugin_log;

@@ -104,7 +104,7 @@ impl RotatingFile {
 }
 
 fn append(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(path)
+    private_files::open(path, OpenOptions::new().append(true))
 }
 
 impl Write for RotatingFile {

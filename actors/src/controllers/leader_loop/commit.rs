@@ -1,5 +1,5 @@
-//! Commits the changes of a pass. Kubernetes can refuse one object, or its owner can change it all the time. That must not
-//! keep back the addresses and identities of other services.
+//! Commits the changes of a pass. They can be too many for one transaction, Kubernetes can refuse one object, or its owner
+//! can change it all the time. That must not keep back the addresses and identities of other services.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,10 @@ use store::{Atomicity, CommitError, Guard, Op, Store, Txn};
 /// # Errors
 /// When a part has to be tried again.
 pub(super) async fn commit_pass(store: &dyn Store, txn: Txn) -> Result<(), CommitError> {
-    if store.atomicity() == Atomicity::Transaction {
-        return store.commit(txn).await.map(drop);
-    }
-    match store.commit(txn.clone()).await {
-        Err(CommitError::Refused(_) | CommitError::Guard(_)) => commit_parts(txn, |part| store.commit(part)).await,
-        result => result.map(drop),
+    match (store.commit(txn.clone()).await, store.atomicity()) {
+        (Err(conflict @ CommitError::Guard(_)), Atomicity::Transaction) => Err(conflict),
+        (Err(CommitError::Refused(_) | CommitError::Guard(_)), _) => commit_parts(txn, |part| store.commit(part)).await,
+        (result, _) => result.map(drop),
     }
 }
 

@@ -98,6 +98,8 @@ fn workload_certificates_name_one_workload_and_have_the_kind_of_key_that_is_aske
         });
         assert_eq!(leaf.expires_at, now() + SignedDuration::from_hours(120));
         assert_eq!(leaf.renew_at(), now() + SignedDuration::from_hours(96));
+        let short = issue_workload(&authority, &id(), LeafKey::Quick, SignedDuration::from_secs(1), now()).unwrap();
+        assert_eq!(short.renew_at(), now() + SignedDuration::from_secs(4));
     }
 }
 

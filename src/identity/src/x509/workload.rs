@@ -28,6 +28,9 @@ impl WorkloadCertificate {
     }
 }
 
+/// The shortest validity, in seconds. A shorter certificate would have to be renewed at once, again and again.
+const VALIDITY_MIN_S: i64 = 5;
+
 /// The type of key for a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeafKey {
@@ -57,7 +60,7 @@ pub fn issue_workload(
     now: Timestamp,
 ) -> Result<WorkloadCertificate, X509Error> {
     let key = new_key(authority.key(), leaf_key)?;
-    let expires_at = later(now, validity.as_secs());
+    let expires_at = later(now, validity.as_secs().max(VALIDITY_MIN_S));
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     let uri = spiffe_id.as_str().try_into().map_err(|_| X509Error::Name(spiffe_id.to_string()))?;

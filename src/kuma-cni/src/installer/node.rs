@@ -1,5 +1,6 @@
 //! What is on the node: the plugin, its configuration, and the file by which it reaches the API server.
 
+use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,6 +13,7 @@ use serde_json::{Value, json};
 use super::files;
 use super::network_config::{with_plugin, without_plugin};
 use super::settings::InstallerSettings;
+use crate::plugin_log;
 
 const CONFIG_MODE: u32 = 0o644;
 /// It contains a token.
@@ -38,6 +40,22 @@ impl CniNode<'_> {
 
     fn plugin_places(&self) -> impl Iterator<Item = PathBuf> {
         self.0.plugin_dirs.iter().map(|folder| folder.join("kuma-cni"))
+    }
+
+    /// Shows the log of the plugin in the own one. Pods start without that, too.
+    pub(super) async fn show_plugin_log(&self) -> Infallible {
+        let socket = self.log_socket();
+        let shown = async {
+            files::remove(&socket)?;
+            plugin_log::show(&socket).await
+        };
+        let Err(error) = shown.await;
+        tracing::warn!(socket = %socket.display(), %error, "the log of the plugin is not shown here");
+        std::future::pending().await
+    }
+
+    fn log_socket(&self) -> PathBuf {
+        plugin_log::socket_beside(&self.0.net_dir.join(&self.0.kubeconfig_name))
     }
 
     /// Writes the file by which the plugin reaches the API server, with the newest token.
@@ -136,7 +154,7 @@ impl CniNode<'_> {
             return;
         }
         let kubeconfig = settings.net_dir.join(&settings.kubeconfig_name);
-        for path in self.plugin_places().chain([kubeconfig, settings.ready_file.clone()]) {
+        for path in self.plugin_places().chain([kubeconfig, self.log_socket(), settings.ready_file.clone()]) {
             if let Err(error) = files::remove(&path) {
                 tracing::warn!(path = %path.display(), %error, "could not remove a file");
             }

@@ -46,6 +46,8 @@ async fn run(settings: &InstallerSettings) -> Result<()> {
         if is_told { std::task::Poll::Ready(()) } else { std::task::Poll::Pending }
     });
     tokio::select! {
+        biased;
+        never = node.show_plugin_log() => match never {},
         kept = keep(&node, settings) => return kept,
         () = stopped => {}
     }
@@ -57,6 +59,8 @@ async fn run(settings: &InstallerSettings) -> Result<()> {
 /// Keeps the configuration and the token as they should be. Ends only when it should not stay, or on an error.
 async fn keep(node: &CniNode<'_>, settings: &InstallerSettings) -> Result<()> {
     let (mut checks, mut renewals) = (interval(settings.check_interval), interval(settings.refresh_interval));
+    // The token has just been written.
+    renewals.reset();
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut was_ready = None;
     loop {

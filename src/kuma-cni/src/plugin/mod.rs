@@ -1,6 +1,5 @@
 //! The plugin `kuma-cni`.
 
-mod log;
 mod namespace;
 mod pod;
 mod protocol;

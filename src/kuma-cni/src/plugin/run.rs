@@ -7,7 +7,8 @@ use serde_json::Value;
 use tokio::runtime::Builder;
 
 use super::protocol::{CniCommand, CniFault, NetworkConfig, NewContainer};
-use super::{log, namespace, pod};
+use super::{namespace, pod};
+use crate::plugin_log;
 
 /// Answers the request in the variables of this process and on its standard input.
 pub fn main() -> ExitCode {
@@ -35,7 +36,7 @@ fn answer(config: &mut NetworkConfig) -> Result<Option<Value>, CniFault> {
     *config = NetworkConfig::read(&std::io::read_to_string(std::io::stdin()).map_err(CniFault::Start)?)?;
     match command {
         CniCommand::Add(container) => {
-            log::start(&config.log_level);
+            plugin_log::start(&config.log_level, &config.kubernetes.kubeconfig);
             let added = add(config, &container);
             if let Err(fault) = &added {
                 tracing::error!(pod = ?container.pod, %fault, "the Pod cannot start");

@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
+use std::process::{ExitStatus, Stdio};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_cluster::eventually;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
 /// The folders of a node, and those that Kubernetes gives to a Pod.
@@ -111,4 +112,30 @@ async fn the_plugin_has_a_network_of_its_own_for_multus() {
     assert_eq!(node.config("kuma-cni.conf")["type"], "kuma-cni");
     assert!(stop(installer).await.success());
     assert!(is_empty(&node.path("net.d")));
+}
+
+#[tokio::test]
+async fn the_plugin_logs_to_its_installer_and_not_to_a_process_of_that_name() {
+    let node = NodeFolders::new();
+    let mut impostor = Command::new("cat");
+    impostor.arg0("/install-cni").stdin(Stdio::piped()).stderr(fs::File::create(node.path("victim")).unwrap());
+    let _impostor = impostor.kill_on_drop(true).spawn().unwrap();
+    let mut installer = node.command().env("REFRESH_SA_TOKEN_INTERVAL", "3600").stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(installer.stderr.take().unwrap()).lines();
+    let mut logged = async |text: &str| {
+        let found = async { while !lines.next_line().await.unwrap().unwrap().contains(text) {} };
+        tokio::time::timeout(std::time::Duration::from_secs(60), found).await.expect(text);
+    };
+    logged("waiting for the network").await;
+
+    // The plugin fails, because the kubeconfig cannot be read.
+    let kubeconfig = node.path("net.d/ZZZ-kuma-cni-kubeconfig");
+    fs::write(&kubeconfig, "[").unwrap();
+    let config = json!({"cniVersion": "1.0.0", "log_level": "info", "kubernetes": {"kubeconfig": kubeconfig}});
+    fs::write(node.path("request"), config.to_string()).unwrap();
+    let mut plugin = Command::new(env!("CARGO_BIN_EXE_kuma-cni"));
+    plugin.env("CNI_COMMAND", "ADD").env("CNI_NETNS", "none").env("CNI_ARGS", "K8S_POD_NAMESPACE=a;K8S_POD_NAME=b");
+    plugin.stdin(fs::File::open(node.path("request")).unwrap()).output().await.unwrap();
+    assert_eq!(fs::read_to_string(node.path("victim")).unwrap(), "");
+    logged("the Pod cannot start").await;
 }

@@ -1,9 +1,6 @@
 //! Opens the store.
 
-use std::fs::OpenOptions;
-use std::io::Write;
 use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -102,11 +99,7 @@ pub(crate) async fn open(settings: &StoreSettings, limits: &SharedLimits) -> Res
 /// Writes the join token for other replicas to a file for the operator.
 fn offer_token(data_dir: &Path, token: &str) -> Result<()> {
     let path = data_dir.join("join-token");
-    let write = || {
-        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?;
-        file.write_all(token.as_bytes())
-    };
-    write().with_context(|| format!("could not write {}", path.display()))?;
+    private_files::write(&path, token.as_bytes()).with_context(|| format!("could not write {}", path.display()))?;
     tracing::info!(file = %path.display(), "replicas join with the token in this file (store.raft.joinTokenFile)");
     Ok(())
 }

@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::Write;
 use std::net::IpAddr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -80,6 +79,8 @@ pub(crate) fn general(settings: &Settings) -> Result<TlsFiles> {
     let files = TlsFiles { certificate: dir.join("kuma-cp.crt"), key: dir.join("kuma-cp.key") };
     let is_there = |path: &PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0);
     if is_there(&files.certificate) && is_there(&files.key) {
+        let checked = private_files::check(&files.certificate).and_then(|()| private_files::check(&files.key));
+        checked.context("the certificate in general.workDir is not used")?;
         return Ok(files);
     }
     let hosts = own_hosts();
@@ -100,9 +101,9 @@ fn algorithm(settings: &Settings) -> KeyAlgorithm {
 }
 
 fn write_pair(dir: &Path, files: &TlsFiles, pair: &CertificatePair) -> Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    private_files::create_dir(dir)?;
     for (path, text) in [(&files.certificate, &pair.certificate_pem), (&files.key, &pair.key_pem)] {
-        let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+        let mut file = private_files::create(path, private_files::OWNER_ONLY)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
     }

@@ -359,7 +359,7 @@ mod tests {
 
     #[tokio::test]
     async fn both_families_are_served_on_one_port() {
-        let port = TcpListener::bind("[::]:0").await.unwrap().local_addr().unwrap().port();
+        let port = free_ports::free_port().unwrap();
         let any = [SocketAddr::from(([0u8; 4], port)), SocketAddr::from(([0u16; 8], port))];
         let server = DnsServer::bind(&any, SharedRecords::default(), nobody(), &settings()).unwrap();
         assert_eq!((server.udp.len(), server.tcp.len()), (2, 2));

@@ -287,7 +287,7 @@ mod tests {
     #[tokio::test]
     async fn workloads_are_asked_as_the_path_says() {
         let (base, port) = proxy(|_| "*".to_owned()).await;
-        let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
+        let closed = free_ports::free_port().unwrap();
         for (path, status, body) in [
             (format!("/{port}/ok?x=1"), 200, "HEALTHY\n"),
             (format!("/{port}/bad"), 418, UNHEALTHY),

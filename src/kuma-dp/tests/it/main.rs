@@ -45,8 +45,8 @@ async fn control_plane() -> (String, mpsc::UnboundedReceiver<Value>) {
     (address, requests)
 }
 
-async fn free_port() -> String {
-    TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port().to_string()
+fn free_port() -> String {
+    free_ports::free_port().unwrap().to_string()
 }
 
 /// Starts the agent under an umask that hides nothing, with its token on the command line.
@@ -58,7 +58,7 @@ async fn start(control_plane: &str, dir: &Path) -> Child {
     command.args(["-c", "umask 000; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_kuma-dp"), "run"]);
     command.args(["--name=web", "--mesh=default", "--dataplane-token", TOKEN, "--cp-address", control_plane]);
     command.arg("--binary-path").arg(envoy).arg("--work-dir").arg(dir.join("work"));
-    command.args(["--dns-proxy-port", &free_port().await]).env("KUMA_READINESS_PORT", free_port().await);
+    command.args(["--dns-proxy-port", &free_port()]).env("KUMA_READINESS_PORT", free_port());
     command.envs([("OTEL_EXPORTER_OTLP_HEADERS", "secret"), ("ENVOY_UID", "0"), ("MINE", "1")]);
     command.env("KUMA_DATAPLANE_RUNTIME_ENVOY_VARIABLES", "MINE");
     command.stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap()

@@ -1,7 +1,5 @@
 //! The manifests of a control plane, in an order in which they can be applied.
 
-use std::fs;
-
 use anyhow::{Context, Result, bail};
 use gotmpl::TemplateError;
 use model::crd;
@@ -52,7 +50,9 @@ pub(crate) fn print_control_plane(flags: &ControlPlaneFlags) -> Result<()> {
 pub(crate) fn print_crds(flags: &CrdFlags) -> Result<()> {
     let text = model::yaml::to_string_multiple(&crd::definitions());
     match &flags.output_file {
-        Some(file) => fs::write(file, text).with_context(|| format!("could not write {}", file.display())),
+        Some(file) => private_files::create(file, 0o644)
+            .and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()))
+            .with_context(|| format!("could not write {}", file.display())),
         None => {
             print!("{text}");
             Ok(())

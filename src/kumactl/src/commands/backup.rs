@@ -1,6 +1,5 @@
 //! `kumactl backup`: saves and restores all resources.
 
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
@@ -56,7 +55,7 @@ pub(crate) async fn restore(path: &Path, client: &Client) -> Result<()> {
 async fn write(part: &Path, client: &Client) -> Result<u64> {
     let mut response = client.download("/raft/backup").await?;
     let failed = || format!("could not write {}", part.display());
-    let file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(part);
+    let file = private_files::create(part, private_files::OWNER_ONLY);
     let mut file = tokio::fs::File::from_std(file.with_context(failed)?);
     let mut len = 0;
     while let Some(chunk) = response.chunk().await.context("the download was interrupted")? {

@@ -1,7 +1,6 @@
 //! `kumactl generate`: tokens, keys and certificates.
 
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -154,6 +153,6 @@ fn write(path: &str, mode: u32, text: &str) -> Result<()> {
         print!("{text}");
         return Ok(());
     }
-    let file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path);
+    let file = private_files::create(path.as_ref(), mode);
     file.and_then(|mut file| file.write_all(text.as_bytes())).with_context(|| format!("could not write {path}"))
 }

@@ -1,7 +1,5 @@
 //! `kumactl raft` and `kumactl status`: the replicas of the control plane.
 
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
@@ -60,9 +58,7 @@ async fn add(client: &Client, address: &str, token_file: &Path) -> Result<()> {
     let answer = client.get_json("/raft/join-token").await?;
     let token = answer.get("token").and_then(Value::as_str).context("the response contains no token")?;
     let failed = || format!("could not write {}", token_file.display());
-    let mut file = std::fs::OpenOptions::new();
-    let mut file = file.write(true).create(true).truncate(true).mode(0o600).open(token_file).with_context(failed)?;
-    file.write_all(token.as_bytes()).with_context(failed)?;
+    private_files::write(token_file, token.as_bytes()).with_context(failed)?;
     println!("{}", joining(&client.get_json("/raft").await?, address, token_file)?);
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! The configuration on disk.
 
-use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -61,8 +60,8 @@ impl ConfigFile {
                 .create(dir)
                 .with_context(|| format!("Failed to create a directory {:?}", dir.display().to_string()))?;
         }
-        let file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
-        file.and_then(|mut file| file.write_all(self.text()?.as_bytes()))
+        self.text()
+            .and_then(|text| private_files::write(path, text.as_bytes()))
             .with_context(|| format!("Failed to write configuration into file {:?}", path.display().to_string()))
     }
 

@@ -17,14 +17,14 @@ pub struct ParseError {
     reason: String,
 }
 
-/// A template that cannot be rendered with the given data.
+/// A template that cannot be rendered with the given data. Names are cut, because the text is stored for each service.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RenderError {
     /// The data has no such field.
-    #[error("can't evaluate field {0}")]
+    #[error("can't evaluate field {0:.320}")]
     NoField(String),
     /// `label` was asked for a label that is absent.
-    #[error("label {0} not found")]
+    #[error("label {0:.320} not found")]
     NoLabel(String),
     /// A function got the wrong number of arguments.
     #[error("wrong number of args for {function}: want {want} got {got}")]
@@ -44,6 +44,9 @@ pub enum RenderError {
 /// How much text a template may make in total, in bytes: what it prints, and all that its functions take and return. A short
 /// template could otherwise use up memory and time, since each function of a pipeline can double its text.
 const TEXT_LEN_MAX: usize = 64 * 1024;
+
+/// The longest template, in bytes. It is rendered for each service or proxy.
+const SOURCE_LEN_MAX: usize = 4096;
 
 /// A parsed template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -178,6 +181,9 @@ impl GoTemplate {
     /// # Errors
     /// Go's words for the first fault.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
+        if text.len() > SOURCE_LEN_MAX {
+            return Err(ParseError { line: 1, reason: format!("must not be longer than {SOURCE_LEN_MAX} bytes") });
+        }
         let mut parser = Parser::new(text);
         let (nodes, end) = parser.nodes()?;
         match end {
@@ -326,9 +332,13 @@ mod tests {
     fn short_templates_make_no_long_texts() {
         let quoted = r#" | printf "%q""#;
         let doubled = format!("{{{{ .Mesh{} }}}}", quoted.repeat(40));
-        let unseen = format!("{{{{ if printf \"%s\" \"{}\" }}}}{{{{ end }}}}", "x".repeat(1000)).repeat(100);
-        let empty = "{{ .Zone }}".repeat(TEXT_LEN_MAX + 1);
-        for template in [doubled, unseen, empty] {
+        let long = format!(".Mesh{}", quoted.repeat(11));
+        let unseen = format!("{{{{ if {long} }}}}{{{{ end }}}}").repeat(20);
+        let field = |len| format!("{{{{ .{} }}}}", "X".repeat(len));
+        for failing in [field(4000), field(1 << 20), format!("{{{{ {long} | label }}}}"), "x".repeat(5000)] {
+            assert!(rendered(&failing).unwrap_err().len() < 400);
+        }
+        for template in [doubled, unseen] {
             assert_eq!(rendered(&template), Err(RenderError::TooLong.to_string()));
         }
     }

@@ -1,7 +1,6 @@
 //! Makes and renews the certificate, and tells everybody who has to know.
 
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -184,7 +183,7 @@ impl Watched for Versioned {
 
 /// Writes the files that have changed. The key comes last: until then the former pair is served.
 fn write(dir: &Path, certificate: &RenewableCertificate) -> io::Result<()> {
-    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    private_files::create_dir(dir)?;
     let server = certificate.server.as_ref();
     for (name, text) in [
         ("ca.crt", certificate.trusted.as_str()),
@@ -196,8 +195,7 @@ fn write(dir: &Path, certificate: &RenewableCertificate) -> io::Result<()> {
             continue;
         }
         let new = dir.join(format!("{name}.new"));
-        let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        io::Write::write_all(&mut file, text.as_bytes())?;
+        private_files::write(&new, text.as_bytes())?;
         std::fs::rename(new, path)?;
     }
     Ok(())

@@ -13,7 +13,7 @@ async fn a_proxy_shows_its_configuration_and_its_metrics() -> Result<()> {
     ensure!(!dump.to_string().contains("eyJ"), "the proxy's token is shown");
 
     // The port is free now; whoever takes it meanwhile fails the test, which is as rare as it gets.
-    let port = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+    let port = sandbox::free_port()?;
     let metrics = json!({
         "type": "MeshMetric",
         "mesh": "default",

@@ -1,7 +1,7 @@
-//! Ports that nobody uses.
+//! Reserves ports for servers that start later.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
@@ -17,26 +17,33 @@ pub fn free_port() -> Result<u16> {
     Ok(free_ports::<1>()?[0])
 }
 
-/// Distinct free ports. They are held until all are found, and none is given twice by one process.
+/// Distinct free ports. None is given twice by one process.
 ///
 /// # Errors
 /// When the system has not enough of them.
 pub fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    let mut held = Vec::new();
     let mut ports = [0; N];
     for port in &mut ports {
-        loop {
-            let tcp = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).context("no free port")?;
-            let found = tcp.local_addr().context("no free port")?.port();
+        *port = loop {
+            let found = reserve().context("no free port")?;
             let is_free_for_udp = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, found)).is_ok();
-            held.push(tcp);
             if is_free_for_udp && GIVEN.lock().unwrap_or_else(PoisonError::into_inner).insert(found) {
-                *port = found;
-                break;
+                break found;
             }
-        }
+        };
     }
     Ok(ports)
+}
+
+/// Leaves a port in the state `TIME_WAIT`. For a minute the kernel then does not choose it for any process, but a server
+/// can bind it by its number, with the usual `SO_REUSEADDR`.
+fn reserve() -> std::io::Result<u16> {
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+    let port = listener.local_addr()?.port();
+    let _client = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    // The side that closes first gets this state.
+    drop(listener.accept()?);
+    Ok(port)
 }
 
 #[cfg(test)]
@@ -44,9 +51,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_distinct_and_can_be_bound() {
+    fn ports_are_distinct_and_reserved_and_can_be_bound() {
         let ports = free_ports::<16>().unwrap();
         assert_eq!(ports.iter().collect::<BTreeSet<_>>().len(), 16);
+        for _ in 0..5000 {
+            let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+            assert!(!ports.contains(&other.local_addr().unwrap().port()));
+        }
         for port in ports {
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
         }

@@ -1,0 +1,149 @@
+//! Files and directories that other users of the machine can neither read nor prepare.
+//!
+//! In a directory such as `/tmp`, everybody can create a file, a link or a directory before we do, and then gets what we
+//! write. Such paths are refused, by the rule of Linux's optional `fs.protected_regular` and `fs.protected_symlinks`.
+
+use std::fs::{DirBuilder, File, OpenOptions, Permissions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+
+use nix::unistd::geteuid;
+
+/// The mode of a file that only its owner can read and write.
+pub const OWNER_ONLY: u32 = 0o600;
+const OTHERS_WRITE: u32 = 0o002;
+const OTHERS_ALL: u32 = 0o007;
+/// How many links Linux follows in one path.
+const LINKS_MAX: usize = 40;
+
+/// Creates or replaces a file with the mode [`OWNER_ONLY`].
+///
+/// # Errors
+/// Those of [`create`], and of the disk.
+pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
+    create(path, OWNER_ONLY)?.write_all(content)
+}
+
+/// Opens an empty file for writing. An existing one keeps the rights of its owner and group; others get at most `mode`.
+///
+/// # Errors
+/// Those of [`open`].
+pub fn create(path: &Path, mode: u32) -> io::Result<File> {
+    let file = open(path, File::options().write(true).mode(mode))?;
+    let metadata = file.metadata()?;
+    // It may also be a terminal or a pipe.
+    if metadata.is_file() {
+        let excess = metadata.mode() & OTHERS_ALL & !mode;
+        if excess != 0 {
+            file.set_permissions(Permissions::from_mode(metadata.mode() & !excess))?;
+        }
+        file.set_len(0)?;
+    }
+    Ok(file)
+}
+
+/// Opens a file, and creates it if it is missing.
+///
+/// # Errors
+/// Those of [`check`], and of the file system.
+pub fn open(path: &Path, options: &OpenOptions) -> io::Result<File> {
+    let path = &std::path::absolute(path)?;
+    path.parent().map_or(Ok(()), check)?;
+    match options.clone().create_new(true).open(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => check(path).and_then(|()| options.open(path)),
+        opened => opened,
+    }
+}
+
+/// Creates a directory and those above it, for their owner only, unless they exist.
+///
+/// # Errors
+/// Those of [`check`], and of the file system.
+pub fn create_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    check(path)
+}
+
+/// Checks an existing path, and the targets of its links.
+///
+/// # Errors
+/// [`ErrorKind::PermissionDenied`] if another user has put a part of it into a directory where everybody can write.
+pub fn check(path: &Path) -> io::Result<()> {
+    let mut paths = vec![std::path::absolute(path)?];
+    for _ in 0..LINKS_MAX {
+        let Some(path) = paths.pop() else { return Ok(()) };
+        // From the root down, so that nobody can replace a part after it was checked.
+        let mut entry = std::path::PathBuf::from("/");
+        for part in path.components().skip(1) {
+            let directory = entry.metadata()?;
+            entry.push(part);
+            let metadata = entry.symlink_metadata()?;
+            let owner = metadata.uid();
+            if directory.mode() & OTHERS_WRITE != 0 && ![0, geteuid().as_raw(), directory.uid()].contains(&owner) {
+                return Err(prepared(&entry, owner));
+            }
+            // The links of `/proc`, to which `/dev/stdout` leads, are made by the kernel, and may name no path.
+            if metadata.is_symlink() && !entry.starts_with("/proc") && !entry.starts_with("/dev/fd") {
+                paths.push(entry.with_file_name(entry.read_link()?));
+            }
+        }
+    }
+    Err(nix::Error::ELOOP.into())
+}
+
+fn prepared(path: &Path, owner: u32) -> io::Error {
+    let text = format!(
+        "{} belongs to user {owner} and is in a directory where everybody can write; remove it, or choose another path",
+        path.display()
+    );
+    io::Error::new(ErrorKind::PermissionDenied, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::{lchown, symlink};
+
+    use super::*;
+
+    #[test]
+    fn nothing_is_written_where_another_user_has_prepared_it() {
+        if !geteuid().is_root() {
+            return println!("skipped: only root can make files of other users");
+        }
+        let shared = tempfile::tempdir().unwrap();
+        let at = |name| shared.path().join(name);
+        fs::set_permissions(at(""), Permissions::from_mode(0o1777)).unwrap();
+        fs::write(at("own"), "kept").unwrap();
+        fs::write(at("file"), "").unwrap();
+        fs::create_dir(at("folder")).unwrap();
+        for (link, target) in [("link", "own"), ("dangling", "new"), ("own-link", "file"), ("here", ".")] {
+            symlink(target, at(link)).unwrap();
+        }
+        for name in ["file", "folder", "link", "dangling", "here"] {
+            lchown(at(name), Some(65534), None).unwrap();
+        }
+        for name in ["file", "folder/key", "link", "dangling", "own-link", "here/own"] {
+            assert_eq!(write(&at(name), b"secret").unwrap_err().kind(), ErrorKind::PermissionDenied, "{name}");
+        }
+        assert!(create_dir(&at("folder/data")).is_err() && create_dir(&at("here/")).is_err());
+        assert_eq!(fs::read(at("own")).unwrap(), b"kept");
+    }
+
+    #[test]
+    fn own_files_links_and_pipes_are_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |name| dir.path().join(name);
+        fs::write(at("old"), "a longer text").unwrap();
+        fs::set_permissions(at("old"), Permissions::from_mode(0o644)).unwrap();
+        symlink("old", at("link")).unwrap();
+        for (name, file, mode) in [("new", "new", 0o600), ("link", "old", 0o640)] {
+            write(&at(name), b"secret").unwrap();
+            assert_eq!(fs::read(at(file)).unwrap(), b"secret");
+            assert_eq!(at(file).metadata().unwrap().mode() & 0o777, mode);
+        }
+        let (_reader, writer) = io::pipe().unwrap();
+        write(Path::new(&format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&writer))), b"secret").unwrap();
+    }
+}
