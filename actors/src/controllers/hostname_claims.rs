@@ -7,6 +7,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use model::go_template::{Data, GoTemplate};
 use model::kinds::hostname_generator::HostnameGenerator;
+use model::kinds::mesh_service::MeshServiceStatus;
 use model::kinds::selector::LabelSelector;
 use model::kri::display_name;
 use model::labels::{NAMESPACE, ORIGIN, ZONE};
@@ -97,8 +98,16 @@ fn render(template: &GoTemplate, destination: &Resource, local_zone: &str) -> Re
 /// The rank of a generator, with its hostname or its error.
 pub(super) type Rendered = (usize, Result<String, String>);
 
-/// A claim: rank of the generator, then age and key of the destination. The lowest wins.
-type HostnameClaim = (usize, Timestamp, Key);
+/// The claim of a destination to a hostname. The lowest wins.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct HostnameClaim {
+    /// The rank of the generator.
+    rank: usize,
+    /// A MeshService keeps what it has: every namespace and zone can give an older service other labels.
+    is_new: bool,
+    created: Timestamp,
+    key: Key,
+}
 
 /// The claims in one mesh. Destinations of different kinds may have the same hostname.
 #[derive(Clone, Debug, Default)]
@@ -115,45 +124,28 @@ impl HostnameClaims {
         if change.after.is_some() {
             work_set.hostnames.insert(key.clone());
         }
-        let claimant =
-            |resource: &Option<Arc<Resource>>| resource.as_ref().map(|r| (r.meta.labels.clone(), r.meta.creation_time));
-        if claimant(&change.before) == claimant(&change.after) {
-            return;
+        let [before, after] = [&change.before, &change.after].map(Option::as_deref);
+        let former = self.rendered.remove(key).unwrap_or_default();
+        let gone = before.map(|before| claims(before, &former)).unwrap_or_default();
+        let mut made = BTreeSet::new();
+        if let Some(after) = after {
+            let has_same_labels = before.is_some_and(|before| before.meta.labels == after.meta.labels);
+            let rendered = if has_same_labels { former } else { Arc::new(generators.render(after)) };
+            made = claims(after, &rendered);
+            self.rendered.insert(key.clone(), rendered);
         }
-        let mut contested = BTreeSet::new();
-        let gone = self.rendered.remove(key).unwrap_or_default();
-        if let Some(before) = &change.before {
-            contested.extend(claims(before, &gone));
-        }
-        if let Some(after) = &change.after {
-            let rendered = generators.render(after);
-            contested.extend(claims(after, &rendered));
-            self.rendered.insert(key.clone(), Arc::new(rendered));
-        }
-        for (hostname, claim) in contested {
-            let place = (key.kind, hostname);
-            let winner = self.claims.get(&place).and_then(OrdSet::get_min).cloned();
-            self.settle(&place, claim, change);
-            let next = self.claims.get(&place).and_then(OrdSet::get_min).cloned();
-            if winner != next {
-                work_set.hostnames.extend([winner, next].into_iter().flatten().map(|(_, _, key)| key));
+        for changed @ (hostname, claim) in gone.symmetric_difference(&made) {
+            let place = (key.kind, hostname.clone());
+            let mut claims = self.claims.remove(&place).unwrap_or_default();
+            work_set.hostnames.extend(claims.get_min().map(|winner| winner.key.clone()));
+            if made.contains(changed) {
+                claims.insert(claim.clone());
+            } else {
+                claims.remove(claim);
             }
-        }
-    }
-
-    /// Adds or removes a claim.
-    fn settle(&mut self, place: &(Kind, String), claim: HostnameClaim, change: &Change) {
-        let has = |rendered: &Arc<Vec<Rendered>>| {
-            rendered.iter().any(|(rank, made)| *rank == claim.0 && made.as_ref() == Ok(&place.1))
-        };
-        let is_made = self.rendered.get(&change.key).is_some_and(has);
-        let is_current = change.after.as_ref().is_some_and(|after| after.meta.creation_time == claim.1);
-        if is_made && is_current {
-            self.claims.entry(place.clone()).or_default().insert(claim);
-        } else if let Some(claims) = self.claims.get_mut(place) {
-            claims.remove(&claim);
-            if claims.is_empty() {
-                self.claims.remove(place);
+            if let Some(winner) = claims.get_min() {
+                work_set.hostnames.insert(winner.key.clone());
+                self.claims.insert(place, claims);
             }
         }
     }
@@ -166,12 +158,18 @@ impl HostnameClaims {
     /// Whether a destination gets the hostname that this generator made for it.
     pub(super) fn wins(&self, destination: &Key, rank: usize, hostname: &str) -> bool {
         let claims = self.claims.get(&(destination.kind, hostname.to_owned()));
-        claims.and_then(OrdSet::get_min).is_some_and(|(first, _, key)| *first == rank && key == destination)
+        claims.and_then(OrdSet::get_min).is_some_and(|first| first.rank == rank && first.key == *destination)
     }
 }
 
 /// The hostnames made for a destination, each with its claim.
-fn claims(destination: &Resource, rendered: &[Rendered]) -> Vec<(String, HostnameClaim)> {
-    let made = rendered.iter().filter_map(|(rank, made)| Some((*rank, made.as_ref().ok()?.clone())));
-    made.map(|(rank, hostname)| (hostname, (rank, destination.meta.creation_time, destination.key.clone()))).collect()
+fn claims(destination: &Resource, rendered: &[Rendered]) -> BTreeSet<(String, HostnameClaim)> {
+    let held = destination.status::<MeshServiceStatus>().map_or(&[][..], |status| &status.addresses);
+    let claim = |(rank, made): &Rendered| {
+        let hostname = made.as_ref().ok()?;
+        let is_new = !held.iter().any(|address| address.hostname == *hostname);
+        let (created, key) = (destination.meta.creation_time, destination.key.clone());
+        Some((hostname.clone(), HostnameClaim { rank: *rank, is_new, created, key }))
+    };
+    rendered.iter().filter_map(claim).collect()
 }

@@ -206,6 +206,23 @@ async fn an_authority_that_may_not_sign_itself_is_reported() {
 }
 
 #[tokio::test]
+async fn an_older_service_takes_no_hostname_by_new_labels() {
+    let world = World::new(ControllerSettings::default());
+    let put = async |name, display_name, expected| {
+        let labels = [("kuma.io/origin", "zone"), ("kuma.io/display-name", display_name)];
+        world.put(MESH_SERVICE, "default", name, &labels, json!({"ports": [{"port": 1}]}));
+        world
+            .until(MESH_SERVICE, name, |r| {
+                r.status::<MeshServiceStatus>().is_some_and(|s| s.addresses.len() == expected)
+            })
+            .await;
+    };
+    put("a", "old", 1).await;
+    put("b", "pay", 1).await;
+    put("a", "pay", 0).await;
+}
+
+#[tokio::test]
 async fn two_services_never_share_a_hostname() {
     let world = World::new(ControllerSettings::default());
     let labels = [("kuma.io/origin", "zone"), ("kuma.io/display-name", "same")];

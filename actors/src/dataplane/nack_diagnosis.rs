@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use model::Key;
-use xds::nack_cause::{RejectedName, among, latest};
+use xds::nack_cause::{RejectedName, causes};
 use xds::session::Rejection;
 use xds::{MeshView, ProxyInputs};
 
@@ -37,19 +37,18 @@ impl NackDiagnosis {
     /// Causes that were already found for another proxy, or before this one reconnected.
     fn known(&self, publisher: &MeshPublisher) -> Option<Arc<[Key]>> {
         let found = publisher.causes(&self.rejection).filter(|found| !found.is_empty())?;
-        let may_be = |key: &Key| match &self.changed {
-            Some(changed) => changed.contains(key),
-            None => self.view.resource(key).is_some(),
+        let fits = match &self.changed {
+            Some(changed) => {
+                let may_be = |key| changed.contains(key) || self.view.resource(key).is_some();
+                found.iter().any(|key| changed.contains(key)) && found.iter().all(may_be)
+            }
+            None => found.iter().all(|key| self.view.resource(key).is_some()),
         };
-        found.iter().all(may_be).then_some(found)
+        fits.then_some(found)
     }
 
     fn search(self) -> Vec<Key> {
-        let view = &self.view;
         let refused = RejectedName { ty: self.rejection.ty, name: &self.rejection.name };
-        match self.changed {
-            Some(changed) => among(view, &self.inputs, refused, &changed),
-            None => latest(view, &self.inputs, refused).into_iter().collect(),
-        }
+        causes(&self.view, &self.inputs, refused, self.changed.as_deref())
     }
 }

@@ -134,6 +134,11 @@ impl Policy {
         self.role == PolicyRole::Producer || is_of_http_route && self.spec.target_ref.kind == RefKind::Mesh
     }
 
+    /// The zone and namespace of its author, if that is the owner of a service, who writes for the proxies of others.
+    pub fn producer(&self) -> Option<(&str, &str)> {
+        self.author().filter(|_| self.is_of_producer())
+    }
+
     /// The name for the last comparison between equal policies.
     pub fn display_name(&self) -> &str {
         display_name(&self.resource)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kubernetes::admission::{AdmissionRequest, ClusterState, WriteOperation};
+use kubernetes::admission::{AdmissionRequest, AdmissionSettings, ClusterState, WriteOperation, needs_mesh};
 use kubernetes::objects::{MetadataView, ObjectMeta, read};
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels;
@@ -43,6 +43,7 @@ impl Facts {
     pub(crate) async fn of_resource(
         cluster: &dyn ClusterReader,
         request: &AdmissionRequest,
+        settings: &AdmissionSettings,
     ) -> Result<Self, ClusterReadError> {
         let mut facts = Self::default();
         let name = request.name.as_str();
@@ -54,9 +55,7 @@ impl Facts {
                     facts.connected_zones.insert(name.to_owned());
                 }
             }
-            ("Dataplane", WriteOperation::Create | WriteOperation::Update) => {
-                facts.read_mesh(cluster, mesh(&request.object)).await?;
-            }
+            _ if needs_mesh(request, settings) => facts.read_mesh(cluster, mesh(&request.object)).await?,
             _ => {}
         }
         Ok(facts)

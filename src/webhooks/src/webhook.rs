@@ -97,7 +97,7 @@ impl Webhooks {
                 admission::add_owner(request, settings, &facts.state())
             }
             Webhook::Validator => {
-                let facts = Facts::of_resource(cluster, request).await.map_err(unreadable)?;
+                let facts = Facts::of_resource(cluster, request, settings).await.map_err(unreadable)?;
                 admission::check_resource(request, settings, &facts.state())
             }
             Webhook::SecretValidator => admission::check_secret(request),

@@ -131,6 +131,10 @@ impl ExcludedPolicies {
             refusal.is_in(&whole) && refusal.causes.iter().any(|cause| self.excluded.contains(cause))
         };
         self.reasons = self.refusals.iter().filter(is_reason).cloned().collect();
+        for reason in &mut self.reasons {
+            let is_cause = |key: &&Key| !key.kind.is_policy || self.excluded.contains(key);
+            reason.causes = reason.causes.iter().filter(is_cause).cloned().collect();
+        }
         if self.excluded.is_empty() {
             return generate(view, inputs, cache);
         }

@@ -2,9 +2,12 @@
 //! the rejected Envoy resource would change.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::slice::from_ref;
 use std::sync::Arc;
 
 use model::{Change, Document, Key, Resource};
+use policy::Policy;
 
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
@@ -20,15 +23,67 @@ pub struct RejectedName<'a> {
     pub name: &'a str,
 }
 
+/// The causes of a rejection. `changed` are the resources that have changed since the proxy accepted the resource, if known.
+///
+/// Two equal policies hide each other from a search that removes one at a time. Thus the owner of a service could have the
+/// operator's policies blamed. So all policies of a producer who affects the resource count, unless one is the clear cause.
+pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, changed: Option<&[Key]>) -> Vec<Key> {
+    let mut found = match changed {
+        Some(changed) => among(view, inputs, refused, changed),
+        None => latest(view, inputs, refused).into_iter().collect(),
+    };
+    let producers = by_producer(view, inputs);
+    let with = version(view, inputs, refused);
+    let affects = |policies: &[Key]| differs(view, inputs, refused, with, policies);
+    if let Some(changed @ [only]) = changed
+        && producers.iter().any(|policies| policies.contains(only))
+        && affects(changed)
+    {
+        return found;
+    }
+    let mut suspects = producers.as_slice();
+    if affects(&suspects.concat()) {
+        while let Some(half) = suspects
+            .chunks(suspects.len().div_ceil(2))
+            .find(|half| half.len() < suspects.len() && affects(&half.concat()))
+        {
+            suspects = half;
+        }
+        found.extend(suspects.concat());
+    }
+    found.sort();
+    found.dedup();
+    found
+}
+
+/// The policies of a proxy that owners of services have written: a list for each owner.
+pub(crate) fn by_producer(view: &MeshView, inputs: &ProxyInputs) -> Vec<Vec<Key>> {
+    let policies = in_force(view, inputs);
+    let mut lists: BTreeMap<_, Vec<Key>> = BTreeMap::new();
+    for policy in &policies {
+        if let Some(producer) = policy.producer() {
+            lists.entry(producer).or_default().push(policy.resource.key.clone());
+        }
+    }
+    lists.into_values().collect()
+}
+
+fn in_force(view: &MeshView, inputs: &ProxyInputs) -> Vec<Arc<Policy>> {
+    let Some(entry) = view.dataplane(&inputs.dataplane) else { return Vec::new() };
+    let policies = view.policies();
+    let rules = policies.kinds().filter_map(|kind| Some(policies.book(kind)?.rules(&entry.subject, inputs.shadow)));
+    rules.flat_map(|rules| rules.policies.to_vec()).collect()
+}
+
 /// The changed resources that caused the rejection. If no single one makes a difference, these are the
 /// deleted ones, or else all of them.
-pub fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, changed: &[Key]) -> Vec<Key> {
+fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, changed: &[Key]) -> Vec<Key> {
     let mut tried: Vec<&Key> = changed.iter().collect();
     tried.sort_by_key(|key| !key.kind.is_policy);
     tried.truncate(TRIED_LEN_MAX);
     let with = version(view, inputs, refused);
     let mut found: Vec<Key> =
-        tried.iter().filter(|key| differs(view, inputs, refused, with, key)).copied().cloned().collect();
+        tried.iter().filter(|key| differs(view, inputs, refused, with, from_ref(key))).copied().cloned().collect();
     if found.is_empty() {
         found = tried.iter().filter(|key| view.resource(key).is_none()).copied().cloned().collect();
     }
@@ -42,15 +97,12 @@ pub fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, c
 /// The cause when the changes are unknown: of the policies that affect the rejected resource one that today's
 /// validation would refuse, or else the most recently written one. Older policies affected resources that the
 /// proxy accepted.
-pub fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
-    let entry = view.dataplane(&inputs.dataplane)?;
-    let policies = view.policies();
-    let rules = policies.kinds().filter_map(|kind| Some(policies.book(kind)?.rules(&entry.subject, inputs.shadow)));
-    let mut in_force: Vec<_> = rules.flat_map(|rules| rules.policies.to_vec()).collect();
+fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
+    let mut in_force = in_force(view, inputs);
     in_force.sort_by_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
     let with = version(view, inputs, refused);
     let mut tried = in_force.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
-    tried.find(|key| differs(view, inputs, refused, with, key)).cloned()
+    tried.find(|key| differs(view, inputs, refused, with, from_ref(key))).cloned()
 }
 
 /// Whether validation would accept the resource if it were written today.
@@ -60,18 +112,18 @@ fn is_valid(resource: &Resource) -> bool {
     (kind.codec.validate)(&document).is_empty()
 }
 
-/// Whether the rejected resource would be different without the stored resource `key`.
+/// Whether the rejected resource would be different without these stored resources.
 fn differs(
     view: &MeshView,
     inputs: &ProxyInputs,
     refused: RejectedName<'_>,
     with: Option<ContentHash>,
-    key: &Key,
+    keys: &[Key],
 ) -> bool {
-    let Some(stored) = view.resource(key) else { return false };
-    let deletion = Change { key: key.clone(), before: Some(Arc::clone(stored)), after: None };
-    let (without, _) = view.fold(&[deletion]);
-    version(&without, inputs, refused) != with
+    let deletion =
+        |stored: &Arc<Resource>| Change { key: stored.key.clone(), before: Some(Arc::clone(stored)), after: None };
+    let deletions: Vec<_> = keys.iter().filter_map(|key| view.resource(key)).map(deletion).collect();
+    !deletions.is_empty() && version(&view.fold(&deletions).0, inputs, refused) != with
 }
 
 fn version(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<ContentHash> {

@@ -6,7 +6,9 @@ use std::borrow::Cow;
 
 use model::labels::{DISPLAY_NAME, NAMESPACE, ZONE};
 use model::names::synced_name;
+use model::registry::MESH;
 use model::{Key, Labels};
+use store::State;
 
 /// Longer display names are cut in the names of copies. Then those of two resources may differ only in the hash.
 const DISPLAY_NAME_LEN_MAX: usize = 235;
@@ -32,6 +34,9 @@ pub enum BadCopyName {
     /// Other zones could not keep it apart from a resource of that zone.
     #[error("its name in other zones could be that of a resource of zone {0:?}: use another namespace")]
     OfZone(String),
+    /// Zones on Kubernetes could not keep it apart from a resource of that mesh.
+    #[error("its name in other zones is that of a resource of mesh {0:?}: rename it")]
+    OfMesh(String),
 }
 
 /// The name of a copy: the display name with a hash of where the resource comes from.
@@ -65,4 +70,18 @@ pub(super) fn check_copy_name(key: &Key, labels: &Labels) -> Result<(), BadCopyN
         return Err(BadCopyName::Reserved);
     }
     Ok(())
+}
+
+/// Checks the name of a new copy from a zone against the other meshes of the global control plane. On Kubernetes, the
+/// resources of all meshes share their names.
+///
+/// # Errors
+/// If a resource there has this name in zones, or one of the global control plane would get it.
+pub fn check_other_meshes(key: &Key, labels: &Labels, state: &State) -> Result<(), BadCopyName> {
+    let display_name = labels.get(DISPLAY_NAME).map_or(&*key.name, String::as_str);
+    let mut others = state.of_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| **mesh != *key.mesh);
+    let needs_name = |mesh: &&str| {
+        *key.name == synced_name(mesh, display_name, &[]) || state.get(&Key::new(key.kind, mesh, &key.name)).is_some()
+    };
+    others.find(needs_name).map_or(Ok(()), |mesh| Err(BadCopyName::OfMesh(mesh.to_owned())))
 }

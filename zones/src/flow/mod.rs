@@ -15,7 +15,7 @@ mod secrets;
 mod to_global;
 mod to_zone;
 
-pub use copy_name::{BadCopyName, names_before_copy};
+pub use copy_name::{BadCopyName, check_other_meshes, names_before_copy};
 pub use direction::{Direction, flows, kinds};
 pub use identities::check_identities;
 pub use origin::zone_of;

@@ -43,6 +43,9 @@ impl Sender {
             Self::Global { .. } => flow::from_global(&copy, stored).map(|()| copy),
             Self::Zone { name } => {
                 let copy = flow::from_zone(copy, name, stored)?;
+                if stored.is_none() {
+                    flow::check_other_meshes(&copy.key, &copy.labels, state)?;
+                }
                 let zones = || state.of_kind(ZONE).map(|zone| &*zone.key.name);
                 let exists = |other: &str| zones().any(|zone| zone == other);
                 flow::check_identities(&copy.key.mesh, &copy.spec, name, exists)
@@ -79,6 +82,37 @@ impl Sender {
             status: copy.status.map_or(StatusChange::Keep, StatusChange::Set),
             owner: self.zone().map(|zone| Key::global(ZONE, zone)),
             times: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::labels::DISPLAY_NAME;
+    use model::names::synced_name;
+    use model::registry::MESH_SERVICE;
+    use model::{Labels, Timestamp};
+    use serde_json::json;
+    use store::Txn;
+
+    use super::*;
+
+    #[test]
+    fn a_zone_takes_no_name_of_another_mesh() {
+        let copy = |mesh, zone| ResourceCopy {
+            key: Key::new(MESH_SERVICE, mesh, &synced_name(mesh, "pay", &[zone])),
+            labels: [(DISPLAY_NAME.to_owned(), "pay".to_owned())].into(),
+            spec: MESH_SERVICE.codec.admit(json!({})).unwrap(),
+            status: None,
+        };
+        let (mut state, of_east) = (State::new(), copy("default", "east"));
+        let mesh = Txn::new().put(Key::global(MESH, "default"), Labels::new(), MESH.codec.admit(json!({})).unwrap());
+        state.apply(&mesh.put(of_east.key, of_east.labels, of_east.spec), Timestamp::UNIX_EPOCH, 1).unwrap();
+        let refusal = |mesh| Sender::Zone { name: "west".into() }.accept(copy(mesh, "west"), None, &state).err();
+        assert_eq!([refusal("default"), refusal("other")], [None, None]);
+        // With these meshes, the hash is that of the global control plane, and that of the zone east.
+        for mesh in ["acqjpja8u53bbsilb5v0gauzphai055az4vyac55g", "abe1o5bm2mla5s0iaq5jyanqeea6z6cbu2obaals3"] {
+            assert_eq!(refusal(mesh), Some(BadCopyName::OfMesh("default".to_owned()).into()));
         }
     }
 }

@@ -299,3 +299,12 @@ fn a_namespace_chooses_neither_addresses_nor_identities() {
         object("MeshService", json!({}), json!({"identities": [{"type": "SpiffeID", "value": "spiffe://a/b"}]}));
     assert_eq!(patched(&service, &write(&service, Value::Null, false).unwrap())["spec"], json!({}));
 }
+
+#[test]
+fn a_namespace_moves_nothing_into_a_mesh_that_does_not_exist() {
+    for (from, to, is_allowed) in [("default", "made-up", false), ("gone", "gone", true), ("gone", "default", true)] {
+        let [old_object, object] = [from, to].map(|mesh| timeout(json!({"kuma.io/mesh": mesh})));
+        let request = AdmissionRequest { old_object, ..request_of("UPDATE", "shop", object) };
+        assert_eq!(in_cluster(|cluster| check_resource(&request, &settings(false), cluster)).is_ok(), is_allowed);
+    }
+}

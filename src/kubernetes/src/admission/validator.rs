@@ -1,6 +1,5 @@
 //! Whether a resource keeps the rules: those of its kind, and those that need to know the cluster.
 
-use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
 use model::labels::{self, Namespace};
 use model::{Document, Form, Scope, Violations, names, producer, registry};
@@ -51,14 +50,13 @@ pub fn check_resource(
     if is_for_clients {
         faults.append(producer::disclosures(&resource.spec));
     }
-    let is_of_operator = is_privileged || request.namespace == settings.system_namespace;
-    if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator) {
+    if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator(request, settings)) {
         check_selector(&service.selector, &request.namespace, &mut faults);
     }
     let mut placed = Violations::new();
     placed.nest(if resource.kind.form == Form::Proto { "spec" } else { "" }, faults);
     placed.into_result().map_err(invalid)?;
-    if resource.spec.get::<Dataplane>().is_some() && !cluster.meshes.contains_key(&resource.mesh) {
+    if needs_mesh(request, settings) && !cluster.meshes.contains_key(&resource.mesh) {
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
     }
     let mut warnings = (resource.kind.codec.warn)(&document);
@@ -69,6 +67,26 @@ pub fn check_resource(
         ));
     }
     Ok(Allowance { warnings, patch: Vec::new() })
+}
+
+/// Whether [`check_resource`] requires that the mesh of the resource exists. With a made-up mesh, a namespace could choose
+/// the hash in the name that its resource has in other zones.
+pub fn needs_mesh(request: &AdmissionRequest, settings: &AdmissionSettings) -> bool {
+    let Some(kind) = registry::by_name(&request.kind.kind).filter(|kind| kind.scope == Scope::Mesh) else {
+        return false;
+    };
+    let [old, new] = [&request.old_object, &request.object].map(|object| &object["metadata"]["labels"][labels::MESH]);
+    let is_unchecked = match request.operation {
+        // For the others, the webhook that adds the owner has checked it.
+        WriteOperation::Create => kind == registry::MESH_SERVICE || settings.skips_mesh_owner,
+        WriteOperation::Update => old != new,
+        _ => return false,
+    };
+    kind == registry::DATAPLANE || is_unchecked && !is_of_operator(request, settings)
+}
+
+fn is_of_operator(request: &AdmissionRequest, settings: &AdmissionSettings) -> bool {
+    settings.is_privileged(&request.user_info.username) || request.namespace == settings.system_namespace
 }
 
 /// A service selects only Dataplanes of its namespace. Otherwise its owner could write policies for calls to the

@@ -33,13 +33,28 @@ pub enum FormatError {
 /// # Errors
 /// The first fault.
 pub fn check(text: &str) -> Result<(), FormatError> {
+    substitute(text, |_| None).map(drop)
+}
+
+/// Replaces the operators for which `value_of` has a value, such as `%KUMA_MESH%`, and checks the others. Only whole
+/// operators are replaced, by literal text, so that no value becomes a part of an operator.
+///
+/// # Errors
+/// The first fault.
+pub fn substitute<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Result<String, FormatError> {
     static OPERATOR: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r"^%([A-Z0-9_]+)(?:\((.*?)\))?(?::([0-9]+))?%").ok());
-    let Some(operator) = OPERATOR.as_ref() else { return Ok(()) };
-    let mut rest = text;
+    let Some(operator) = OPERATOR.as_ref() else { return Ok(literal(text)) };
+    if let Some(operator) = unclear_list(text) {
+        let why = "the keys of its list may have letters, digits and '_./-'; write other keys with ':' between them";
+        return Err(FormatError::Parameter { operator: operator.to_owned(), why });
+    }
+    let (mut rest, mut made) = (text, String::new());
     while let Some(at) = rest.find('%') {
+        made.push_str(&rest[..at]);
         rest = &rest[at..];
         if let Some(after) = rest.strip_prefix("%%") {
+            made.push_str("%%");
             rest = after;
             continue;
         }
@@ -50,11 +65,32 @@ pub fn check(text: &str) -> Result<(), FormatError> {
         let Some(found) = found else {
             return Err(FormatError::Stray(rest.chars().take(20).collect()));
         };
-        let parameter = found.get(2).map_or("", |parameter| parameter.as_str());
-        operators::check(&found[1], parameter, found.get(3).is_some())?;
+        if let Some(value) = value_of(&found[0]) {
+            made.push_str(&literal(value));
+        } else {
+            let parameter = found.get(2).map_or("", |parameter| parameter.as_str());
+            operators::check(&found[1], parameter, found.get(3).is_some())?;
+            made.push_str(&found[0]);
+        }
         rest = &rest[found[0].len()..];
     }
-    Ok(())
+    Ok(made + rest)
+}
+
+/// The format for which Envoy prints exactly this text.
+pub fn literal(text: &str) -> String {
+    text.replace('%', "%%")
+}
+
+/// An operator with a JSON list that has more than simple keys. In headers, Envoy rewrites `%DYNAMIC_METADATA(["a","b"])%`
+/// to `%DYNAMIC_METADATA(a:b)%` before it looks for operators, so JSON's escapes could hide any operator.
+fn unclear_list(text: &str) -> Option<&str> {
+    static LIST: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        let key = r#" *"[A-Za-z0-9_./-]+" *"#;
+        Regex::new(&format!(r"((?:UPSTREAM|DYNAMIC)_METADATA)\(\s*\[({key}(?:,{key})*\] *\)%)?")).ok()
+    });
+    let unclear = LIST.as_ref()?.captures_iter(text).find(|list| list.get(2).is_none())?;
+    unclear.get(1).map(|name| name.as_str())
 }
 
 /// The first command operator in a text that reads more than the call at hand, such as the environment of the proxy.
@@ -63,7 +99,7 @@ pub fn operator_beyond_call(text: &str) -> Option<&str> {
     // Two characters are those of an encoded byte in a path.
     static OPERATOR: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"%([A-Z][A-Z0-9_]{2,})\(").ok());
     let operators = OPERATOR.as_ref()?.captures_iter(text).filter_map(|found| found.get(1));
-    operators.map(|name| name.as_str()).find(|name| !operators::reads_only_call(name))
+    operators.map(|name| name.as_str()).find(|name| !operators::reads_only_call(name)).or_else(|| unclear_list(text))
 }
 
 #[cfg(test)]
@@ -91,6 +127,8 @@ mod tests {
             ("/caf%C3%A9(/.*)?", None),
             ("%REQ(x)%%ENVIRONMENT(TOKEN):5%", Some("ENVIRONMENT")),
             ("%COALESCE({\"operators\": [{\"command\": \"ENVIRONMENT\", \"param\": \"TOKEN\"}]})%", Some("COALESCE")),
+            (r#"%DYNAMIC_METADATA(["a\u0029%%ENVIRONMENT\u0028HOME"])%"#, Some("DYNAMIC_METADATA")),
+            (r#"%UPSTREAM_METADATA(["envoy.lb", "a"])%"#, None),
             ("%CEL(xds.node)%", Some("CEL")),
             ("%FILE_CONTENT(/etc/passwd)%", Some("FILE_CONTENT")),
         ] {
@@ -111,6 +149,25 @@ mod tests {
             ("%GRPC_STATUS(x)%", "%GRPC_STATUS%: its parameter has another form"),
         ] {
             assert_eq!(check(text).map_err(|error| error.to_string()), Err(expected.to_owned()), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_envoy_refuses_in_parameters_is_refused() {
+        for text in ["%REQ(:)%", "%START_TIME(%n)%", "%EMIT_TIME(%-3En)%", r#"%%UPSTREAM_METADATA(["\n"])%%"#] {
+            assert!(check(text).is_err(), "{text}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn values_become_no_part_of_an_operator(
+            text in r"(%|%%|%OWN%|%DURA|TION%|%ENVIRON|MENT\(A\)%|%REQ\(|\)%|a){0,6}",
+            value in r"(%|a| |TION|\)%){0,2}",
+        ) {
+            let with = |value| substitute(&text, |operator| (operator == "%OWN%").then_some(value));
+            assert_eq!(with("").is_ok(), with(&value).is_ok());
+            assert_eq!(check(&with(&value).unwrap_or_default()), Ok(()));
         }
     }
 }

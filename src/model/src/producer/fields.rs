@@ -52,7 +52,8 @@ const ACCESS_LOG: &[Row] = &[
     ("", &["backends"], Collector),
     ("backends.", &["type"], Any),
     ("backends.", &["file", "tcp"], Absent),
-    ("backends.openTelemetry.", &["attributes.key", "attributes.value", "body"], Any),
+    // Envoy can crash if it refuses one of these, and an older Envoy knows fewer operators.
+    ("backends.openTelemetry.", &["attributes", "body"], Absent),
     ("backends.openTelemetry.", &["backendRef"], OwnBackend),
 ];
 

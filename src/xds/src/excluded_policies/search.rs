@@ -1,11 +1,12 @@
 //! Finds the smallest set of policies to leave out, so that no rejected resource is sent again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Key;
 
 use super::{BlamedRejection, may_be_left_out};
+use crate::nack_cause::by_producer;
 use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::view::MeshView;
 use crate::{ProxyCache, ProxyInputs, generate};
@@ -23,7 +24,9 @@ pub(super) fn excluded(
     inputs: &ProxyInputs,
     whole: &Arc<ProxyConfig>,
 ) -> BTreeSet<Key> {
-    let mut search = Search { refusals, view, inputs, hopeless: BTreeSet::new() };
+    let lists = by_producer(view, inputs).into_iter().enumerate();
+    let producers = lists.flat_map(|(number, keys)| keys.into_iter().map(move |key| (key, number))).collect();
+    let mut search = Search { refusals, view, inputs, producers, hopeless: BTreeSet::new() };
     loop {
         let (excluded, config) = search.blamed(whole);
         // A resource that is rejected without these policies as well has another cause.
@@ -39,6 +42,8 @@ struct Search<'a> {
     refusals: &'a [BlamedRejection],
     view: &'a MeshView,
     inputs: &'a ProxyInputs,
+    /// The policies of producers, each with a number for its author.
+    producers: BTreeMap<Key, usize>,
     /// Resources that no policy caused.
     hopeless: BTreeSet<Name<'a>>,
 }
@@ -51,7 +56,7 @@ impl<'a> Search<'a> {
         self.refusals.iter().filter(move |refusal| refusal.is_in(config) && !is_hopeless(refusal))
     }
 
-    /// All policies that caused a rejection, and the configuration without them.
+    /// All policies that caused a rejection, and the configuration without them. Those of producers are tried first.
     fn blamed(&self, whole: &Arc<ProxyConfig>) -> (BTreeSet<Key>, Arc<ProxyConfig>) {
         let mut excluded = BTreeSet::new();
         let mut config = Arc::clone(whole);
@@ -60,7 +65,9 @@ impl<'a> Search<'a> {
                 !excluded.contains(*key) && self.view.resource(key).is_some_and(|policy| may_be_left_out(policy))
             };
             let causes = self.refused_in(&config).flat_map(|refusal| refusal.causes.iter());
-            let more: Vec<Key> = causes.filter(is_new).cloned().collect();
+            let (of_producers, others): (Vec<_>, _) =
+                causes.filter(is_new).cloned().partition(|key| self.producers.contains_key(key));
+            let more = if of_producers.is_empty() { others } else { of_producers };
             if more.is_empty() {
                 break;
             }
@@ -70,14 +77,18 @@ impl<'a> Search<'a> {
         (excluded, config)
     }
 
-    /// Puts policies back whose absence is not necessary.
-    fn fewest(&self, excluded: BTreeSet<Key>) -> BTreeSet<Key> {
-        let mut fewest = excluded.clone();
-        for key in excluded.iter().filter(|_| excluded.len() > 1) {
-            fewest.remove(key);
-            let is_refused = self.without(&fewest).is_none_or(|config| self.refused_in(&config).next().is_some());
-            if is_refused {
-                fewest.insert(key.clone());
+    /// Puts policies back whose absence is not necessary. Those of one producer come back together, and last: one by one,
+    /// each could make the proxy reject another version.
+    fn fewest(&self, mut fewest: BTreeSet<Key>) -> BTreeSet<Key> {
+        let mut groups: BTreeMap<_, BTreeSet<Key>> = BTreeMap::new();
+        for (index, key) in fewest.iter().enumerate() {
+            let producer = self.producers.get(key);
+            groups.entry((producer.is_some(), *producer.unwrap_or(&index))).or_default().insert(key.clone());
+        }
+        for group in groups.values().filter(|_| groups.len() > 1) {
+            let fewer = &fewest - group;
+            if self.without(&fewer).is_some_and(|config| self.refused_in(&config).next().is_none()) {
+                fewest = fewer;
             }
         }
         fewest

@@ -4,6 +4,7 @@ use model::{Kind, registry};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::nack_cause::{self, RejectedName};
 use crate::proxy_config::ResourceType;
 use crate::session::RevisionRange;
 use crate::test_mesh::{MESH, World, dataplane, resource, service};
@@ -132,4 +133,55 @@ fn what_may_keep_somebody_out_is_never_left_out() {
     ] {
         assert_eq!(may_be_left_out(&resource(&document)), expected, "{document}");
     }
+}
+
+fn of_producer(namespace: &str, mut policy: Value) -> Value {
+    policy["labels"] = json!({"kuma.io/policy-role": "producer", "k8s.kuma.io/namespace": namespace});
+    policy["spec"]["to"][0]["targetRef"] = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "pay"}});
+    policy
+}
+
+/// What is left out after each NACK of a proxy that rejects the cluster of `pay` while it has a policy called `bad…`.
+fn steps(policies: &[Value], changed: Option<&[Key]>) -> Vec<Vec<String>> {
+    let mut pay = service("pay", "pay", "241.0.0.2");
+    pay["labels"][model::labels::NAMESPACE] = json!("shop");
+    let (world, inputs) = world(&[policies, &[pay, of_producer("other", timeout("other", "1s"))]].concat());
+    let (ty, name) = (ResourceType::Cluster, "kri_msvc_m_east_shop_pay_http");
+    let bad: BTreeSet<_> =
+        policies.iter().map(|p| resource(p).key.clone()).filter(|key| key.name.starts_with("bad")).collect();
+    let (mut exclusions, mut steps) = (ExcludedPolicies::default(), Vec::new());
+    let mut config = made(&mut exclusions, &world, &inputs);
+    while !bad.is_subset(exclusions.excluded()) && steps.len() < 5 {
+        let rejection =
+            Rejection { name: name.into(), version: config.get(ty, name).unwrap().version, ..refusal(&config) };
+        let view = world.view.without(exclusions.excluded());
+        exclusions.refused(&rejection, &nack_cause::causes(&view, &inputs, RejectedName { ty, name }, changed).into());
+        config = made(&mut exclusions, &world, &inputs);
+        steps.push(excluded(&exclusions).into_iter().map(str::to_owned).collect());
+    }
+    assert!(exclusions.reasons()[0].causes.iter().eq(&bad));
+    steps
+}
+
+#[test]
+fn a_producer_does_not_have_the_policies_of_others_left_out() {
+    let names: Vec<_> = (10..50).map(|n| format!("bad-{n}")).collect();
+    for variants in [1, names.len()] {
+        let bad = names
+            .iter()
+            .enumerate()
+            .map(|(n, name)| of_producer("shop", timeout(name, &format!("{}s", 10 + n % variants))));
+        let policies: Vec<_> = bad.chain([breaker("operator", 7)]).collect();
+        for changed in [None, Some(causes(registry::MESH_CIRCUIT_BREAKER, "operator"))] {
+            assert_eq!(steps(&policies, changed.as_deref()), [names.as_slice()]);
+        }
+    }
+}
+
+#[test]
+fn policies_of_a_producer_that_are_not_the_cause_stay_or_come_back() {
+    let (good, bad) = (of_producer("shop", timeout("good", "3s")), breaker("bad", 7));
+    let changed = causes(registry::MESH_CIRCUIT_BREAKER, "bad");
+    assert_eq!(steps(&[good.clone(), bad.clone()], Some(&changed)), [["good"], ["bad"]]);
+    assert_eq!(steps(&[good, of_producer("shop", bad)], Some(&changed)), [["bad"]]);
 }

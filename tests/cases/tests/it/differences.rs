@@ -83,10 +83,21 @@ fn edit(value: &mut Value) {
         without_loop(value);
     } else if has("filterChains") {
         open_listener(value);
+    } else if has("Source") && has("Destination") {
+        escaped_operators(value);
     } else if value["tableSize"] == "27" {
         value["tableSize"] = json!("29");
     }
     each_child(value, edit);
+}
+
+/// `%%KUMA_SOURCE_SERVICE%%` is literal text. Kuma makes `%test-server%` of it, which Envoy refuses.
+fn escaped_operators(format: &mut Value) {
+    for (field, text) in [("Source", "%%KUMA_SOURCE_SERVICE%%"), ("Destination", "%%KUMA_DESTINATION_SERVICE%%")] {
+        if format[field] == "%test-server%" || format[field] == "%demo-client%" {
+            format[field] = json!(text);
+        }
+    }
 }
 
 /// A passthrough listener for all ports closes connections to its own.

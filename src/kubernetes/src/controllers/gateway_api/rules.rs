@@ -118,7 +118,7 @@ fn header_changes(own: &Map<String, Value>) -> Value {
 /// namespaces, so operators that read more than their calls are literal text, as is a percent sign that begins none.
 fn header_value(value: &str) -> String {
     let is_literal = format::check(value).is_err() || format::operator_beyond_call(value).is_some();
-    if is_literal { value.replace('%', "%%") } else { value.to_owned() }
+    if is_literal { format::literal(value) } else { value.to_owned() }
 }
 
 /// The fields of redirects and rewrites are called the same on both sides.

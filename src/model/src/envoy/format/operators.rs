@@ -192,7 +192,9 @@ impl Usage {
             "GRPC_STATUS" => Self::new(false, |p| matches!(p, "" | "NUMBER" | "CAMEL_STRING" | "SNAKE_STRING"), FORM),
             "REQUESTED_SERVER_NAME" => Self::new(false, is_server_name, FORM),
             "COMMON_DURATION" => Self::new(false, is_duration, FORM),
-            _ if OPTIONAL.contains(&operator) => Self::new(false, |_| true, FORM),
+            _ if OPTIONAL.contains(&operator) => {
+                Self::new(false, is_one_line, "its parameter must not make a new line (%n)")
+            }
             _ if PLAIN.contains(&operator) => Self::new(false, str::is_empty, "it takes no parameter"),
             _ => return None,
         })
@@ -212,9 +214,15 @@ pub(super) fn check(operator: &str, parameter: &str, has_length: bool) -> Result
     Err(FormatError::Parameter { operator: operator.to_owned(), why })
 }
 
+/// In a time format, `%n` is a new line, also with flags and a width.
+fn is_one_line(parameter: &str) -> bool {
+    let is_modifier = |c: char| c.is_ascii_digit() || "-_^#EO".contains(c);
+    !parameter.split('%').skip(1).any(|rest| rest.trim_start_matches(is_modifier).starts_with('n'))
+}
+
 fn is_header(parameter: &str) -> bool {
     let is_name = |name: &str| {
-        let name = name.strip_prefix(':').unwrap_or(name);
+        let name = name.strip_prefix(':').filter(|rest| !rest.is_empty()).unwrap_or(name);
         name.bytes().all(|b| b.is_ascii_graphic() && !br#""(),/:;<=>@[\]{}"#.contains(&b))
     };
     !parameter.is_empty() && parameter.split('?').count() <= 2 && parameter.split('?').all(is_name)

@@ -211,8 +211,7 @@ fn check_body(faults: &mut Violations, body: &Value) {
 
 /// A text in which Envoy replaces command operators, and the control plane those of Kuma before.
 fn check_text(faults: &mut Violations, path: &str, text: &str) {
-    let text = super::KUMA_OPERATORS.iter().fold(text.to_owned(), |text, operator| text.replace(operator, ""));
-    if let Err(why) = format::check(&text) {
+    if let Err(why) = format::substitute(text, |operator| super::KUMA_OPERATORS.contains(&operator).then_some("")) {
         faults.add(path, why.to_string());
     }
 }

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use model::envoy::format::{literal, substitute};
+
 use crate::policies::ProxyTraits;
 
 const TCP: &str = "[%START_TIME%] %RESPONSE_FLAGS% %KUMA_MESH% %KUMA_SOURCE_ADDRESS_WITHOUT_PORT%(%KUMA_SOURCE_SERVICE%)->%UPSTREAM_HOST%(%KUMA_DESTINATION_SERVICE%) took %DURATION%ms, sent %BYTES_SENT% bytes, received: %BYTES_RECEIVED% bytes";
@@ -57,9 +59,10 @@ impl Operators {
         Self { values, is_http }
     }
 
-    /// Replaces Kuma's operators in a text.
+    /// Replaces Kuma's operators in a text. One that Envoy would refuse is logged as it is: an OpenTelemetry logger that
+    /// is refused can crash Envoy.
     pub(super) fn replace(&self, text: &str) -> String {
-        self.values.iter().fold(text.to_owned(), |text, (operator, value)| text.replace(operator, value))
+        substitute(text, |operator| self.find(operator)).unwrap_or_else(|_| literal(text))
     }
 
     /// The default format.
@@ -68,6 +71,10 @@ impl Operators {
     }
 
     pub(super) fn value(&self, operator: &str) -> &str {
-        self.values.iter().find(|(name, _)| *name == operator).map(|(_, value)| value.as_str()).unwrap_or_default()
+        self.find(operator).unwrap_or_default()
+    }
+
+    fn find(&self, operator: &str) -> Option<&str> {
+        self.values.iter().find(|(name, _)| *name == operator).map(|(_, value)| value.as_str())
     }
 }

@@ -171,9 +171,10 @@ fn any_of(json: &Json, operators: &Operators) -> Option<AnyValue> {
     let number = |json: &Json| json.as_i64().or_else(|| json.as_str()?.parse().ok());
     let value = match kind.as_str() {
         "stringValue" => any_value::Value::StringValue(operators.replace(inner.as_str()?)),
-        "boolValue" => any_value::Value::BoolValue(inner.as_bool()?),
-        "intValue" => any_value::Value::IntValue(number(inner)?),
-        "doubleValue" => any_value::Value::DoubleValue(inner.as_f64()?),
+        // Envoy takes only texts and lists.
+        "boolValue" => any_value::Value::StringValue(inner.as_bool()?.to_string()),
+        "intValue" => any_value::Value::StringValue(number(inner)?.to_string()),
+        "doubleValue" => any_value::Value::StringValue(inner.as_f64()?.to_string()),
         "arrayValue" => {
             let values = inner.get("values").and_then(Json::as_array)?.iter().map(|json| any_of(json, operators));
             any_value::Value::ArrayValue(ArrayValue { values: values.collect::<Option<_>>()? })
