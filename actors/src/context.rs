@@ -156,3 +156,15 @@ impl std::fmt::Debug for SharedContext {
         f.debug_struct("SharedContext").finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_cost_once_for_each_inbound() {
+        let labels = |len| Labels::from([("a".to_owned(), "x".repeat(len))]);
+        assert!(endpoints_cost(&labels(300), 4) < CHANGE_COST);
+        assert_eq!(endpoints_cost(&labels(2000), 10).as_secs(), 1, "20 KB");
+    }
+}

@@ -149,3 +149,19 @@ pub(crate) async fn subscribe(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::flow::Direction;
+    use crate::link::Sender;
+
+    #[tokio::test]
+    async fn a_long_nonce_ends_the_stream() {
+        let inbox = Inbox::new(std::sync::Arc::new(store::MemoryStore::new()), Sender::Zone { name: "east".into() });
+        let long = DeltaDiscoveryResponse { nonce: "1".repeat(NONCE_LEN_MAX + 1), ..Default::default() };
+        let (subscriber, own) = (Subscriber::new("east", Direction::ToGlobal), NodeMetadata::default());
+        let end = subscribe(inbox, subscriber, &own, futures::stream::iter([Ok(long)]), |_| Ok(()), drop).await;
+        assert!(matches!(end, StreamEnd::LongNonce));
+    }
+}

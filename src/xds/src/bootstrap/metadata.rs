@@ -381,4 +381,13 @@ mod tests {
         let on = metadata.effective_transparent_proxy(TransparentProxyConfig::default());
         assert!(on.enabled("10.0.0.1") && !on.redirect.dns.enabled);
     }
+
+    #[test]
+    fn long_paths_are_refused() {
+        let sockets = ["dataplane.admin.socketPath", "spireAgent.socketPath"];
+        for field in ["workdir", "metricsCertPath", "metricsKeyPath", "systemCaPath"].into_iter().chain(sockets) {
+            let is_taken = |len| ProxyMetadata::parse(&json!({field: "/".repeat(len)})).is_ok();
+            assert_eq!([4096, 4097].map(is_taken), [true, false], "{field}");
+        }
+    }
 }
