@@ -112,8 +112,8 @@ pub(crate) fn load(
 fn generated(state: &State, identity: &Resource) -> Result<CertificatePair, MeshCaError> {
     let [certificate, key] = authority_secrets(identity);
     let take = |secret: &Resource, takes: Material| {
-        let bytes = secret.spec::<Secret>().map(Secret::bytes).unwrap_or_default();
-        takes.take(bytes).ok_or_else(|| MeshCaError::Content { secret: secret.key.name.to_string(), takes })
+        let taken = secret.spec::<Secret>().and_then(|secret| secret.material(takes));
+        taken.map(str::to_owned).ok_or_else(|| MeshCaError::Content { secret: secret.key.name.to_string(), takes })
     };
     match (state.get(&certificate), state.get(&key)) {
         (Some(certificate), Some(key)) => Ok(CertificatePair {
@@ -135,8 +135,10 @@ fn read_source(state: &State, mesh: &str, field: &SourceField<'_>, local: &Local
             let name = source.secret_ref.as_ref().map_or("", |r| r.name.as_str());
             let secret = state.get(&Key::new(SECRET, mesh, name));
             let secret = secret.filter(|secret| !is_own_secret(secret, state.in_mesh(MESH_IDENTITY, mesh)));
-            let bytes = secret.and_then(|secret| Some(secret.spec::<Secret>()?.bytes().to_vec()));
-            (bytes, format!("secret {name} not found, or it does not hold {holds}"))
+            let taken = secret.and_then(|secret| secret.spec::<Secret>()?.material(field.takes));
+            return taken
+                .map(str::to_owned)
+                .ok_or_else(|| format!("secret {name} not found, or it does not hold {holds}"));
         }
         DataSourceType::File if !local.reads_files() => {
             (None, "files are not read, because general.dataSourceFolder names no folder".to_owned())

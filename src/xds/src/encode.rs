@@ -9,7 +9,7 @@ use std::sync::Arc;
 use prost::{Message, Name};
 
 pub use canonical::canonicalize;
-pub use template::Template;
+pub use template::{OwnFields, Template};
 
 use crate::proxy_config::{ContentHash, EncodedResource, ResourceType};
 

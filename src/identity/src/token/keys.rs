@@ -162,7 +162,7 @@ pub fn latest_signing_key<'a>(
 /// The data of a `Secret` or `GlobalSecret`; `None` if it is invalid.
 pub fn secret_data(secret: &Resource) -> Option<Vec<u8>> {
     if let Some(typed) = secret.spec::<Secret>() {
-        return typed.data.as_ref().map(|data| data.0.clone());
+        return typed.data.is_some().then(|| typed.bytes().to_vec());
     }
     let spec: Value = serde_json::from_str(secret.spec.json()).ok()?;
     STANDARD.decode(spec.get("data")?.as_str()?).ok()

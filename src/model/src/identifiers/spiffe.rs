@@ -1,8 +1,10 @@
 //! SPIFFE IDs: their syntax, the templates by which a MeshIdentity makes them, and which
 //! MeshIdentity a Dataplane belongs to.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::LazyLock;
 
 use crate::meta::Labels;
 use crate::templates::go_template::{Data, GoTemplate, ParseError, RenderError};
@@ -129,6 +131,15 @@ pub enum SpiffeTemplateError {
     },
 }
 
+/// Parses a template. The default ones are parsed only once: they are rendered for each instance of a changed service.
+fn parsed(text: &str) -> Result<Cow<'static, GoTemplate>, ParseError> {
+    static DEFAULTS: LazyLock<BTreeMap<&str, GoTemplate>> = LazyLock::new(|| {
+        let texts = [DEFAULT_TRUST_DOMAIN, DEFAULT_PATH_KUBERNETES, DEFAULT_PATH_UNIVERSAL];
+        texts.into_iter().filter_map(|text| Some((text, GoTemplate::parse(text).ok()?))).collect()
+    });
+    DEFAULTS.get(text).map_or_else(|| GoTemplate::parse(text).map(Cow::Owned), |known| Ok(Cow::Borrowed(known)))
+}
+
 /// The trust domain of a MeshIdentity: its template (`None`: the default) rendered for its mesh and
 /// labels. Its zone is its label, or the local zone.
 ///
@@ -142,7 +153,7 @@ pub fn trust_domain(
 ) -> Result<String, SpiffeTemplateError> {
     let zone = labels.get(ZONE_LABEL).map_or(local_zone, String::as_str);
     let fields = BTreeMap::from([("Mesh", mesh.to_owned()), ("Zone", zone.to_owned())]);
-    let template = GoTemplate::parse(template.unwrap_or(DEFAULT_TRUST_DOMAIN))?;
+    let template = parsed(template.unwrap_or(DEFAULT_TRUST_DOMAIN))?;
     Ok(template.render(&Data { fields: &fields, label: &|key| labels.get(key).cloned() })?)
 }
 
@@ -160,8 +171,8 @@ pub fn spiffe_id(trust_domain: &str, path: &str, labels: &Labels) -> Result<Spif
         ("ServiceAccount", field(SERVICE_ACCOUNT_LABEL)),
         ("Workload", field(WORKLOAD_LABEL)),
     ]);
-    let template = GoTemplate::parse(&format!("spiffe://{{{{ .TrustDomain }}}}{path}"))?;
-    let id = template.render(&Data { fields: &fields, label: &label })?;
+    let path = parsed(path)?.render(&Data { fields: &fields, label: &label })?;
+    let id = ["spiffe://", trust_domain, &path].concat();
     SpiffeId::parse(&id).map_err(|why| SpiffeTemplateError::Invalid { id, why })
 }
 

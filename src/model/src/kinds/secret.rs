@@ -1,10 +1,13 @@
 //! Secret and GlobalSecret: bytes that only administrators read.
 
+use std::sync::OnceLock;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, Deserialize, Deserializer};
 use serde::{Serialize, Serializer};
 
+use super::references::Material;
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
@@ -18,18 +21,44 @@ pub struct Secret {
 }
 
 /// The bytes of a secret: standard base64 in JSON, and never printed.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct SecretBytes(pub Vec<u8>);
+#[derive(Clone, Default, Eq)]
+pub struct SecretBytes {
+    bytes: Vec<u8>,
+    certificates: OnceLock<Option<String>>,
+    private_key: OnceLock<Option<String>>,
+}
+
+impl From<Vec<u8>> for SecretBytes {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self { bytes, ..Self::default() }
+    }
+}
+
+impl PartialEq for SecretBytes {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes == other.bytes
+    }
+}
 
 impl Secret {
     /// A secret with this value.
     pub fn new(data: impl Into<Vec<u8>>) -> Self {
-        Self { data: Some(SecretBytes(data.into())) }
+        Self { data: Some(SecretBytes::from(data.into())) }
     }
 
     /// The value; empty when there is none.
     pub fn bytes(&self) -> &[u8] {
-        self.data.as_ref().map_or(&[], |data| &data.0)
+        self.data.as_ref().map_or(&[], |data| &data.bytes)
+    }
+
+    /// What [`Material::take`] finds in the value. It is parsed once, not for each proxy.
+    pub fn material(&self, takes: Material) -> Option<&str> {
+        let data = self.data.as_ref()?;
+        let known = match takes {
+            Material::Certificates => &data.certificates,
+            Material::PrivateKey => &data.private_key,
+        };
+        known.get_or_init(|| takes.take(&data.bytes)).as_deref()
     }
 }
 
@@ -41,13 +70,13 @@ impl std::fmt::Debug for Secret {
 
 impl std::fmt::Debug for SecretBytes {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "SecretBytes({} bytes)", self.0.len())
+        write!(f, "SecretBytes({} bytes)", self.bytes.len())
     }
 }
 
 impl Serialize for SecretBytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&STANDARD.encode(&self.0))
+        serializer.serialize_str(&STANDARD.encode(&self.bytes))
     }
 }
 
@@ -55,7 +84,7 @@ impl<'de> Deserialize<'de> for SecretBytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         // The message must not repeat what may be half of a secret.
-        STANDARD.decode(text).map(Self).map_err(|_| de::Error::custom("data is not valid base64"))
+        STANDARD.decode(text).map(Self::from).map_err(|_| de::Error::custom("data is not valid base64"))
     }
 }
 

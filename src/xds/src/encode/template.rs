@@ -17,6 +17,16 @@ pub struct Template {
     body: Vec<u8>,
 }
 
+/// The encoded fields that one proxy adds to a [`Template`].
+#[derive(Clone, Debug)]
+pub struct OwnFields(Box<[u8]>);
+
+impl OwnFields {
+    pub fn new<T: Message + Name>(own: &T) -> Self {
+        Self(canonical(own).into())
+    }
+}
+
 impl Template {
     /// Encodes the common fields of a resource.
     pub fn new<T: Message + Name>(ty: ResourceType, name: &str, common: &T) -> Self {
@@ -30,8 +40,8 @@ impl Template {
     /// The resource with these additional fields. The bytes are the same as if the whole resource had
     /// been encoded at once: fields are ordered by number, and `own` must not repeat a field of the
     /// template.
-    pub fn with<T: Message + Name>(&self, own: &T) -> EncodedResource {
-        let body = in_order(&self.body, &canonical(own));
+    pub fn with(&self, own: &OwnFields) -> EncodedResource {
+        let body = in_order(&self.body, &own.0);
         EncodedResource {
             ty: self.ty,
             name: Arc::clone(&self.name),
@@ -106,7 +116,7 @@ mod tests {
                 ..Listener::default()
             };
             let whole = Listener { address: own.address.clone(), metadata: own.metadata.clone(), ..common.clone() };
-            let filled = Template::new(ResourceType::Listener, &name, &common).with(&own);
+            let filled = Template::new(ResourceType::Listener, &name, &common).with(&OwnFields::new(&own));
             prop_assert_eq!(filled, encode(ResourceType::Listener, &name, &whole));
         }
     }

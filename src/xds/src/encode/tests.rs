@@ -15,7 +15,7 @@ fn encoded() -> String {
         address: format!("10.0.0.{n}"),
         port: 80,
         weight: 1,
-        tags: (0..8).map(|i| (format!("tag-{i}"), format!("value-{n}"))).collect(),
+        tags: std::sync::Arc::new((0..8).map(|i| (format!("tag-{i}"), format!("value-{n}"))).collect()),
         locality: None,
     };
     let endpoints: Vec<_> = (1..5).map(endpoint).collect();

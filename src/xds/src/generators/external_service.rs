@@ -66,7 +66,7 @@ fn endpoints(spec: &MeshExternalService, labels: &Labels) -> Vec<Endpoint> {
             address: endpoint.address.clone(),
             port: u16::try_from(endpoint.port).ok()?,
             weight: 1,
-            tags: labels.clone(),
+            tags: labels.clone().into(),
             locality: Some(Locality { zone: String::new(), sub_zone: format!("priority-{priority}"), priority }),
         })
     };

@@ -68,10 +68,10 @@ pub fn generate(inbounds: &[InboundListener], traits: &InboundTraits<'_>) -> Res
 }
 
 /// The fields of an inbound listener that differ between proxies.
-pub fn own_of_listener(name: &str, inbound: &InboundListener, traits: &InboundTraits<'_>) -> Listener {
+pub fn own_of_listener(name: &str, inbound: &InboundListener, labels: &model::Labels) -> Listener {
     Listener {
         address: Some(socket_address(&inbound.address, inbound.port)),
-        metadata: Some(tags(traits, name)),
+        metadata: Some(tags(labels, name)),
         ..Default::default()
     }
 }
@@ -93,8 +93,8 @@ pub fn common_of_cluster(cluster: Cluster) -> Cluster {
     Cluster { load_assignment: None, ..cluster }
 }
 
-fn tags(traits: &InboundTraits<'_>, name: &str) -> Metadata {
-    if traits.labels.is_empty() { name_metadata(name) } else { tags_metadata(traits.labels) }
+fn tags(labels: &model::Labels, name: &str) -> Metadata {
+    if labels.is_empty() { name_metadata(name) } else { tags_metadata(labels) }
 }
 
 fn cluster(inbound: &InboundListener, transparent: bool) -> ClusterResource {
@@ -121,7 +121,7 @@ fn listener(inbound: &InboundListener, traits: &InboundTraits<'_>) -> ListenerRe
         traffic_direction: TrafficDirection::Inbound.into(),
         enable_reuse_port: Some(BoolValue { value: traits.reuse_port }),
         bind_to_port: traits.transparent.then_some(BoolValue { value: false }),
-        metadata: Some(tags(traits, &name)),
+        metadata: Some(tags(traits.labels, &name)),
         stat_prefix: name.clone(),
         name,
         ..Default::default()

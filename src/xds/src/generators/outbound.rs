@@ -61,7 +61,7 @@ pub struct Endpoint {
     /// Its load balancing weight.
     pub weight: u32,
     /// Its tags, for load balancing.
-    pub tags: BTreeMap<String, String>,
+    pub tags: Arc<BTreeMap<String, String>>,
     /// Its location, if known.
     pub locality: Option<Locality>,
 }

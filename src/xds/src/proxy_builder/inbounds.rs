@@ -8,12 +8,13 @@ use super::assemble::EncodedPart;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
 use crate::bootstrap::Feature;
-use crate::encode::Template;
+use crate::encode::{OwnFields, Template};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::names;
 use crate::policies::Part;
-use crate::proxy_config::{EncodedResource, PolicyFault, ResourceType};
+use crate::proxy_config::{PolicyFault, ResourceType};
 use crate::resource_set::ResourceSet;
+use crate::view::InboundFields;
 
 /// Templates of inbounds, with policies applied.
 #[derive(Debug)]
@@ -45,26 +46,25 @@ impl ProxyContext<'_> {
             return self.finished(Part::Inbounds, self.inbound_resources(), Vec::new());
         };
         let class = self.view.cache.inbounds(key, || self.make_inbound_templates());
-        let traits = self.inbound_traits();
-        let count = |resource: EncodedResource| {
+        let own = self.entry.inbound_fields.get_or_init(|| self.inbound_fields());
+        let filled = |common: &Template, of: fn(&InboundFields) -> &OwnFields| {
+            // If two inbounds have the same section, the later one wins.
+            let resource = common.with(of(own.iter().rfind(|own| *own.name == **common.name())?));
             self.view.cache.count(Count::Encoded(resource.ty));
-            Arc::new(resource)
+            Some(Arc::new(resource))
         };
-        let listeners = class.listeners.iter().filter_map(|common| {
-            let inbound = self.inbound_named(common.name())?;
-            Some(count(common.with(&inbound::own_of_listener(common.name(), inbound, &traits))))
-        });
-        let clusters = class.clusters.iter().filter_map(|common| {
-            let inbound = self.inbound_named(common.name())?;
-            Some(count(common.with(&inbound::own_of_cluster(common.name(), inbound))))
-        });
-        let resources = listeners.chain(clusters).collect();
-        EncodedPart::new(resources, class.faults.clone())
+        let listeners = class.listeners.iter().filter_map(|common| filled(common, |own| &own.listener));
+        let clusters = class.clusters.iter().filter_map(|common| filled(common, |own| &own.cluster));
+        EncodedPart::new(listeners.chain(clusters).collect(), class.faults.clone())
     }
 
-    /// If two inbounds have the same section, the later one wins.
-    fn inbound_named(&self, name: &str) -> Option<&InboundListener> {
-        self.inbounds.iter().rev().find(|inbound| names::inbound(&inbound.section) == name)
+    fn inbound_fields(&self) -> Box<[InboundFields]> {
+        let fields = self.inbounds.iter().map(|inbound| {
+            let name = names::inbound(&inbound.section);
+            let listener = OwnFields::new(&inbound::own_of_listener(&name, inbound, &self.entry.resource.meta.labels));
+            InboundFields { listener, cluster: OwnFields::new(&inbound::own_of_cluster(&name, inbound)), name }
+        });
+        fields.collect()
     }
 
     fn make_inbound_templates(&self) -> InboundTemplates {

@@ -13,8 +13,8 @@ use crate::proxy_config::digest::InputsHasher;
 impl ProxyContext<'_> {
     /// The rules of all policies that edit a part, each with what the policy reads.
     fn editors(&self, part: Part) -> impl Iterator<Item = (&Rules, &'static [Reads])> {
-        POLICIES.iter().filter_map(move |policy| {
-            let rules = self.rules.get(&policy.kind)?;
+        self.rules.iter().filter_map(move |(kind, rules)| {
+            let policy = POLICIES.iter().find(|policy| policy.kind == *kind)?;
             Some((rules, policy.reads(part, rules)?))
         })
     }

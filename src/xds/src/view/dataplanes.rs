@@ -1,6 +1,6 @@
 //! The dataplanes of a mesh, with indexes.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::{Dataplane, ListenerType};
@@ -14,6 +14,9 @@ use policy::{Policy, PolicyRole, ProxySubject};
 use super::label_index::{LabelIndex, SelectorIndex};
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
+use crate::encode::OwnFields;
+use crate::generators::outbound::Endpoint;
+use crate::proxy_config::digest::InputsHash;
 
 /// Label with the display name of a resource.
 const DISPLAY_NAME: &str = "kuma.io/display-name";
@@ -32,6 +35,20 @@ pub struct DataplaneEntry {
     pub labels: Labels,
     /// The destinations that it can call.
     pub reach: ReachableBackends,
+    /// Each inbound as an endpoint with its hash, once a service needs it. Changes of other instances do not repeat that work.
+    pub(super) endpoints: Box<[OnceLock<Option<HashedEndpoint>>]>,
+    /// Encoded when its proxy connects, and not again for each change of a policy.
+    pub(crate) inbound_fields: OnceLock<Box<[InboundFields]>>,
+}
+
+pub(super) type HashedEndpoint = (Endpoint, InputsHash);
+
+/// What the listener and the cluster of an inbound have of their Dataplane: addresses and tags.
+#[derive(Clone, Debug)]
+pub(crate) struct InboundFields {
+    pub(crate) name: String,
+    pub(crate) listener: OwnFields,
+    pub(crate) cluster: OwnFields,
 }
 
 impl DataplaneEntry {
@@ -45,7 +62,16 @@ impl DataplaneEntry {
         let subject = Arc::new(subject.trusting_producers(settings.trusts_producers));
         let labels = labels_of(resource);
         let reach = ReachableBackends::of(&spec, &labels);
-        Ok(Self { resource: Arc::clone(resource), spec, subject, labels, reach })
+        let endpoints = spec.inbounds().iter().map(|_| OnceLock::new()).collect();
+        Ok(Self {
+            resource: Arc::clone(resource),
+            spec,
+            subject,
+            labels,
+            reach,
+            endpoints,
+            inbound_fields: OnceLock::new(),
+        })
     }
 
     pub fn name(&self) -> &Arc<str> {

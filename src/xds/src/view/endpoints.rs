@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::kinds::data_source::{DataSourceType, SecureDataSource};
+use model::kinds::dataplane::Inbound;
 use model::kinds::mesh_external_service::MeshExternalService;
 use model::kinds::mesh_service::MeshServiceSelector;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
@@ -13,6 +14,7 @@ use model::kinds::references::Material;
 use model::{Kri, Labels};
 
 use super::MeshView;
+use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality};
 use crate::proxy_config::digest::{InputsHash, digest};
@@ -40,8 +42,24 @@ pub struct EndpointSet {
 
 impl EndpointSet {
     fn new(endpoints: Vec<Endpoint>) -> Arc<Self> {
-        Arc::new(Self { hash: digest(&endpoints), endpoints })
+        Arc::new(Self { hash: digest(endpoints.iter().map(digest).collect::<Vec<_>>()), endpoints })
     }
+}
+
+/// `None` if the inbound has no IP address.
+fn endpoint_of(entry: &DataplaneEntry, inbound: &Inbound) -> Option<HashedEndpoint> {
+    let address = entry.spec.networking.as_ref()?.inbound_address(inbound);
+    address.parse::<IpAddr>().ok()?;
+    let port = u16::try_from(inbound.port).ok()?;
+    let mut tags = entry.resource.meta.labels.clone();
+    if !inbound.protocol.is_empty() {
+        tags.insert(PROTOCOL.to_owned(), inbound.parsed_protocol().as_str().to_owned());
+    }
+    let zone = entry.labels.get(ZONE).filter(|zone| !zone.is_empty());
+    let locality = zone.map(|zone| Locality { zone: zone.clone(), ..Locality::default() });
+    let endpoint = Endpoint { address: address.to_owned(), port, weight: 1, tags: Arc::new(tags), locality };
+    let hash = digest(&endpoint);
+    Some((endpoint, hash))
 }
 
 fn client_hash(port: &DestinationPort) -> InputsHash {
@@ -83,7 +101,7 @@ impl MeshView {
             let (spiffe_ids, endpoints, local) = match &destination.details {
                 Details::Service { selector, tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
-                    let endpoints = EndpointSet::new(self.local_endpoints(selector, port));
+                    let endpoints = self.local_endpoints(selector, port);
                     (ids, Arc::clone(&endpoints), endpoints)
                 }
                 Details::Service { spiffe_ids, .. } => {
@@ -106,31 +124,20 @@ impl MeshView {
     }
 
     /// Ready inbounds of the dataplanes that a service selects.
-    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port) -> Vec<Endpoint> {
-        let Some(target) = &port.target else { return Vec::new() };
-        let mut endpoints = Vec::new();
-        for entry in self.selected_dataplanes(selector) {
-            let Some(networking) = &entry.spec.networking else { continue };
-            let inbounds = networking.inbound.iter().filter(|i| i.is_ready() && i.is_target_port(target));
-            for inbound in inbounds.take(INBOUNDS_OF_PORT_MAX) {
-                let address = networking.inbound_address(inbound);
-                let Ok(port) = u16::try_from(inbound.port) else { continue };
-                if address.parse::<IpAddr>().is_err() {
-                    continue;
-                }
-                let mut tags: BTreeMap<_, _> = entry.resource.meta.labels.clone();
-                if !inbound.protocol.is_empty() {
-                    tags.insert(PROTOCOL.to_owned(), inbound.parsed_protocol().as_str().to_owned());
-                }
-                let zone = entry.labels.get(ZONE).filter(|zone| !zone.is_empty());
-                let locality = zone.map(|zone| Locality { zone: zone.clone(), ..Locality::default() });
-                endpoints.push(Endpoint { address: address.to_owned(), port, weight: 1, tags, locality });
-            }
-        }
-        endpoints
+    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port) -> Arc<EndpointSet> {
+        let Some(target) = &port.target else { return EndpointSet::new(Vec::new()) };
+        let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
+            let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints);
+            let ready = inbounds.filter(|(inbound, _)| inbound.is_ready() && inbound.is_target_port(target));
+            ready
+                .take(INBOUNDS_OF_PORT_MAX)
+                .filter_map(|(inbound, known)| known.get_or_init(|| endpoint_of(entry, inbound)).clone())
+        });
+        let (endpoints, hashes): (Vec<_>, Vec<_>) = found.unzip();
+        Arc::new(EndpointSet { endpoints, hash: digest(hashes) })
     }
 
-    pub(super) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<super::DataplaneEntry>> {
+    pub(super) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {
         if let Some(reference) = selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
             return self.dataplanes.get(&reference.name).into_iter().collect();
         }
@@ -147,6 +154,7 @@ impl MeshView {
         }
         let service = destination.labels.get(SERVICE).map_or(&*destination.key.name, String::as_str);
         let tags = BTreeMap::from([(SERVICE.to_owned(), service.to_owned()), (ZONE.to_owned(), zone.to_string())]);
+        let tags = Arc::new(tags);
         let addresses: BTreeSet<(&str, u16)> = self
             .zone_addresses
             .get(zone)
@@ -163,7 +171,7 @@ impl MeshView {
             address: address.to_owned(),
             port,
             weight: 1,
-            tags: tags.clone(),
+            tags: Arc::clone(&tags),
             locality: Some(Locality { zone: zone.to_string(), priority: 1, ..Locality::default() }),
         };
         addresses.into_iter().take(ZONE_ADDRESSES_MAX).map(endpoint).collect()
@@ -180,7 +188,7 @@ impl MeshView {
             address: egress.address.clone(),
             port: egress.port,
             weight: 1,
-            tags: self.resources.get(&destination.key).map(|r| r.meta.labels.clone()).unwrap_or_default(),
+            tags: self.resources.get(&destination.key).map(|r| Arc::new(r.meta.labels.clone())).unwrap_or_default(),
             locality: None,
         };
         reachable.map(endpoint).collect()

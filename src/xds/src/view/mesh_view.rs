@@ -215,7 +215,7 @@ impl MeshView {
         if is_own_secret(secret, self.identities()) {
             return None;
         }
-        takes.take(secret.spec::<Secret>()?.bytes())
+        secret.spec::<Secret>()?.material(takes).map(str::to_owned)
     }
 
     /// Hides the values of Secrets that the configurations of the mesh's proxies may contain.

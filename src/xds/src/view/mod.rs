@@ -24,6 +24,7 @@ mod touched;
 pub(crate) mod vips;
 
 pub use dataplanes::DataplaneEntry;
+pub(crate) use dataplanes::InboundFields;
 pub use destinations::{Destination, Details, Port};
 pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints};
 pub use identities::ZoneEgress;
