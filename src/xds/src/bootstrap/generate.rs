@@ -227,6 +227,10 @@ mod tests {
         assert!(service.get("initialMetadata").is_none());
         assert_eq!(by_file["staticResources"]["clusters"].as_array().unwrap().len(), 1);
         assert!(by_file.get("hdsConfig").is_none());
+        let ipv6 = generated(&BootstrapParams { reloadable_tokens: true, xds_host: "fd00::1".to_owned(), ..params() });
+        let client = &ipv6["dynamicResources"]["adsConfig"]["grpcServices"][0]["googleGrpc"];
+        assert_eq!(client["targetUri"], "[fd00::1]:5678");
+        assert_eq!(client["channelArgs"]["args"]["grpc.min_reconnect_backoff_ms"]["intValue"], "5000");
     }
 
     #[test]

@@ -14,6 +14,9 @@ const ADS_CLUSTER: &str = "system_ads";
 const ACCESS_LOG_CLUSTER: &str = "system_access_log_sink";
 const VALIDATION_SECRET: &str = "cp_validation_ctx";
 const TOKEN_PLUGIN: &str = "envoy.grpc_credentials.file_based_metadata";
+/// Time for TCP and TLS, which gRPC calls its minimum backoff. With its default, a proxy that connects to the Pod of a control
+/// plane that has just ended gets no change for 20 seconds.
+const GRPC_CONNECT_TIMEOUT_MS: u64 = 5000;
 
 /// Whether Envoy reads the token from its file. Then its Google gRPC client is used.
 fn reads_token_file(request: &BootstrapRequest, params: &BootstrapParams) -> bool {
@@ -23,8 +26,10 @@ fn reads_token_file(request: &BootstrapRequest, params: &BootstrapParams) -> boo
 pub(super) fn grpc_service(request: &BootstrapRequest, params: &BootstrapParams) -> Value {
     if reads_token_file(request, params) {
         let number = |value: u64| json!({"intValue": value.to_string()});
+        let host =
+            if params.xds_host.contains(':') { format!("[{}]", params.xds_host) } else { params.xds_host.clone() };
         return json!({"googleGrpc": {
-            "targetUri": format!("{}:{}", params.xds_host, params.xds_port),
+            "targetUri": format!("{host}:{}", params.xds_port),
             "statPrefix": "ads",
             "credentialsFactoryName": TOKEN_PLUGIN,
             "callCredentials": [{"fromPlugin": {"name": TOKEN_PLUGIN, "typedConfig": {
@@ -35,6 +40,7 @@ pub(super) fn grpc_service(request: &BootstrapRequest, params: &BootstrapParams)
             "channelArgs": {"args": {
                 "grpc.keepalive_time_ms": number(10_000),
                 "grpc.keepalive_timeout_ms": number(30_000),
+                "grpc.min_reconnect_backoff_ms": number(params.xds_connect_timeout_ms.max(GRPC_CONNECT_TIMEOUT_MS)),
                 "grpc.http2.max_pings_without_data": number(0),
                 "grpc.max_receive_message_length": number(u64::from(params.xds_grpc_max_receive_message_bytes)),
             }},

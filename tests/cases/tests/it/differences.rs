@@ -49,9 +49,18 @@ pub(crate) fn bootstrap(mut golden: Value) -> Value {
         };
         regexes.into_iter().map(|regex| json!({"tagName": tag["tagName"], "regex": regex})).collect::<Vec<_>>()
     };
+    connect_timeout(&mut golden);
     let tags = &mut golden["statsConfig"]["statsTags"];
     *tags = tags.as_array().into_iter().flatten().flat_map(limited).collect();
     golden
+}
+
+/// Google's gRPC client gives up a connection after 5 seconds instead of 20.
+fn connect_timeout(value: &mut Value) {
+    if let Some(args) = value.pointer_mut("/channelArgs/args") {
+        args["grpc.min_reconnect_backoff_ms"] = json!({"intValue": "5000"});
+    }
+    each_child(value, connect_timeout);
 }
 
 /// The input of a case as it is accepted here: Envoy refuses tables whose size is no prime number.
