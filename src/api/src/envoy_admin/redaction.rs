@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
+use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use xds::Redactor;
 use xds::redact::REDACTED;
@@ -18,15 +18,17 @@ pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde
     if values.iter().map(String::len).sum::<usize>() > HIDDEN_LEN_MAX {
         return Err(serde_json::Error::custom(format_args!("it has more than {HIDDEN_LEN_MAX} bytes of secrets")));
     }
+    if values.len() > HIDDEN_MAX {
+        return Err(serde_json::Error::custom(format_args!("it has more than {HIDDEN_MAX} different secrets")));
+    }
     // The proxy chooses the values. The faster automatons need up to a kilobyte for each of their bytes.
     let search = AhoCorasick::builder()
         .kind(Some(AhoCorasickKind::NoncontiguousNFA))
         .dense_depth(0)
         .prefilter(false)
-        .match_kind(MatchKind::LeftmostLongest)
-        .build(&values)
+        .build(values.iter().map(|value| middle(value.as_bytes())))
         .map_err(serde_json::Error::custom)?;
-    let shown = search.replace_all_bytes(dump, &vec![REDACTED; values.len()]);
+    let shown = mask_strings(dump, |text| search.is_match(text));
     // A value with unusual escapes would not be found by a search for its text.
     if hidden_in(&shown, secrets)?.iter().any(|value| value != REDACTED) {
         return Err(serde_json::Error::custom("a secret in the dump could not be masked"));
@@ -34,8 +36,36 @@ pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde
     Ok(shown)
 }
 
+/// The part of a secret that is searched for. To build an automaton of long values can take quadratic time, and the
+/// beginnings and ends of all certificates are alike.
+fn middle(value: &[u8]) -> &[u8] {
+    const SEARCHED_LEN: usize = 32;
+    let margin = value.len().saturating_sub(SEARCHED_LEN) / 2;
+    &value[margin..value.len() - margin]
+}
+
+/// Replaces whole strings of valid JSON. To replace only the secrets in them would take quadratic time for some values.
+fn mask_strings(json: &[u8], is_secret: impl Fn(&[u8]) -> bool) -> Vec<u8> {
+    let mut is_escaped = false;
+    let parts = json.split(|byte| {
+        let is_quote = *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        is_quote
+    });
+    let mut shown = Vec::with_capacity(json.len() + 1);
+    for (index, part) in parts.enumerate() {
+        let is_string = index % 2 == 1;
+        shown.extend_from_slice(if is_string && is_secret(part) { REDACTED.as_bytes() } else { part });
+        shown.push(b'"');
+    }
+    shown.pop();
+    shown
+}
+
 /// Maximum size of all different secrets in a dump, in bytes: some hundred keys with their certificates.
 const HIDDEN_LEN_MAX: usize = 2 << 20;
+/// Maximum number of different secrets in a dump.
+const HIDDEN_MAX: usize = 1024;
 
 /// No credential is shorter. A mask is never longer than the value that it replaces, so a dump does not grow.
 const CREDENTIAL_LEN_MIN: usize = REDACTED.len();
@@ -157,5 +187,19 @@ mod tests {
         let dump = serde_json::json!({"key": "authorization", "value": "a".repeat(HIDDEN_LEN_MAX + 1)}).to_string();
         let error = redacted(dump.as_bytes(), &Redactor::default()).unwrap_err();
         assert!(error.to_string().contains("bytes of secrets"), "{error}");
+        let header = |n| serde_json::json!({"key": "authorization", "value": format!("credential {n}")});
+        let many = (0..=HIDDEN_MAX).map(header).collect::<serde_json::Value>().to_string();
+        assert!(redacted(many.as_bytes(), &Redactor::default()).is_err());
+    }
+
+    #[test]
+    fn credentials_that_begin_alike_are_masked_in_one_pass() {
+        let dump = |[short, long, text]: [&str; 3]| {
+            let header = |value| serde_json::json!({"key": "authorization", "value": value});
+            serde_json::json!(["quote \" and backslash \\", header(short), header(long), text]).to_string().into_bytes()
+        };
+        let run = "a".repeat(1_000_000);
+        let shown = redacted(&dump([&run[..10], &format!("{run}b"), &run]), &Redactor::default()).unwrap();
+        assert_eq!(shown, dump([REDACTED; 3]));
     }
 }
