@@ -25,7 +25,8 @@ pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
     create(path, OWNER_ONLY)?.write_all(content)
 }
 
-/// Opens an empty file for writing. An existing one keeps the rights of its owner and group; others get at most `mode`.
+/// Opens an empty file for writing. An existing one keeps its rights, unless everybody has more than `mode` allows:
+/// then it is replaced, because somebody may have it open.
 ///
 /// # Errors
 /// Those of [`open`].
@@ -34,9 +35,15 @@ pub fn create(path: &Path, mode: u32) -> io::Result<File> {
     let metadata = file.metadata()?;
     // It may also be a terminal or a pipe.
     if metadata.is_file() {
-        let excess = metadata.mode() & OTHERS_ALL & !mode;
-        if excess != 0 {
-            file.set_permissions(Permissions::from_mode(metadata.mode() & !excess))?;
+        if metadata.mode() & OTHERS_ALL & !mode != 0 {
+            let target = path.canonicalize()?;
+            // A descriptor such as `/dev/stdout` was opened by the caller, who would not see a new file.
+            if path.starts_with("/dev/stdout") || path.starts_with("/dev/fd") {
+                file.set_permissions(Permissions::from_mode(mode))?;
+            } else {
+                std::fs::remove_file(&target)?;
+                return File::options().write(true).create_new(true).mode(mode).open(target);
+            }
         }
         file.set_len(0)?;
     }
@@ -83,6 +90,10 @@ pub fn check(path: &Path) -> io::Result<()> {
             if directory.mode() & OTHERS_WRITE != 0 && ![0, geteuid().as_raw(), directory.uid()].contains(&owner) {
                 return Err(prepared(&entry, owner));
             }
+            if directory.mode() & OTHERS_WRITE != 0 && !metadata.is_dir() && metadata.nlink() > 1 {
+                let text = format!("{} is a hard link that another user may have made; remove it", entry.display());
+                return Err(io::Error::new(ErrorKind::PermissionDenied, text));
+            }
             // The links of `/proc`, to which `/dev/stdout` leads, are made by the kernel, and may name no path.
             if metadata.is_symlink() && !entry.starts_with("/proc") && !entry.starts_with("/dev/fd") {
                 paths.push(entry.with_file_name(entry.read_link()?));
@@ -124,7 +135,9 @@ mod tests {
         for name in ["file", "folder", "link", "dangling", "here"] {
             lchown(at(name), Some(65534), None).unwrap();
         }
-        for name in ["file", "folder/key", "link", "dangling", "own-link", "here/own"] {
+        fs::write(at("linked"), "").unwrap();
+        fs::hard_link(at("linked"), at("hard")).unwrap();
+        for name in ["hard", "file", "folder/key", "link", "dangling", "own-link", "here/own"] {
             assert_eq!(write(&at(name), b"secret").unwrap_err().kind(), ErrorKind::PermissionDenied, "{name}");
         }
         assert!(create_dir(&at("folder/data")).is_err() && create_dir(&at("here/")).is_err());
@@ -138,11 +151,13 @@ mod tests {
         fs::write(at("old"), "a longer text").unwrap();
         fs::set_permissions(at("old"), Permissions::from_mode(0o644)).unwrap();
         symlink("old", at("link")).unwrap();
-        for (name, file, mode) in [("new", "new", 0o600), ("link", "old", 0o640)] {
+        let of_other_user = File::open(at("old")).unwrap();
+        for (name, file) in [("new", "new"), ("link", "old")] {
             write(&at(name), b"secret").unwrap();
             assert_eq!(fs::read(at(file)).unwrap(), b"secret");
-            assert_eq!(at(file).metadata().unwrap().mode() & 0o777, mode);
+            assert_eq!(at(file).metadata().unwrap().mode() & 0o777, OWNER_ONLY);
         }
+        assert_eq!(io::read_to_string(of_other_user).unwrap(), "a longer text");
         let (_reader, writer) = io::pipe().unwrap();
         write(Path::new(&format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&writer))), b"secret").unwrap();
     }

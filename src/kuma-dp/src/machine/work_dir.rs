@@ -60,6 +60,7 @@ impl WorkDir {
         let made = std::fs::DirBuilder::new().recursive(true).mode(MODE).create(configured);
         // Without symbolic links, which somebody could change after the check.
         let path = made
+            .and_then(|()| private_files::check(configured))
             .and_then(|()| configured.canonicalize())
             .map_err(|error| WorkDirError::Io(configured.to_owned(), error))?;
         check(&path, geteuid().as_raw(), getegid().as_raw())?;

@@ -40,7 +40,8 @@ impl ConfigFile {
             file.save()?;
             return Ok(file);
         }
-        let text = std::fs::read_to_string(&path)
+        let text = private_files::check(&path)
+            .and_then(|()| std::fs::read_to_string(&path))
             .with_context(|| format!("Failed to read configuration from file {:?}", path.display().to_string()))?;
         let config = parse(&text)
             .with_context(|| format!("Failed to parse configuration from file {:?}", path.display().to_string()))?;
