@@ -1,6 +1,7 @@
 //! What the CNI plugin does with the network of a Pod that the injector has prepared.
 
 use model::yaml::{self, BadYaml};
+use serde_json::Value;
 use transparent_proxy::{BadTproxySettings, TproxySettings};
 
 use super::decision::SIDECAR;
@@ -29,6 +30,9 @@ pub enum BadPodNetwork {
     /// The user of the sidecar is no number. The users of the node are not those of the Pod.
     #[error("annotation {TRANSPARENT_PROXY_CONFIG:?}: kumaDPUser: expected a number, got {0:?}")]
     User(String),
+    /// They would make too many rules.
+    #[error("annotation {TRANSPARENT_PROXY_CONFIG:?}: expected at most {VALUES_MAX} ports, addresses and other values")]
+    TooMany,
     /// They cannot be used.
     #[error("annotation {TRANSPARENT_PROXY_CONFIG:?}: {0}")]
     Settings(#[from] BadTproxySettings),
@@ -60,7 +64,11 @@ pub fn network_setup(pod: &PodView) -> Result<NetworkSetup, BadPodNetwork> {
 fn settings(text: &str) -> Result<NetworkSetup, BadPodNetwork> {
     let mut merged = transparent_proxy::defaults();
     let defaults = TproxySettings::read(&merged)?;
-    transparent_proxy::merge(&mut merged, yaml::read(text)?);
+    let given = yaml::read(text)?;
+    if values(&given) > VALUES_MAX {
+        return Err(BadPodNetwork::TooMany);
+    }
+    transparent_proxy::merge(&mut merged, given);
     let mut settings = TproxySettings::read(&merged)?;
     if settings.kuma_dp_user.parse::<u32>().is_err() {
         return Err(BadPodNetwork::User(settings.kuma_dp_user));
@@ -71,4 +79,31 @@ fn settings(text: &str) -> Result<NetworkSetup, BadPodNetwork> {
     settings.wait = defaults.wait;
     settings.wait_interval = defaults.wait_interval;
     Ok(NetworkSetup::Redirected(Box::new(settings)))
+}
+
+/// Each port or address becomes a rule, in memory of the node that the limits of the Pod do not cover.
+const VALUES_MAX: usize = 1024;
+
+/// How many values a document has. A text can be a list.
+fn values(document: &Value) -> usize {
+    match document {
+        Value::Object(fields) => fields.values().map(values).sum(),
+        Value::Array(items) => items.iter().map(values).sum(),
+        Value::String(text) => text.split(|c: char| c == ',' || c == ';' || c.is_whitespace()).count(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_makes_few_rules_on_its_node() {
+        let with = |copies| {
+            let ports = format!("[&a \"{}1\"{}]", "1,".repeat(99), ", *a".repeat(copies));
+            settings(&format!("kumaDPUser: 5678\nredirect: {{inbound: {{excludePorts: {ports}}}}}"))
+        };
+        assert!(with(5).is_ok() && matches!(with(10), Err(BadPodNetwork::TooMany)));
+    }
 }

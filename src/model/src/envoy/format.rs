@@ -94,8 +94,11 @@ fn unclear_list(text: &str) -> Option<&str> {
 }
 
 /// The first command operator in a text that reads more than the call at hand, such as the environment of the proxy.
-/// Operators without a parameter have nothing to choose and are not looked at.
+/// Of the operators without a parameter, only `%HOSTNAME%` does.
 pub fn operator_beyond_call(text: &str) -> Option<&str> {
+    if text.contains("%HOSTNAME%") || text.contains("%HOSTNAME(") {
+        return Some("HOSTNAME");
+    }
     // Two characters are those of an encoded byte in a path.
     static OPERATOR: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"%([A-Z][A-Z0-9_]{2,})\(").ok());
     let operators = OPERATOR.as_ref()?.captures_iter(text).filter_map(|found| found.get(1));
@@ -123,7 +126,8 @@ mod tests {
     #[test]
     fn operators_that_read_more_than_the_call_are_known() {
         for (text, expected) in [
-            ("%REQ(x-id)% %START_TIME(%Y)% %KUMA_MESH% %HOSTNAME%", None),
+            ("%REQ(x-id)% %START_TIME(%Y)% %KUMA_MESH%", None),
+            ("%HOSTNAME%", Some("HOSTNAME")),
             ("/caf%C3%A9(/.*)?", None),
             ("%REQ(x)%%ENVIRONMENT(TOKEN):5%", Some("ENVIRONMENT")),
             ("%COALESCE({\"operators\": [{\"command\": \"ENVIRONMENT\", \"param\": \"TOKEN\"}]})%", Some("COALESCE")),

@@ -245,6 +245,10 @@ impl HashPolicy {
         }
         let ttl = self.cookie.as_ref().and_then(|cookie| cookie.ttl);
         rules::not_negative(&mut faults, "cookie.ttl", ttl);
+        if let Some(cookie) = &self.cookie {
+            rules::one_line(&mut faults, "cookie.name", &cookie.name);
+            rules::one_line(&mut faults, "cookie.path", cookie.path.as_deref().unwrap_or_default());
+        }
         if let Some(header) = &self.header {
             rules::one_line(&mut faults, "header.name", &header.name);
         }

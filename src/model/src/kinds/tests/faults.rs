@@ -415,3 +415,14 @@ fn routes() {
         ],
     );
 }
+
+#[test]
+fn a_cookie_has_no_line_breaks() {
+    let codec = &crate::registry::MESH_LOAD_BALANCING_STRATEGY.codec;
+    for (name, path, is_valid) in [("a", "/", true), ("a\nb", "/", false), ("a", "/\0", false)] {
+        let conf = json!({"hashPolicies": [{"type": "Cookie", "cookie": {"name": name, "path": path}}]});
+        let spec = codec.admit(json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]})).unwrap();
+        let document = crate::Document { mesh: "m", name: "p", labels: &crate::Labels::new(), spec: &spec };
+        assert_eq!((codec.validate)(&document).is_empty(), is_valid, "{name:?} {path:?}");
+    }
+}

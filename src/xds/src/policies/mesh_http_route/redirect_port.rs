@@ -9,7 +9,7 @@ use crate::envoy::pack;
 use crate::envoy::route::Route;
 use crate::resource_set::{ListenerResource, add_http_filter_last};
 
-/// Name of the filter. It runs only on routes that have a script.
+/// Name of the filter and of its script. It runs only on routes that name the script.
 const FILTER: &str = "kuma.filters.http.redirect_port";
 /// The default port of `https`.
 const HTTPS_PORT: u32 = 443;
@@ -35,22 +35,23 @@ fn changes_scheme(redirect: &RequestRedirect) -> bool {
     redirect.hostname.is_none() && redirect.scheme.as_deref() == Some("https")
 }
 
-/// Adds the script to a route that redirects without an explicit port.
+/// Enables the script for a route that redirects without an explicit port.
 pub(super) fn take_out(route: &mut Route, redirect: &RequestRedirect) {
     if redirect.port.is_none() && changes_scheme(redirect) {
-        let source = DataSource { specifier: Some(Specifier::InlineString(SCRIPT.to_owned())), ..Default::default() };
-        let script = LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() };
+        let script = LuaPerRoute { r#override: Some(Override::Name(FILTER.to_owned())), ..Default::default() };
         route.typed_per_filter_config.insert(FILTER.to_owned(), pack(&script));
     }
 }
 
-/// Adds the filter if a route has a script.
+/// Adds the filter if a route needs it. Routes share its script, because Envoy starts a Lua VM for each copy and thread.
 pub(super) fn add_filter(listener: &mut ListenerResource) {
     if !listener.routes_mut().any(|route| route.typed_per_filter_config.contains_key(FILTER)) {
         return;
     }
+    let source = DataSource { specifier: Some(Specifier::InlineString(SCRIPT.to_owned())), ..Default::default() };
+    let lua = Lua { source_codes: [(FILTER.to_owned(), source)].into(), ..Default::default() };
     for hcm in listener.hcms_mut() {
-        add_http_filter_last(hcm, FILTER, pack(&Lua::default()));
+        add_http_filter_last(hcm, FILTER, pack(&lua));
         hcm.http_filters.iter_mut().filter(|filter| filter.name == FILTER).for_each(|filter| filter.disabled = true);
     }
 }

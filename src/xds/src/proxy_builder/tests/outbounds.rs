@@ -74,3 +74,16 @@ fn calls_do_not_go_to_another_zone_when_their_service_is_gone() {
         assert_eq!(config.faults.iter().map(|fault| &*fault.key.name).collect::<Vec<_>>(), [blamed]);
     }
 }
+
+#[test]
+fn redirects_of_a_listener_share_one_script() {
+    let redirect = json!({"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}});
+    let rule = json!({"matches": [{"method": "GET"}, {"method": "PUT"}], "default": {"filters": [redirect]}});
+    let pay = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "pay"}});
+    let route =
+        json!({"type": "MeshHTTPRoute", "name": "route", "spec": {"to": [{"targetRef": pay, "rules": [rule]}]}});
+    let config =
+        World::new(&[dataplane("web", "10.0.0.2"), service("pay", "pay", "241.0.0.1"), route]).config("web").unwrap();
+    let listener = config.get(ResourceType::Listener, "kri_msvc_m_east__pay_http").unwrap();
+    assert_eq!(String::from_utf8_lossy(&listener.resource.body).matches("envoy_on_response").count(), 1);
+}
