@@ -240,12 +240,12 @@ pub enum EnvoyAdminError {
 #[derive(Debug)]
 pub struct AdminBody {
     content: Vec<u8>,
-    counted: Option<OwnedSemaphorePermit>,
+    counted: Vec<OwnedSemaphorePermit>,
 }
 
 impl AdminBody {
-    /// A response, and the permit that counts its memory.
-    pub fn new(content: Vec<u8>, counted: Option<OwnedSemaphorePermit>) -> Self {
+    /// A response, and the permits that count its memory.
+    pub fn new(content: Vec<u8>, counted: Vec<OwnedSemaphorePermit>) -> Self {
         Self { content, counted }
     }
 

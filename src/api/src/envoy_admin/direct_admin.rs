@@ -30,7 +30,7 @@ use serde::Deserialize;
 use store::Store;
 
 use crate::control_plane::{AdminAnswer, AdminBody, AdminRequest, EnvoyAdmin, EnvoyAdminError};
-use answer::Memory;
+use answer::{Memory, ProxyMemory};
 
 /// The secret with the CA of Envoy's admin listeners and their clients.
 const AUTHORITY: &str = "envoy-admin-ca";
@@ -88,7 +88,7 @@ impl DirectAdmin {
     fn client(&self, dataplane: &Resource) -> impl Future<Output = Result<(Client, String), String>> + Send + use<> {
         let target = self.target(dataplane);
         let (store, tls) = (Arc::clone(&self.store), Arc::clone(&self.tls));
-        let (memory, is_remote) = (self.memory.clone(), self.is_remote);
+        let (memory, is_remote) = (self.memory.of(&dataplane.key), self.is_remote);
         let (mesh, name) = (Arc::clone(&dataplane.key.mesh), Arc::clone(&dataplane.key.name));
         async move {
             match target? {
@@ -161,7 +161,7 @@ fn is_remote(address: IpAddr) -> bool {
 
 impl EnvoyAdmin for DirectAdmin {
     fn ask(&self, dataplane: &Arc<Resource>, request: AdminRequest) -> AdminAnswer {
-        let (client, memory) = (self.client(dataplane), self.memory.clone());
+        let (client, memory) = (self.client(dataplane), self.memory.of(&dataplane.key));
         let asked = async move {
             let (client, url) = client.await?;
             memory.get(&client, &format!("{url}{}", request.path())).await
@@ -188,7 +188,7 @@ struct Node {
 
 /// Checks that the Envoy behind a socket is the requested proxy. The path of the socket comes from the proxy,
 /// which could name the socket of another one.
-async fn check_node(client: &Client, memory: &Memory, node: &str) -> Result<(), String> {
+async fn check_node(client: &Client, memory: &ProxyMemory, node: &str) -> Result<(), String> {
     let info: AdminBody = memory.get(client, &format!("{LOCALHOST}/server_info")).await?;
     let info: ServerInfo = serde_json::from_slice(info.as_ref()).map_err(|e| format!("/server_info: {e}"))?;
     if info.node.id == node { Ok(()) } else { Err("the admin socket belongs to another proxy".to_owned()) }

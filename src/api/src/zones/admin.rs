@@ -62,7 +62,7 @@ pub(crate) async fn page(
         AdminRequest::Clusters { .. } => ("Clusters", "ClustersRequest"),
     };
     match ask(api, zone, ZoneQuestion::Admin { mesh, dataplane, request }, ANSWER_MAX).await {
-        Ok(page) => Ok(AdminBody::new(page.unwrap_or_default().into_bytes(), None)),
+        Ok(page) => Ok(AdminBody::new(page.unwrap_or_default().into_bytes(), Vec::new())),
         Err(NoAnswer::Offline(why)) => Err(EnvoyAdminError::Zone(format!(
             "couldn't execute {operation} operation, zone is offline (zone {zone}: {why})"
         ))),

@@ -1,7 +1,9 @@
-//! Reads responses of proxies with a size limit for each one and for all together.
+//! Reads responses of proxies with a size limit for each one, for those of one proxy, and for all together.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use model::Key;
 use reqwest::Client;
 use tokio::sync::Semaphore;
 
@@ -12,34 +14,52 @@ const MIB: usize = 1 << 20;
 const ANSWER_MIB_MAX: usize = 32;
 /// Maximum size of all responses that are held at once, in MiB.
 const TOTAL_MIB_MAX: usize = 96;
+/// The part of it that one proxy may use, in MiB.
+const PROXY_MIB_MAX: usize = 40;
 /// Maximum length of an error message, in characters.
 const REASON_LEN_MAX: usize = 200;
 
-/// The memory budget for responses. Clones share it.
-#[derive(Clone, Debug)]
-pub(super) struct Memory(Arc<Semaphore>);
+/// The memory budget for the responses of all proxies.
+#[derive(Debug)]
+pub(super) struct Memory {
+    total: Arc<Semaphore>,
+    by_proxy: Mutex<BTreeMap<Key, Arc<Semaphore>>>,
+}
 
 impl Default for Memory {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(TOTAL_MIB_MAX)))
+        Self { total: Arc::new(Semaphore::new(TOTAL_MIB_MAX)), by_proxy: Mutex::default() }
     }
 }
 
 impl Memory {
+    pub(super) fn of(&self, proxy: &Key) -> ProxyMemory {
+        let mut by_proxy = self.by_proxy.lock().unwrap_or_else(PoisonError::into_inner);
+        by_proxy.retain(|_, budget| Arc::strong_count(budget) > 1);
+        let own = by_proxy.entry(proxy.clone()).or_insert_with(|| Arc::new(Semaphore::new(PROXY_MIB_MAX)));
+        ProxyMemory([Arc::clone(own), Arc::clone(&self.total)])
+    }
+}
+
+/// The budgets that a response of one proxy counts against.
+pub(super) struct ProxyMemory([Arc<Semaphore>; 2]);
+
+impl ProxyMemory {
     /// The body of a successful answer.
     pub(super) async fn get(&self, client: &Client, url: &str) -> Result<AdminBody, String> {
         let mut response = client.get(url).send().await.map_err(|e| e.to_string())?;
-        let taken = |count| Arc::clone(&self.0).try_acquire_many_owned(count);
-        let busy = |_| "too many large responses of proxies at the same time".to_owned();
-        let mut permit = taken(1).map_err(busy)?;
-        let mut body = Vec::new();
+        let (mut body, mut permits, mut permitted_len) = (Vec::new(), Vec::new(), 0);
         while let Some(chunk) = response.chunk().await.map_err(|e| e.to_string())? {
             if body.len() + chunk.len() > ANSWER_MIB_MAX * MIB {
                 return Err(format!("the response is larger than {ANSWER_MIB_MAX} MiB"));
             }
             body.extend_from_slice(&chunk);
-            while permit.num_permits() * MIB < body.len() {
-                permit.merge(taken(1).map_err(busy)?);
+            while permitted_len < body.len() {
+                for budget in &self.0 {
+                    let permit = Arc::clone(budget).try_acquire_owned();
+                    permits.push(permit.map_err(|_| "too many large responses of proxies at the same time")?);
+                }
+                permitted_len += MIB;
             }
         }
         let status = response.status();
@@ -47,6 +67,6 @@ impl Memory {
             let reason: String = String::from_utf8_lossy(&body).chars().take(REASON_LEN_MAX).collect();
             return Err(format!("envoy response [{status}] [{reason}]"));
         }
-        Ok(AdminBody::new(body, Some(permit)))
+        Ok(AdminBody::new(body, permits))
     }
 }

@@ -158,3 +158,18 @@ async fn addresses_of_the_control_planes_own_machine_are_not_asked() {
     }
     assert!(is_remote([10, 0, 0, 1].into()) && is_remote("fd00::1".parse().unwrap()));
 }
+
+#[tokio::test]
+async fn one_proxy_leaves_memory_for_the_answers_of_others() {
+    let authority = authority();
+    let hosts = ["dp", "other"].map(|name| proxy_host("default", name));
+    let port = proxy(&authority, &hosts, OK, 21 << 20).await;
+    let (admin, greedy) = control_plane(&authority, ADDRESS, port, |_| true).await;
+    let other = Arc::new(Resource { key: Key::new(registry::DATAPLANE, "default", "other"), ..(*greedy).clone() });
+    let ask = |dataplane| admin.ask(dataplane, AdminRequest::Clusters { json: false });
+    let held = ask(&greedy).await.unwrap();
+    assert!(ask(&greedy).await.map(drop).unwrap_err().to_string().contains("too many large responses"));
+    ask(&other).await.unwrap();
+    drop(held);
+    ask(&greedy).await.unwrap();
+}
