@@ -3,9 +3,9 @@
 //! In a directory such as `/tmp`, everybody can create a file, a link or a directory before we do, and then gets what we
 //! write. Such paths are refused, by the rule of Linux's optional `fs.protected_regular` and `fs.protected_symlinks`.
 
-use std::fs::{DirBuilder, File, OpenOptions, Permissions};
+use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
 use nix::unistd::geteuid;
@@ -41,11 +41,24 @@ pub fn create(path: &Path, mode: u32) -> io::Result<File> {
             if path.starts_with("/dev/stdout") || path.starts_with("/dev/fd") {
                 file.set_permissions(Permissions::from_mode(mode))?;
             } else {
-                std::fs::remove_file(&target)?;
-                return File::options().write(true).create_new(true).mode(mode).open(target);
+                return recreate(&target, &metadata, mode);
             }
         }
         file.set_len(0)?;
+    }
+    Ok(file)
+}
+
+/// Replaces a file by an empty one. If root does that, the owner stays.
+fn recreate(path: &Path, former: &Metadata, mode: u32) -> io::Result<File> {
+    std::fs::remove_file(path).map_err(|error| {
+        let path = path.display();
+        let text = format!("{path} is open to all users and cannot be replaced ({error}); run `chmod o= {path}`");
+        io::Error::new(error.kind(), text)
+    })?;
+    let file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+    if geteuid().is_root() {
+        fchown(&file, Some(former.uid()), Some(former.gid()))?;
     }
     Ok(file)
 }
@@ -68,6 +81,7 @@ pub fn open(path: &Path, options: &OpenOptions) -> io::Result<File> {
 /// # Errors
 /// Those of [`check`], and of the file system.
 pub fn create_dir(path: &Path) -> io::Result<()> {
+    std::path::absolute(path)?.ancestors().find(|above| above.exists()).map_or(Ok(()), check)?;
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     check(path)
 }
@@ -141,7 +155,22 @@ mod tests {
             assert_eq!(write(&at(name), b"secret").unwrap_err().kind(), ErrorKind::PermissionDenied, "{name}");
         }
         assert!(create_dir(&at("folder/data")).is_err() && create_dir(&at("here/")).is_err());
+        assert!(!at("folder/data").exists());
         assert_eq!(fs::read(at("own")).unwrap(), b"kept");
+    }
+
+    #[test]
+    fn a_file_that_root_replaces_keeps_its_owner() {
+        if !geteuid().is_root() {
+            return println!("skipped: only root can make files of other users");
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
+        File::create(&path).unwrap().set_permissions(Permissions::from_mode(0o644)).unwrap();
+        lchown(&path, Some(65534), None).unwrap();
+        write(&path, b"secret").unwrap();
+        let written = path.metadata().unwrap();
+        assert_eq!((written.uid(), written.mode() & 0o777), (65534, OWNER_ONLY));
     }
 
     #[test]
