@@ -24,6 +24,8 @@ pub(crate) struct Tally {
     pub(crate) answered: u64,
     /// How many were not.
     pub(crate) failed: u64,
+    /// How many were answered since the last failure.
+    pub(crate) in_a_row: u64,
     /// The last answer, or why there was none.
     pub(crate) last: String,
     /// Why the last one that failed did.
@@ -58,6 +60,7 @@ pub(crate) async fn call(url: String, port: u16) -> Result<()> {
             let answer = answer(&client, &url).await;
             {
                 let mut tally = calls.lock().unwrap_or_else(PoisonError::into_inner);
+                tally.in_a_row = if answer.is_ok() { tally.in_a_row + 1 } else { 0 };
                 match answer {
                     Ok(text) => (tally.answered, tally.last) = (tally.answered + 1, text),
                     Err(text) => {

@@ -66,7 +66,7 @@ pub(super) async fn control_plane_restart(shop: &Shop<'_>, story: &Story) -> Res
     shop.until("a denied request", |tally| tally.last.starts_with("403")).await?;
     story.say(format!("a change reaches the proxies {} ms after it was written", began.elapsed().as_millis()));
     shop.apply(include_str!("../../manifests/permission.yaml")).await?;
-    shop.until("an answer", |tally| tally.last.contains(" saw ")).await.map(drop)
+    shop.until_permitted().await.map(drop)
 }
 
 /// Waits until no more than `count` Pods with a label are left: the others have ended.

@@ -63,6 +63,11 @@ impl<'a> Shop<'a> {
         }
     }
 
+    /// Waits until a new permission holds on all connections. One that Envoy drains gets one more answer by the old rules.
+    pub(super) async fn until_permitted(&self) -> Result<Tally> {
+        self.until("50 answers in a row", |tally| tally.in_a_row >= 50).await
+    }
+
     /// Waits for `count` further answers, and says how many requests failed since `before`.
     pub(super) async fn failed_since(&self, before: &Tally, count: u64) -> Result<String> {
         let now = self.tally().await?;

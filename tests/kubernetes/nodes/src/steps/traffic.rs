@@ -30,6 +30,8 @@ pub(super) async fn permission(shop: &Shop<'_>, story: &Story) -> Result<()> {
         let began = Instant::now();
         let tally = shop.until("an answer with a permission", |tally| tally.last.ends_with(CLIENT)).await?;
         story.say(format!("{} ms after the permission was written: {:?}", began.elapsed().as_millis(), tally.last));
+        let denied = shop.until_permitted().await?.failed - tally.failed;
+        story.say(format!("denied after this answer: {denied}"));
         anyhow::Ok(())
     };
     allow().await?;
