@@ -1,17 +1,50 @@
-//! Names of the metrics about proxies.
+//! Metrics about proxies. Those that change with each message are statics, because a lookup by name and labels is slow.
 
-/// Responses that were sent, by `type_url`.
-pub(crate) const RESPONSES_SENT: &str = "xds_responses_sent";
-/// Bytes of sent responses, by `type_url`.
-pub(crate) const RESPONSES_SENT_BYTES: &str = "xds_responses_sent_bytes";
-/// Requests by `type_url` and `confirmation`: `ACK`, `NACK`, or empty.
-pub(crate) const REQUESTS_RECEIVED: &str = "xds_requests_received";
+use std::sync::{LazyLock, OnceLock};
+
+use metrics::{Counter, Histogram, counter, histogram};
+use xds::ResourceType;
+
+/// Counters with the label `type_url`. Each appears when it first counts.
+pub(crate) struct ByType {
+    register: fn(&'static str) -> Counter,
+    counters: [OnceLock<Counter>; ResourceType::ALL.len()],
+}
+
+impl ByType {
+    const fn new(register: fn(&'static str) -> Counter) -> Self {
+        Self { register, counters: [const { OnceLock::new() }; ResourceType::ALL.len()] }
+    }
+
+    pub(crate) fn increment(&self, ty: ResourceType, by: u64) {
+        self.counters[ty as usize].get_or_init(|| (self.register)(ty.type_url())).increment(by);
+    }
+}
+
+fn requests(type_url: &'static str, confirmation: &'static str) -> Counter {
+    counter!("xds_requests_received", "type_url" => type_url, "confirmation" => confirmation)
+}
+
+pub(crate) static RESPONSES_SENT: ByType = ByType::new(|url| counter!("xds_responses_sent", "type_url" => url));
+pub(crate) static RESPONSES_SENT_BYTES: ByType =
+    ByType::new(|url| counter!("xds_responses_sent_bytes", "type_url" => url));
+pub(crate) static ACKS: ByType = ByType::new(|url| requests(url, "ACK"));
+pub(crate) static NACKS: ByType = ByType::new(|url| requests(url, "NACK"));
+pub(crate) static OTHER_REQUESTS: ByType = ByType::new(|url| requests(url, ""));
+/// Time to generate a configuration, in seconds.
+pub(crate) static GENERATION: LazyLock<Histogram> =
+    LazyLock::new(|| histogram!("xds_generation", "proxy_type" => "dataplane", "result" => "generated"));
+// Steps of `PROPAGATION_HOP`.
+pub(crate) static HOP_WAKE: LazyLock<Histogram> = LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "wake"));
+pub(crate) static HOP_GENERATE: LazyLock<Histogram> =
+    LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "generate"));
+pub(crate) static HOP_SEND: LazyLock<Histogram> = LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "send"));
+pub(crate) static HOP_ACK: LazyLock<Histogram> = LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "ack"));
+
 /// Open streams.
 pub(crate) const STREAMS_ACTIVE: &str = "xds_streams_active";
 /// Rejected streams. The reason is in the log.
 pub(crate) const STREAMS_REFUSED: &str = "xds_streams_refused";
-/// Time to generate a configuration in seconds, by `result`: `generated` or `skip`.
-pub(crate) const GENERATION: &str = "xds_generation";
 /// Failures to issue an identity.
 pub(crate) const GENERATION_ERRORS: &str = "xds_generation_errors";
 /// Time from the commit of a change until the last ACK of a proxy in seconds, by `kind`.

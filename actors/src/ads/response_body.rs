@@ -78,10 +78,8 @@ impl Body for OutgoingBody {
                 Poll::Ready(Some(Outgoing::Response(response, since))) => {
                     let pieces = encode(&response, &self.control_plane);
                     let len: usize = pieces.iter().map(Bytes::len).sum();
-                    metrics::counter!(crate::metrics::RESPONSES_SENT_BYTES, "type_url" => response.ty.type_url())
-                        .increment(len as u64);
-                    metrics::histogram!(crate::metrics::PROPAGATION_HOP, "hop" => "send")
-                        .record(since.elapsed().as_secs_f64());
+                    crate::metrics::RESPONSES_SENT_BYTES.increment(response.ty, len as u64);
+                    crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
                     self.pieces = pieces;
                 }
                 Poll::Ready(Some(Outgoing::End(status))) => return Poll::Ready(Some(Ok(self.end(&status)))),

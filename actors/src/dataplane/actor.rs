@@ -155,8 +155,7 @@ impl DataplaneActor {
         let former_identity = std::mem::replace(&mut self.inputs.identity, self.identity.workload().cloned());
         match self.exclusions.generate(&published.view, &self.inputs, &mut self.cache) {
             Some(config) => {
-                metrics::histogram!(crate::metrics::GENERATION, "proxy_type" => "dataplane", "result" => "generated")
-                    .record(started.elapsed().as_secs_f64());
+                crate::metrics::GENERATION.record(started.elapsed().as_secs_f64());
                 if let Some(rebuilt) = published.rebuilt.as_ref().filter(|_| self.exclusions.is_empty()) {
                     let is_same_proxy = former_identity == self.inputs.identity;
                     self.verify(&published, rebuilt, &config, is_same_proxy);
@@ -194,7 +193,7 @@ impl DataplaneActor {
             match self.out.try_send(Outgoing::Response(response, Instant::now())) {
                 Ok(()) => {
                     self.log.sent(ty, Timestamp::now());
-                    metrics::counter!(crate::metrics::RESPONSES_SENT, "type_url" => ty.type_url()).increment(1);
+                    crate::metrics::RESPONSES_SENT.increment(ty, 1);
                 }
                 Err(mpsc::error::TrySendError::Full(_)) => {
                     let status = Status::resource_exhausted("the proxy does not read its responses");
@@ -253,14 +252,12 @@ impl DataplaneActor {
             self.budget.charge(REQUEST_COST);
         }
         self.log.heard(request.ty, heard, Timestamp::now());
-        let confirmation = match heard {
-            RequestKind::Ack => "ACK",
-            RequestKind::Nack => "NACK",
-            RequestKind::Subscription | RequestKind::Stale => "",
+        let requests = match heard {
+            RequestKind::Ack => &crate::metrics::ACKS,
+            RequestKind::Nack => &crate::metrics::NACKS,
+            RequestKind::Subscription | RequestKind::Stale => &crate::metrics::OTHER_REQUESTS,
         };
-        let type_url = request.ty.type_url();
-        metrics::counter!(crate::metrics::REQUESTS_RECEIVED, "type_url" => type_url, "confirmation" => confirmation)
-            .increment(1);
+        requests.increment(request.ty, 1);
         // A NACK adds to the list; an ACK of a fixed resource removes from it.
         if matches!(heard, RequestKind::Nack | RequestKind::Ack) {
             self.diagnose_rejections(ctx);

@@ -1,22 +1,16 @@
 //! Measures how long a change takes from its commit until the proxy acknowledges it, step by step.
 
 use std::collections::VecDeque;
-use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use metrics::Histogram;
 use model::Timestamp;
 
 use crate::mesh::publisher::PublishedView;
+use crate::metrics::{HOP_ACK, HOP_GENERATE, HOP_WAKE};
 use crate::propagation::commit_latency::CommitLatency;
 
 /// Maximum number of unacknowledged views that are timed.
 const VIEWS_LEN_MAX: usize = 16;
-
-// Looked up once, not for each proxy and change.
-static WAKE: LazyLock<Histogram> = LazyLock::new(|| hop("wake"));
-static GENERATE: LazyLock<Histogram> = LazyLock::new(|| hop("generate"));
-static ACK: LazyLock<Histogram> = LazyLock::new(|| hop("ack"));
 
 /// A view whose configuration is not yet acknowledged.
 #[derive(Debug)]
@@ -43,8 +37,8 @@ impl PropagationTimer {
         }
         self.newest = published.revision.0;
         let made_at = Instant::now();
-        WAKE.record(started.saturating_duration_since(published.folded_at).as_secs_f64());
-        GENERATE.record(made_at.saturating_duration_since(started).as_secs_f64());
+        HOP_WAKE.record(started.saturating_duration_since(published.folded_at).as_secs_f64());
+        HOP_GENERATE.record(made_at.saturating_duration_since(started).as_secs_f64());
         if self.views.len() < VIEWS_LEN_MAX {
             let (revision, kind, committed_at) = (published.revision.0, published.kind, published.committed_at);
             self.views.push_back(View { revision, kind, committed_at, made_at });
@@ -56,15 +50,11 @@ impl PropagationTimer {
     pub(super) fn answered(&mut self, revision: u64, latency: &CommitLatency) -> usize {
         let before = self.views.len();
         while let Some(view) = self.views.pop_front_if(|view| view.revision <= revision) {
-            ACK.record(view.made_at.elapsed().as_secs_f64());
+            HOP_ACK.record(view.made_at.elapsed().as_secs_f64());
             let total = Timestamp::now().duration_since(view.committed_at).as_secs_f64().max(0.0);
             metrics::histogram!(crate::metrics::PROPAGATION, "kind" => view.kind).record(total);
             latency.record(Duration::from_secs_f64(total));
         }
         before - self.views.len()
     }
-}
-
-fn hop(hop: &'static str) -> Histogram {
-    metrics::histogram!(crate::metrics::PROPAGATION_HOP, "hop" => hop)
 }
