@@ -206,6 +206,19 @@ async fn an_authority_that_may_not_sign_itself_is_reported() {
 }
 
 #[tokio::test]
+async fn an_authority_does_not_pass_for_a_secret_of_tokens() {
+    let world = World::new(ControllerSettings::default());
+    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
+    let name = "dataplane-token-revocations";
+    let provider = json!({"type": "Bundled", "bundled": bundled});
+    world.put(MESH_IDENTITY, "default", name, &[], json!({"selector": {"dataplane": {}}, "provider": provider}));
+    let identity = world.until(MESH_IDENTITY, name, |r| r.status.is_some()).await;
+    let provider = identity.status::<MeshIdentityStatus>().unwrap().condition("Provider").unwrap();
+    assert!(provider.message.contains("reserved"), "{provider:?}");
+    assert_eq!(world.store.snapshot().count(SECRET), 0);
+}
+
+#[tokio::test]
 async fn an_older_service_takes_no_hostname_by_new_labels() {
     let world = World::new(ControllerSettings::default());
     let put = async |name, display_name, expected| {

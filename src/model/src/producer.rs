@@ -27,6 +27,9 @@ const OPERATORS_MAX: u64 = 48;
 const MIRRORS_MAX: u64 = 4;
 const LIST_LEN_MAX: u64 = 64;
 
+/// With a wrong value in one of these headers, a body is read as the next message of the connection.
+const FRAMING_HEADERS: [&str; 3] = ["content-length", "transfer-encoding", "upgrade"];
+
 /// What would have to be different for clients in other namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Confinement {
@@ -84,13 +87,12 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
     })
 }
 
-/// What makes one call with this configuration too costly.
+/// What makes one call with this configuration too costly, or lets it affect other calls.
 pub fn costly_call(conf: &Value) -> Option<Confinement> {
     // The Envoy of the client obeys these headers, and with them retries without a limit.
-    let changes = list(&conf["filters"]).map(|filter| &filter["requestHeaderModifier"]);
-    let headers = changes.flat_map(|change| list(&change["set"]).chain(list(&change["add"])));
-    let mut names = headers.filter_map(|header| header["name"].as_str().map(str::to_ascii_lowercase));
-    if let Some(name) = names.find(|name| name.starts_with("x-envoy-")) {
+    let for_envoy = written_headers(conf, "requestHeaderModifier").filter(|name| name.starts_with("x-envoy-"));
+    let all = written_headers(conf, "requestHeaderModifier").chain(written_headers(conf, "responseHeaderModifier"));
+    if let Some(name) = for_envoy.chain(all.filter(|name| FRAMING_HEADERS.contains(&name.as_str()))).next() {
         return Some(Confinement::Set(format!("the header {name}")));
     }
     let mirrors = list(&conf["filters"]).filter(|filter| filter["type"] == "RequestMirror");
@@ -102,6 +104,13 @@ pub fn costly_call(conf: &Value) -> Option<Confinement> {
     counts
         .into_iter()
         .find_map(|(what, count, most)| (count as u64 > most).then(|| Confinement::Above(what.to_owned(), most)))
+}
+
+/// The names of the headers that filters of this type set or add, in lower case.
+fn written_headers(conf: &Value, modifier: &'static str) -> impl Iterator<Item = String> {
+    let changes = list(&conf["filters"]).map(move |filter| &filter[modifier]);
+    let headers = changes.flat_map(|change| list(&change["set"]).chain(list(&change["add"])));
+    headers.filter_map(|header| header["name"].as_str().map(str::to_ascii_lowercase))
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -161,7 +170,10 @@ mod tests {
         let backend = json!({"kind": "MeshService", "labels": {DISPLAY_NAME: "api"}, "port": 80});
         let set = json!({"set": [{"name": "b", "value": "%REQ(a)%"}]});
         let retries = json!({"add": [{"name": "x-envoy-max-retries", "value": "1000"}]});
+        let length = json!({"set": [{"name": "content-length", "value": "0"}]});
         for (filter, most) in [
+            (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": length}), 0),
+            (json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": length}), 0),
             (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": retries}), 0),
             (json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}}), 4),
             (json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": set}), 48),

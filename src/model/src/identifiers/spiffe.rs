@@ -48,9 +48,13 @@ pub enum SpiffeIdError {
     DotSegment,
     #[error("path cannot have a trailing slash")]
     TrailingSlash,
+    #[error("cannot be longer than {LEN_MAX} bytes")]
+    TooLong,
 }
 
 const SCHEME: &str = "spiffe://";
+/// The SPIFFE standard (2.3) advises against longer IDs. Each client of a service gets those of its instances.
+const LEN_MAX: usize = 2048;
 
 impl SpiffeId {
     /// Checks and keeps an ID.
@@ -60,6 +64,9 @@ impl SpiffeId {
     pub fn parse(text: &str) -> Result<Self, SpiffeIdError> {
         if text.is_empty() {
             return Err(SpiffeIdError::Empty);
+        }
+        if text.len() > LEN_MAX {
+            return Err(SpiffeIdError::TooLong);
         }
         let rest = text.strip_prefix(SCHEME).ok_or(SpiffeIdError::Scheme)?;
         let (trust_domain, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
@@ -122,7 +129,7 @@ pub enum SpiffeTemplateError {
     #[error("failed to render SPIFFE ID template: {0}")]
     Render(#[from] RenderError),
     /// The result is no SPIFFE ID.
-    #[error("failed to parse SPIFFE ID \"{id}\": {why}")]
+    #[error("failed to parse SPIFFE ID \"{id:.300}\": {why}")]
     Invalid {
         /// What was rendered.
         id: String,
@@ -203,6 +210,8 @@ mod tests {
             ("spiffe://td", None),
             ("spiffe://td.x-y_z/a/B.c", None),
             ("", Some("cannot be empty")),
+            (&format!("{:a<2048}", "spiffe://td/"), None),
+            (&format!("{:a<2049}", "spiffe://td/"), Some("cannot be longer than 2048 bytes")),
             ("http://td", Some("scheme is missing or invalid")),
             ("SPIFFE://td", Some("scheme is missing or invalid")),
             ("spiffe:///a", Some("trust domain is missing")),

@@ -196,6 +196,13 @@ pub struct RequestRedirect {
     pub status_code: Option<i32>,
 }
 
+impl RequestRedirect {
+    /// Whether the port of the request is removed, because it belongs to another scheme. Outbounds use `http`.
+    pub fn drops_port(&self) -> bool {
+        self.port.is_none() && self.hostname.is_none() && self.scheme.as_deref() == Some("https")
+    }
+}
+
 /// A change of the host or the path.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -1,16 +1,21 @@
 //! What the policies of one namespace add to a proxy for one service. A short policy is copied for each port, and some
 //! kinds also for each route, so the limits are for the product.
 
+use serde::Deserialize;
 use serde_json::Value;
 
+use super::list;
 use crate::descriptor::Kind;
 use crate::envoy::size::{COUNTED, expanded_len};
+use crate::kinds::mesh_http_route::RequestRedirect;
 use crate::registry::{MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY};
 
 const ROUTES_MAX: usize = 1024;
 const BYTES_MAX: usize = 1 << 20;
 /// For one configuration that is copied into each route.
 const BYTES_IN_ROUTE_MAX: usize = 4096;
+/// A port with redirects to `https` needs a Lua VM in each thread of Envoy. It counts as so many routes.
+const SCRIPT_ROUTES: usize = 64;
 
 /// What items of `to` need in Envoy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,7 +30,8 @@ pub struct Footprint {
 pub enum TooLarge {
     /// That for routes.
     #[error(
-        "a namespace may have {ROUTES_MAX} routes for a service: each match counts for each port, and for each backend"
+        "a namespace may have {ROUTES_MAX} routes for a service: each match counts for each port, and for each backend; \
+         redirects to https without a port or a hostname count as {SCRIPT_ROUTES} for each port"
     )]
     Routes,
     /// That for the size.
@@ -41,12 +47,15 @@ impl Footprint {
     pub fn of(kind: Kind, conf: &Value) -> Self {
         let count = |list: &Value| list.as_array().map_or(1, |items| items.len().max(1));
         let (mut routes, mut bytes) = (0, expanded_len(conf));
-        for rule in conf["rules"].as_array().into_iter().flatten() {
+        for rule in list(&conf["rules"]) {
             // Sticky sessions need a copy of the route for each backend.
             let (matches, backends) = (count(&rule["matches"]), count(&rule["default"]["backendRefs"]));
             routes += matches * backends;
             bytes +=
                 (backends - 1) * (expanded_len(&rule["matches"]) + matches * expanded_len(&rule["default"]["filters"]));
+        }
+        if list(&conf["rules"]).flat_map(|rule| list(&rule["default"]["filters"])).any(needs_script) {
+            routes += SCRIPT_ROUTES;
         }
         let is_in_routes = [MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY].contains(&kind);
         Self { routes, bytes, bytes_in_route: if is_in_routes { bytes } else { 0 } }
@@ -67,6 +76,28 @@ impl Footprint {
         } else {
             (self.routes, self.bytes) = (routes, bytes);
             Ok(())
+        }
+    }
+}
+
+fn needs_script(filter: &Value) -> bool {
+    RequestRedirect::deserialize(&filter["requestRedirect"]).is_ok_and(|redirect| redirect.drops_port())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::registry::MESH_HTTP_ROUTE;
+
+    #[test]
+    fn few_ports_have_a_script_for_redirects() {
+        for (redirect, most) in [(json!({"scheme": "https"}), 15), (json!({"scheme": "https", "port": 8443}), 1024)] {
+            let filter = json!({"type": "RequestRedirect", "requestRedirect": redirect});
+            let item = Footprint::of(MESH_HTTP_ROUTE, &json!({"rules": [{"default": {"filters": [filter]}}]}));
+            let added = [most, most + 1].map(|ports| Footprint::default().add(item, ports));
+            assert_eq!(added, [Ok(()), Err(TooLarge::Routes)]);
         }
     }
 }

@@ -343,6 +343,14 @@ mod tests {
         }
     }
 
+    #[test]
+    fn deep_templates_are_refused() {
+        let brackets = format!("{{{{ {}.Mesh{} }}}}", "(".repeat(1000), ")".repeat(1000));
+        for template in [brackets, "{{if .Mesh}}".repeat(200) + &"{{end}}".repeat(200)] {
+            assert!(rendered(&template).unwrap_err().contains("nested too deep"));
+        }
+    }
+
     proptest! {
         #[test]
         fn no_text_makes_the_parser_panic(template in "(\\{\\{|\\}\\}|[ -~]|\n|\\(|if |end|\\||\"|é){0,60}") {

@@ -85,7 +85,7 @@ fn separate_routes(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
         }
     }
     for (RuleOrigin { policy, .. }, conf) in items.iter().zip(confs) {
-        let Some((_, namespace)) = policy.author().filter(|_| policy.is_of_producer()) else { continue };
+        let Some((_, namespace)) = policy.producer() else { continue };
         if !namespace.is_empty() {
             name_namespace(conf.to_mut(), namespace);
         }

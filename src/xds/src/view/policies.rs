@@ -5,10 +5,9 @@ use std::hash::Hash;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use imbl::OrdMap;
-use model::kinds::target_ref::BackendRef;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
+use policy::backend::of_route;
 use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRule, ResourceRules};
-use serde_json::Value;
 
 use super::label_index::SelectorIndex;
 use crate::proxy_config::digest::{InputsHash, InputsHasher};
@@ -174,26 +173,6 @@ fn rule_digest(rule: &ResourceRule) -> InputsHash {
 
 /// The labels of all backends of a route.
 fn backends_of(policy: &Policy) -> Vec<Labels> {
-    let mut found = Vec::new();
-    if ROUTES.contains(&policy.resource.key.kind) {
-        policy.spec.to.iter().for_each(|item| collect_backends(&item.conf, &mut found));
-    }
-    found
-}
-
-fn collect_backends(value: &Value, found: &mut Vec<Labels>) {
-    let mut read = |value: &Value| {
-        if let Ok(backend) = serde_json::from_value::<BackendRef>(value.clone()) {
-            found.push(backend.target.labels.unwrap_or_default());
-        }
-    };
-    match value {
-        Value::Object(fields) => {
-            fields.get("backendRefs").and_then(Value::as_array).into_iter().flatten().for_each(&mut read);
-            fields.get("backendRef").into_iter().for_each(&mut read);
-            fields.values().for_each(|field| collect_backends(field, found));
-        }
-        Value::Array(items) => items.iter().for_each(|item| collect_backends(item, found)),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
+    let items = policy.spec.to.iter().filter(|_| ROUTES.contains(&policy.resource.key.kind));
+    items.flat_map(|item| of_route(&item.conf)).map(|backend| backend.target.labels.unwrap_or_default()).collect()
 }

@@ -110,6 +110,13 @@ fn a_route_does_not_read_the_machines_of_clients() {
 }
 
 #[test]
+fn a_route_hides_no_operator_in_escapes() {
+    let set = json!({"set": [{"name": "a", "value": r#"%DYNAMIC_METADATA(["a\u0029"])%"#}]});
+    let rules = json!([{"filters": [{"type": "ResponseHeaderModifier", "responseHeaderModifier": set}]}]);
+    assert_eq!(outcome(&route(json!([web()]), rules)).routes, []);
+}
+
+#[test]
 fn a_rule_applies_to_all_requests_only_if_it_has_no_matches() {
     let unknown = json!({"queryParams": [{"type": "Odd", "name": "q", "value": "1"}]});
     let outcome = outcome(&route(json!([web()]), json!([{}, {"matches": [unknown]}])));
@@ -171,6 +178,15 @@ fn routes_of_other_namespaces_do_not_take_names_of_the_owners_routes() {
     };
     assert_eq!(name("shop-prod", "r"), "r-shop-prod-s.shop-prod");
     assert_ne!(name("prod", "r-shop"), name("shop-prod", "r"));
+}
+
+#[test]
+fn the_label_of_an_owner_tells_long_namespaces_apart() {
+    for len in 50..=63 {
+        let author = |end, name| owner_label(&format!("{end:n>len$}"), name).1.split_once('_').unwrap().0.to_owned();
+        assert_eq!(author("a", "one"), author("a", "other"));
+        assert_ne!(author("a", "one"), author("b", "one"));
+    }
 }
 
 #[test]

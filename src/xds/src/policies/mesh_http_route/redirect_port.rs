@@ -25,19 +25,14 @@ end
 pub(super) fn port(redirect: &RequestRedirect) -> u32 {
     match redirect.port.and_then(|port| u32::try_from(port).ok()) {
         Some(port) => port,
-        None if changes_scheme(redirect) => HTTPS_PORT,
+        None if redirect.drops_port() => HTTPS_PORT,
         None => 0,
     }
 }
 
-/// Whether a redirect keeps the host and changes the scheme. Outbounds use `http`.
-fn changes_scheme(redirect: &RequestRedirect) -> bool {
-    redirect.hostname.is_none() && redirect.scheme.as_deref() == Some("https")
-}
-
 /// Enables the script for a route that redirects without an explicit port.
 pub(super) fn take_out(route: &mut Route, redirect: &RequestRedirect) {
-    if redirect.port.is_none() && changes_scheme(redirect) {
+    if redirect.drops_port() {
         let script = LuaPerRoute { r#override: Some(Override::Name(FILTER.to_owned())), ..Default::default() };
         route.typed_per_filter_config.insert(FILTER.to_owned(), pack(&script));
     }

@@ -2,6 +2,8 @@
 //! after it has chosen a backend, so with this cookie alone the second request could go to another backend. A second
 //! cookie contains the backend that answered.
 
+use model::envoy::format::literal;
+
 use super::super::mesh_http_route::matches::{header, string};
 use crate::envoy::core::{HeaderValue, HeaderValueOption};
 use crate::envoy::matcher::{RegexMatcher, string_matcher::MatchPattern};
@@ -40,8 +42,7 @@ fn set_cookie(pair: &str, like: &hash_policy::Cookie) -> HeaderValueOption {
     let age = like.ttl.map(|ttl| ttl.seconds).filter(|seconds| *seconds > 0);
     let age = age.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
     let path = if like.path.is_empty() { String::new() } else { format!("; Path={}", like.path) };
-    // Envoy formats header values, so a percent sign is written twice.
-    let value = format!("{pair}{age}{path}; HttpOnly").replace('%', "%%");
+    let value = literal(&format!("{pair}{age}{path}; HttpOnly"));
     let header = HeaderValue { key: "set-cookie".to_owned(), value, ..Default::default() };
     HeaderValueOption { header: Some(header), ..Default::default() }
 }
