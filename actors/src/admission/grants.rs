@@ -41,13 +41,13 @@ pub(crate) enum NotGranted {
     /// Other labels decide the identity of the proxy.
     #[error(
         "the identity of the dataplane depends on its labels {0}: use a token that names them as tags, or store the \
-         Dataplane first and use a token with its name"
+         Dataplane first, with the same labels, and use a token with its name"
     )]
     Labels(String),
     /// It has a role.
     #[error(
-        "dataplane is {role}: use a token with the tag {label}={ENABLED}, or store the Dataplane first and use a \
-         token with its name"
+        "dataplane is {role}: use a token with the tag {label}={ENABLED}, or store the Dataplane first, with the \
+         same labels, and use a token with its name"
     )]
     Role {
         role: &'static str,
@@ -242,6 +242,8 @@ fn granted(claims: &DataplaneClaims, state: &State, settings: &ActorSettings, cl
     granted.extend(named.map(|(label, value)| (label.clone(), value.clone())));
     // The mesh owns inline Dataplanes. A Dataplane that a user stored has no owner.
     let stored = state.get(&claimant.id.dataplane()).filter(|stored| stored.meta.owner.is_none());
+    // An inline Dataplane with other labels replaces it. Even fewer labels can select another MeshIdentity.
+    let stored = stored.filter(|stored| claimant.created.is_some() || stored.meta.labels == *claimant.labels);
     if let Some(stored) = stored.filter(|_| !claims.name.is_empty()) {
         let same = stored.meta.labels.iter().filter(|(label, value)| is_same(label, value));
         granted.extend(same.map(|(label, value)| (label.clone(), value.clone())));

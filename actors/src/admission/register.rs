@@ -8,7 +8,7 @@ use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
 use model::{Key, Labels, Spec};
-use store::{CommitError, GuardFailure, Put, StatusChange, Txn};
+use store::{CommitError, GuardFailure, Txn};
 use tracing::{info, warn};
 
 use super::authenticate::{Credential, check_claimant};
@@ -55,17 +55,12 @@ pub(crate) async fn register(
                 Txn::new().require_version(key.clone(), stored.meta.version)
             }
         };
-        // The labels of a Dataplane without an owner are granted by the user who stored it.
-        let stored = state.get(&key).filter(|stored| stored.meta.labels == labels);
-        let owner = stored.map_or_else(|| Some(mesh.clone()), |stored| stored.meta.owner.clone());
-        let txn = txn.put_with(Put {
-            key: key.clone(),
-            labels: labels.clone(),
-            spec: spec.clone(),
-            status: StatusChange::Keep,
-            owner,
-            times: None,
-        });
+        // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
+        // the proxy's own, and only a new resource gets an owner.
+        let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
+        let txn =
+            if of_user.is_some_and(|stored| stored.meta.labels != labels) { txn.delete(key.clone()) } else { txn };
+        let txn = txn.put_owned(key.clone(), labels.clone(), spec, mesh.clone());
         match shared.store.commit(txn).await {
             Ok(committed) => {
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");

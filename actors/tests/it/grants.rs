@@ -146,6 +146,38 @@ async fn a_dataplane_that_a_proxy_registered_grants_nothing_later() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
+    let deregistration_delay = Duration::from_secs(600);
+    let (world, issue) = world_with_tokens(ActorSettings { deregistration_delay, ..settings() }).await;
+    let token = issue(claims(|_| ()));
+    let (web, bank, selected) = (("kuma.io/workload", "web"), ("kuma.io/workload", "bank"), ("mtls", "on"));
+    world.put(MESH_IDENTITY, "all", identity(json!({"mtls": "on"}), json!({}))).await;
+    let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(dataplane_spec()).unwrap());
+    let written = [web, selected, ("env", "dev")].map(|(label, value)| (label.to_owned(), value.to_owned()));
+    let subject = model::labels::LabelSubject::new(DATAPLANE, &spec, "default", "web");
+    let site = model::labels::Site::Zone { name: settings().zone.to_string(), federated: false, kubernetes: false };
+    let labels = model::labels::compute(&written.into(), &subject, &site).unwrap();
+    world.store.commit(Txn::new().put(key, labels, spec)).await.unwrap();
+    for (labels, is_admitted) in [
+        (&[web, selected, ("env", "dev")][..], true),
+        (&[web, selected], false),
+        // These labels give no identity, so they need no grant.
+        (&[bank], true),
+        (&[bank, selected], false),
+    ] {
+        let metadata = [(RESOURCE, &*dataplane_document("web", labels))];
+        let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &metadata, &[&token]).await;
+        proxy.begin().await;
+        assert_eq!(proxy.refused_or_served().await.is_none(), is_admitted, "{labels:?}");
+        drop(proxy);
+        world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    }
+    world.put(MESH_IDENTITY, "all", identity(json!({}), json!({}))).await;
+    let status = world.refusal("default.web", &[], &[&token]).await;
+    assert!(status.message().contains("workload-bound token"), "{}", status.message());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_setting_brings_back_kumas_trust_in_proxies() {
     let (world, issue) = world_with_tokens(ActorSettings { trust_inline_dataplanes: true, ..settings() }).await;
     let token = issue(claims(|_| ()));
