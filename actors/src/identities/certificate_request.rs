@@ -8,6 +8,7 @@ use jiff::SignedDuration;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::{self, Bundled, MeshIdentity, MeshIdentityStatus, ProviderType};
 use model::kinds::mesh_tls::MeshTls;
+use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
 use model::registry::{MESH_IDENTITY, MESH_TLS};
 use model::spiffe::SpiffeId;
 use model::{Kri, Resource};
@@ -111,18 +112,26 @@ fn wanted(
     let validity = validity(expiry.map(|expiry| SignedDuration::from_nanos(expiry.nanos)));
     let kri = Kri::of(identity);
     let authority_hash = ContentHash::of(pair.to_bundle().as_bytes());
-    let leaf_key = leaf_key(state, &dataplane.key.mesh);
+    let leaf_key = leaf_key(state, dataplane);
     let need = [&*kri.to_string(), spiffe_id.as_str(), &validity.as_secs().to_string(), &format!("{leaf_key:?}")]
         .iter()
         .fold(authority_hash, |hash, part| hash.mix(ContentHash::of(part.as_bytes())));
     Ok(CertificateRequest { need, kri, spiffe_id, leaf_key, validity, authority: pair, authority_hash })
 }
 
-/// The key type of workload certificates in a mesh. Configured TLS ciphers may only work with the key
-/// type of the CA.
-fn leaf_key(state: &State, mesh: &str) -> LeafKey {
+/// The key type of a workload's certificate. Configured TLS ciphers may only work with the key type of the CA. A namespace
+/// decides that only for itself, because RSA keys take long to generate.
+fn leaf_key(state: &State, dataplane: &Resource) -> LeafKey {
+    let counts = |policy: &Resource| {
+        let is_of_operator = policy.label(POLICY_ROLE).is_none_or(|role| role == "system");
+        let is_own = [ZONE, NAMESPACE].iter().all(|label| policy.label(label) == dataplane.label(label));
+        (is_of_operator || is_own) && policy.label(EFFECT) != Some("shadow")
+    };
     let names_ciphers = |policy: &MeshTls| policy.rules.iter().any(|rule| rule.default.tls_ciphers.is_some());
-    let mut policies = state.in_mesh(MESH_TLS, mesh).filter_map(|policy| policy.spec::<MeshTls>());
+    let mut policies = state
+        .in_mesh(MESH_TLS, &dataplane.key.mesh)
+        .filter(|policy| counts(policy))
+        .filter_map(|policy| policy.spec::<MeshTls>());
     if policies.any(names_ciphers) { LeafKey::LikeAuthority } else { LeafKey::Quick }
 }
 
@@ -174,5 +183,25 @@ mod tests {
         let origin = json!({"origin": {"kri": "kri_mid_default___all_"}});
         put(&mut state, MESH_TRUST, "all", trust, Some(origin));
         assert!(matches!(need(&state), IdentityNeed::Unavailable(_)));
+    }
+
+    #[test]
+    fn a_namespace_does_not_choose_the_keys_of_others() {
+        let mut state = state();
+        let mut web = Resource::clone(state.of_kind(DATAPLANE).next().unwrap());
+        web.meta.labels.insert(NAMESPACE.to_owned(), "bank".to_owned());
+        let spec = json!({"rules": [{"default": {"tlsCiphers": ["ECDHE-RSA-AES128-GCM-SHA256"]}}]});
+        let spec = MESH_TLS.codec.admit(spec).unwrap();
+        for (labels, expected) in [
+            ([(POLICY_ROLE, "system"), (NAMESPACE, "kuma-system")], LeafKey::LikeAuthority),
+            ([(POLICY_ROLE, "system"), (EFFECT, "shadow")], LeafKey::Quick),
+            ([(POLICY_ROLE, "workload-owner"), (NAMESPACE, "bank")], LeafKey::LikeAuthority),
+            ([(POLICY_ROLE, "workload-owner"), (NAMESPACE, "other")], LeafKey::Quick),
+        ] {
+            let stored = labels.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
+            let txn = Txn::new().put(Key::new(MESH_TLS, "default", "tls"), stored, spec.clone());
+            state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+            assert_eq!(leaf_key(&state, &web), expected, "{labels:?}");
+        }
     }
 }
