@@ -7,7 +7,7 @@ use model::kinds::duration::GoDuration;
 use transparent_proxy::{FamilyMode, TproxySettings};
 
 use crate::exclusions::{BadExclusion, Family};
-use crate::machine::{can_have_ipv6, loopback, name_servers};
+use crate::machine::{can_have_ipv6, has_routed_ipv6, loopback, name_servers};
 use crate::programs::{Programs, ProgramsError, ProgramsOfFamilies};
 use crate::removal::remove;
 use crate::rules::{Machine, rules};
@@ -53,7 +53,7 @@ impl MachineRules {
     /// Replaces our former rules with these. Many kernels have no IPv6: on those only IPv4 is redirected.
     ///
     /// # Errors
-    /// If iptables fails, also after retries.
+    /// If iptables fails, also after retries. For IPv6 that is only a warning, unless the machine has a routed address.
     pub fn apply(
         &self,
         (v4, v6): &ProgramsOfFamilies,
@@ -62,11 +62,11 @@ impl MachineRules {
     ) -> Result<(), ProgramsError> {
         apply(v4, &self.v4, config, warn)?;
         let Some(rules) = self.v6.as_ref().filter(|_| can_have_ipv6()) else { return Ok(()) };
-        let Some(programs) = v6 else {
-            warn("IPv6 traffic is not redirected: there are no programs of ip6tables");
-            return Ok(());
-        };
-        if let Err(error) = apply(programs, rules, config, warn) {
+        let programs = v6.as_ref().ok_or(ProgramsError::Missing);
+        if let Err(error) = programs.and_then(|programs| apply(programs, rules, config, warn)) {
+            if has_routed_ipv6() {
+                return Err(ProgramsError::OpenIpv6(Box::new(error)));
+            }
             warn(&format!("IPv6 traffic is not redirected: {error}"));
             return Ok(());
         }

@@ -31,6 +31,11 @@ pub fn has_ipv6() -> bool {
     ipv6_addresses().lines().any(|line| !line.starts_with("00000000000000000000000000000001 "))
 }
 
+/// Whether an interface other than loopback has an IPv6 address that is not link-local.
+pub(crate) fn has_routed_ipv6() -> bool {
+    ipv6_addresses().lines().any(|line| !line.starts_with("0000") && !line.starts_with("fe80"))
+}
+
 /// Whether IPv6 can be used. The interface of a new Pod has its addresses a moment later.
 pub(crate) fn can_have_ipv6() -> bool {
     !ipv6_addresses().is_empty()

@@ -33,6 +33,12 @@ pub enum ProgramsError {
         /// What it says.
         output: String,
     },
+    /// The machine is reached over IPv6, and the rules for it could not be installed.
+    #[error(
+        "IPv6 traffic would bypass the proxy, because ip6tables does not work ({0}); repair it, or set the IP family \
+         mode to ipv4"
+    )]
+    OpenIpv6(Box<Self>),
     /// There are chains of ours whose rules have no comments.
     #[error(
         "rules of the chains KUMA_MESH* have no comments, so it is unknown which of them belong to Kuma: remove them by hand"
