@@ -11,6 +11,7 @@ use store::Store;
 use tokio::sync::watch;
 
 use crate::RaftStore;
+use crate::consensus::compaction::{Growth, compact_by_size};
 use crate::consensus::proposer::{self, Proposer};
 use crate::consensus::raft_network::Network;
 use crate::consensus::state_machine::StateMachine;
@@ -72,7 +73,7 @@ impl RaftStore {
         let certificates = disk.pki.clone().map(|pki| Certificates::new(pki, disk.id, settings.certificate_renewal));
         let certificates = certificates.transpose().map_err(|e| start(&e))?;
         let peers = certificates.as_ref().map(Certificates::peers);
-        let removed = disk.machine.removed();
+        let (removed, growth) = (disk.machine.removed(), disk.machine.growth());
         let notifier = disk.log.notifier();
         let network = Network { own: disk.id, peers: peers.clone(), notifier: notifier.clone() };
         let raft =
@@ -116,7 +117,7 @@ impl RaftStore {
         if let Some(listener) = listener {
             store.serve(listener, &stopped)?;
         }
-        store.start_tasks(&settings, &stopped);
+        store.start_tasks(&settings, growth, &stopped);
         if let Err(error) = store.enter_group(&entry, settings.peers.is_some(), disk.pristine).await {
             store.shutdown().await;
             return Err(error);
@@ -173,12 +174,13 @@ impl RaftStore {
     }
 
     /// Starts the background tasks.
-    fn start_tasks(&self, settings: &RaftSettings, stopped: &watch::Receiver<bool>) {
+    fn start_tasks(&self, settings: &RaftSettings, growth: watch::Receiver<Growth>, stopped: &watch::Receiver<bool>) {
         self.start_election_tasks(settings, stopped);
         self.spawn(stopped.clone(), self.clone().promote_learners());
         self.spawn(stopped.clone(), self.clone().remember_removed());
         self.spawn(stopped.clone(), self.clone().obey_removal());
         self.spawn(stopped.clone(), self.clone().gossip());
+        self.spawn(stopped.clone(), compact_by_size(self.raft().clone(), growth, settings.snapshot_after_bytes));
     }
 
     /// Starts the elections that openraft would start too late, see [`crate::election`].

@@ -75,6 +75,8 @@ pub struct RaftSettings {
     pub commit_timeout: Duration,
     /// A snapshot is written after this many log entries.
     pub snapshot_after_entries: u64,
+    /// And after this many bytes of entries, unless the last snapshot was larger.
+    pub snapshot_after_bytes: u64,
     /// How many log entries before the snapshot are kept for slow followers.
     pub entries_kept: u64,
 }
@@ -100,6 +102,7 @@ impl RaftSettings {
             election_timeout_max: Duration::from_millis(400),
             commit_timeout: Duration::from_secs(5),
             snapshot_after_entries: 5000,
+            snapshot_after_bytes: 256 << 20,
             entries_kept: 1000,
         }
     }

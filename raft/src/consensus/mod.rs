@@ -1,5 +1,6 @@
 //! The way of a write: forwarded to the leader, proposed, replicated, applied.
 
+pub(crate) mod compaction;
 pub(crate) mod forward;
 pub(crate) mod pipeline;
 pub(crate) mod proposer;

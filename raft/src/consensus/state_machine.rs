@@ -10,7 +10,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, RaftTypeConfig, Snapshot};
 use store::{Feed, State};
+use tokio::sync::watch;
 
+use crate::consensus::compaction::Growth;
 use crate::format::codec::{self, CodecError};
 use crate::format::raft_types::{
     Command, Entry, LogId, Membership, Outcome, Response, SnapshotMeta, StorageError, TypeConfig,
@@ -36,6 +38,7 @@ pub(crate) struct StateMachine {
     snapshots: SnapshotDir,
     current: Current,
     purge_limit: Arc<PurgeLimit>,
+    growth: watch::Sender<Growth>,
     removed: Removed,
     reads: u8,
 }
@@ -65,6 +68,7 @@ impl StateMachine {
             snapshots,
             purge_limit: Arc::new(PurgeLimit::upto(meta.last_log_id)),
             current: Arc::new(Mutex::new(current)),
+            growth: watch::Sender::default(),
             removed: Removed::default(),
             reads: codec::FORMAT,
         };
@@ -84,6 +88,10 @@ impl StateMachine {
     /// Tells how far the newest snapshot goes.
     pub(crate) fn purge_gate(&self) -> PurgeGate {
         self.purge_limit.purge_gate()
+    }
+
+    pub(crate) fn growth(&self) -> watch::Receiver<Growth> {
+        self.growth.subscribe()
     }
 
     /// The last applied entry.
@@ -119,6 +127,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let outcomes = match &entry.payload {
                 EntryPayload::Blank => Vec::new(),
                 EntryPayload::Normal(command) => {
+                    self.growth.send_if_modified(|growth| growth.add(entry.log_id.index, command.len() as u64));
                     self.commit(command, entry.log_id.leader_id.term).map_err(|error| {
                         tracing::error!(%error, index = entry.log_id.index, "could not apply a log entry, replica stops");
                         storage_error(ErrorVerb::Read, ErrorSubject::Apply(entry.log_id), &invalid(error))
@@ -154,6 +163,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             snapshots: self.snapshots.clone(),
             current: Arc::clone(&self.current),
             purge_limit: Arc::clone(&self.purge_limit),
+            growth: self.growth.clone(),
         }
     }
 
@@ -202,6 +212,7 @@ pub(crate) struct SnapshotBuilder {
     snapshots: SnapshotDir,
     current: Current,
     purge_limit: Arc<PurgeLimit>,
+    growth: watch::Sender<Growth>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
@@ -217,6 +228,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             *current = Some((self.meta.clone(), file.clone()));
         }
         drop(current);
+        let bytes = file.len().map_err(|e| snapshot_error(ErrorVerb::Read, &e))?;
+        self.growth.send_modify(|growth| growth.snapshot_bytes = bytes);
         self.purge_limit.advance(self.meta.last_log_id);
         Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(file) })
     }

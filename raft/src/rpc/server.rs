@@ -296,6 +296,7 @@ impl UnaryService<Frame> for CallMethod {
                 check(&store, caller, request.metadata().as_ref())?;
             }
             let is_replica = caller.is_some();
+            let from = peer(request.extensions()).0.address();
             let body = request.into_inner().body;
             if !is_replica && body.len() > JOIN_BYTES_MAX {
                 return Err(Status::permission_denied("not a replica"));
@@ -309,7 +310,11 @@ impl UnaryService<Frame> for CallMethod {
             if !is_replica && !matches!(question, Request::Join { .. }) {
                 return Err(Status::permission_denied("not a replica"));
             }
-            reply(&store.answer(question).await?)
+            let answer = store.answer(question).await?;
+            if matches!(answer, Reply::Joined(_)) {
+                tracing::info!(%from, "the join token was used, and the keys of the group were sent");
+            }
+            reply(&answer)
         })
     }
 }

@@ -221,3 +221,17 @@ async fn an_oversized_transaction_fails_and_the_next_succeeds() {
     assert!(matches!(error, store::CommitError::Refused(_)), "{error}");
     commit(&store, put(config("small"), number(1))).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn few_large_entries_lead_to_a_snapshot() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = || RaftSettings { snapshot_after_bytes: 2 << 20, ..alone(dir.path()) };
+    let store = RaftStore::open(settings()).await.unwrap();
+    let large = registry::CONFIG.codec.admit(serde_json::json!({"config": "x".repeat(1 << 20)})).unwrap();
+    for _ in 0..12 {
+        commit(&store, Txn::new().put(config("large"), Labels::new(), large.clone())).await;
+    }
+    crate::fixture::until(&store, |status| status.snapshot_index > 0).await;
+    stop(store).await;
+    assert_eq!(RaftStore::open(settings()).await.unwrap().snapshot().revision().0, 12);
+}

@@ -278,6 +278,11 @@ impl Client {
         self.0.proofs.load(Ordering::Acquire) > 0
     }
 
+    /// Its address, for logs. Of an IPv6 address only the first 64 bits are known.
+    pub fn address(&self) -> IpAddr {
+        self.source().0
+    }
+
     pub(crate) fn source(&self) -> Source {
         self.0.source
     }

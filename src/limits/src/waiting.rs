@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 /// A client address: an IPv4 address, or the first half of an IPv6 address, because one machine can have all
 /// addresses with the same first half.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Source(IpAddr);
+pub(crate) struct Source(pub(crate) IpAddr);
 
 impl From<IpAddr> for Source {
     fn from(address: IpAddr) -> Self {
