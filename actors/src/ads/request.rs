@@ -11,6 +11,8 @@ use xds::{ContentHash, ResourceType};
 
 /// Maximum size of node metadata, in bytes: the longest inline Dataplane and 64 KiB more. It is stored in the insight.
 const METADATA_LEN_MAX: usize = 320 << 10;
+/// Maximum memory for it as parsed JSON, in bytes.
+const METADATA_PARSED_MAX: usize = 512 << 10;
 
 /// The fields of `DeltaDiscoveryRequest` that are used. Others are skipped: in a list of messages, such as the extensions
 /// of a node, two bytes become hundreds when they are decoded.
@@ -60,7 +62,14 @@ impl WireRequest {
         if encoded.len() > METADATA_LEN_MAX {
             return Err(invalid(format!("expected at most {METADATA_LEN_MAX} bytes, got {}", encoded.len())));
         }
-        Ok(Some(json_object(&Struct::decode(encoded).map_err(|error| invalid(error.to_string()))?)))
+        let metadata = json_object(&Struct::decode(encoded).map_err(|error| invalid(error.to_string()))?);
+        let text = serde_json::to_vec(&metadata).map_err(|error| invalid(error.to_string()))?;
+        if limits::parsed_json_len(&text) > METADATA_PARSED_MAX {
+            return Err(invalid(format!(
+                "expected fewer fields and items: they need more than {METADATA_PARSED_MAX} bytes"
+            )));
+        }
+        Ok(Some(metadata))
     }
 }
 
@@ -145,5 +154,16 @@ mod tests {
     #[test]
     fn type_that_is_not_served_has_no_request() {
         assert_eq!(delta_request(WireRequest::default()), None);
+    }
+
+    #[test]
+    fn short_metadata_that_needs_much_memory_is_refused() {
+        for (count, is_taken) in [(100, true), (2000, false)] {
+            let object = |name: u32| (name.to_string(), Value { kind: Some(Kind::StructValue(Struct::default())) });
+            let metadata = Some(Struct { fields: (0..count).map(object).collect() }.encode_to_vec());
+            let request =
+                WireRequest { node: Some(WireNode { id: String::new(), metadata }), ..WireRequest::default() };
+            assert_eq!(request.metadata().is_ok(), is_taken);
+        }
     }
 }

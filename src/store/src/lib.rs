@@ -6,6 +6,7 @@
 //! backend in memory; the crate `raft` has the replicated one.
 
 mod feed;
+mod history;
 mod memory;
 mod query;
 mod state;
@@ -14,6 +15,7 @@ mod txn;
 use async_trait::async_trait;
 
 pub use feed::{ChangeBatch, Event, Feed, KindFilter, Watch};
+pub use history::memory_of;
 pub use memory::MemoryStore;
 pub use model::Change;
 pub use query::{Page, Query};

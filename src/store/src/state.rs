@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet, Vector};
+use imbl::{OrdMap, OrdSet};
 use model::{Change, Key, Kind, Meta, Resource, Timestamp};
 
 use crate::feed::ChangeBatch;
+use crate::history::History;
 use crate::txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 
 /// The position of a committed transaction. It is the same on every replica; 0 is the empty store.
@@ -20,9 +21,6 @@ impl fmt::Display for Revision {
     }
 }
 
-/// How many of the latest batches a state keeps for readers that are behind.
-const RECENT_BATCHES_MAX: usize = 4096;
-
 /// The store at one revision. Clones share their data.
 #[derive(Clone, Default)]
 pub struct State {
@@ -30,7 +28,7 @@ pub struct State {
     resources: OrdMap<Key, Arc<Resource>>,
     owned: OrdMap<Key, OrdSet<Key>>,
     counts: OrdMap<Kind, usize>,
-    recent: Vector<Arc<ChangeBatch>>,
+    history: History,
 }
 
 /// Shows only revision and size, because a state is large.
@@ -121,9 +119,13 @@ impl State {
     /// the future.
     pub fn since(&self, from: Revision) -> Option<impl Iterator<Item = &Arc<ChangeBatch>>> {
         let behind = usize::try_from(self.revision.0.checked_sub(from.0)?).ok()?;
-        let start = self.recent.len().checked_sub(behind)?;
-        // By index, because an iterator would visit the skipped batches.
-        Some((start..self.recent.len()).filter_map(|position| self.recent.get(position)))
+        self.history.last(behind)
+    }
+
+    /// The same resources without former versions, for a reader that keeps a state for long.
+    #[must_use]
+    pub fn without_history(&self) -> Self {
+        Self { history: History::default(), ..self.clone() }
     }
 
     /// Applies a transaction that was ordered in `term` and has the time `at`. Only this function changes a store that
@@ -184,10 +186,7 @@ impl State {
         let is_change = |change: &Change| change.before.is_some() || change.after.is_some();
         let batch = Arc::new(ChangeBatch { revision, at, changes: changes.into_values().filter(is_change).collect() });
         self.revision = revision;
-        self.recent.push_back(Arc::clone(&batch));
-        if self.recent.len() > RECENT_BATCHES_MAX {
-            self.recent.pop_front();
-        }
+        self.history.push(Arc::clone(&batch));
         batch
     }
 

@@ -23,6 +23,7 @@ pub use private::stays;
 pub use receive::{Refused, from_global, from_zone, is_governed_by_global, is_governed_by_zone, looks_like_zone};
 pub use resource_copy::ResourceCopy;
 pub use secrets::SecretReferences;
+pub(crate) use secrets::is_secret;
 pub use to_global::{ZoneIdentity, name_at_global, to_global};
 pub use to_zone::{SigningKeys, ZonePeer, to_zone};
 

@@ -75,6 +75,6 @@ impl SecretReferences {
 }
 
 /// Whether zones get only what they need of a kind.
-pub(super) fn is_secret(kind: Kind) -> bool {
+pub(crate) fn is_secret(kind: Kind) -> bool {
     [registry::SECRET, registry::GLOBAL_SECRET].contains(&kind)
 }

@@ -129,7 +129,7 @@ impl Publisher {
             );
         }
         let exchange =
-            Exchange { sent: self.view.clone(), rest: VecDeque::new(), removed: BTreeSet::new(), unanswered: None };
+            Exchange { sent: self.view.as_sent(), rest: VecDeque::new(), removed: BTreeSet::new(), unanswered: None };
         self.exchanges.insert(kind, exchange);
         self.respond(kind, resources, BTreeSet::new())
     }
@@ -142,7 +142,7 @@ impl Publisher {
         let exchange = self.exchanges.get_mut(&kind).filter(|exchange| exchange.unanswered.is_none() && !must_wait)?;
         if exchange.rest.is_empty() {
             let Difference { changed, removed } = self.view.since(&exchange.sent, kind);
-            exchange.sent = self.view.clone();
+            exchange.sent = self.view.as_sent();
             for copy in &changed {
                 exchange.removed.remove(&copy.key);
             }

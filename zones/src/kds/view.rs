@@ -40,6 +40,11 @@ impl View {
         Self { state, receiver }
     }
 
+    /// What is kept of a view that was sent, until the receiver answers.
+    pub(super) fn as_sent(&self) -> Self {
+        Self { state: self.state.without_history().into(), receiver: self.receiver.clone() }
+    }
+
     /// Everything of a kind.
     pub(super) fn all(&self, kind: Kind) -> Vec<ResourceCopy> {
         self.state.of_kind(kind).filter_map(|resource| self.receiver.copy(resource)).collect()

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use model::registry::{SECRET, ZONE};
 use model::{Key, Kind, Resource};
-use store::{Atomicity, CommitError, Op, Put, Revision, State, Store, Txn};
+use store::{CommitError, Op, Put, Revision, State, Store, Txn};
 use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
 use super::position::{ExchangeState, Position};
-use super::refused_resource::{REFUSED_MAX, RefusedResource};
+use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
 use super::stored_name::{sent_key, stored_key};
 use crate::flow::ResourceCopy;
@@ -89,7 +89,7 @@ impl Inbox {
         }
     }
 
-    /// Stores no more than about so many bytes of the sender. What is beyond is refused.
+    /// Uses no more than about so many bytes of memory for the sender. What is beyond is refused.
     pub fn limited_to(mut self, bytes: usize) -> Self {
         let state = self.store.snapshot();
         let governed = state.iter().filter(|stored| self.sender.governs(stored));
@@ -216,16 +216,14 @@ impl Inbox {
     fn refuse(&mut self, id: &proto::ResourceId, error: &dyn std::fmt::Display) {
         let refused = &mut self.exchange.refused;
         refused.retain(|refused| !refused.is(id));
-        if refused.len() < REFUSED_MAX {
-            refused.push(RefusedResource::new(id, error));
-        }
+        RefusedResource::new(id, error).add_to(refused);
     }
 
     /// Logs what was not taken, and gives what is new of it.
     fn report(&mut self) -> Vec<RefusedResource> {
         let is_new = |refused: &&RefusedResource| !self.reported.contains(refused);
         let new: Vec<_> = self.exchange.refused.iter().filter(is_new).cloned().collect();
-        for RefusedResource { kind, mesh, name, reason } in &new {
+        for RefusedResource { kind, mesh, name, reason } in new.iter().filter(|_| WARNINGS.allows()) {
             tracing::warn!(kind, mesh, name, reason, "a resource is not taken");
         }
         self.reported.clone_from(&self.exchange.refused);
@@ -263,7 +261,7 @@ impl Inbox {
                     self.refuse(
                         &id,
                         &format!(
-                            "the zone has more than {most} bytes of resources here, see \
+                            "the resources of the zone need more than {most} bytes of memory here, see \
                         multizone.global.kds.maxZoneSize of the global control plane"
                         ),
                     );
@@ -284,7 +282,7 @@ impl Inbox {
     /// Whether a copy can be stored in place of `stored`. Then it counts.
     fn has_room(&mut self, copy: &ResourceCopy, stored: Option<&Resource>) -> bool {
         let without = self.stored_bytes.saturating_sub(stored.map_or(0, stored_size));
-        let with = without.saturating_add(message::size(copy));
+        let with = without.saturating_add(store::memory_of(&copy.labels, &copy.spec, copy.status.as_ref()));
         let has_room = with <= self.stored_bytes_max.max(self.stored_bytes);
         if has_room {
             self.stored_bytes = with;
@@ -301,9 +299,9 @@ impl Inbox {
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
         let whole = txn.clone().put_with(self.exchange.put(self.sender.zone())?);
         let committed = match self.store.commit(whole).await {
-            // One that Kubernetes does not take must not keep the others away.
-            Err(CommitError::Refused(_)) if self.store.atomicity() == Atomicity::Resource && !txn.is_empty() => {
-                self.write_one_by_one(txn).await?;
+            // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
+            Err(CommitError::Refused(_)) if !txn.is_empty() => {
+                self.write_in_parts(&txn.ops).await?;
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
             }
@@ -313,14 +311,19 @@ impl Inbox {
         Ok(())
     }
 
-    /// Commits each operation by itself, and notes what is refused.
-    async fn write_one_by_one(&mut self, txn: Txn) -> Result<(), InboxError> {
-        for op in txn.ops {
-            let (Op::Put(Put { key, .. }) | Op::PutStatus { key, .. } | Op::Delete(key)) = &op;
-            let id = self.sent_id(key);
-            match self.store.commit(Txn { ops: vec![op], ..self.guarded() }).await {
-                Err(CommitError::Refused(why)) => self.refuse(&id, &why),
-                committed => drop(committed?),
+    /// Commits the operations in their order. A part that is refused is halved; a single operation is noted.
+    async fn write_in_parts(&mut self, ops: &[Op]) -> Result<(), InboxError> {
+        let mut parts = vec![ops];
+        while let Some(part) = parts.pop() {
+            match (self.store.commit(Txn { ops: part.to_vec(), ..self.guarded() }).await, part) {
+                (
+                    Err(CommitError::Refused(why)),
+                    [Op::Put(Put { key, .. }) | Op::PutStatus { key, .. } | Op::Delete(key)],
+                ) => {
+                    self.refuse(&self.sent_id(key), &why);
+                }
+                (Err(CommitError::Refused(_)), [_, _, ..]) => parts.extend(part.chunks(part.len().div_ceil(2)).rev()),
+                (committed, _) => drop(committed?),
             }
         }
         Ok(())
@@ -365,5 +368,5 @@ fn turn(op: &Op) -> u8 {
 }
 
 fn stored_size(stored: &Resource) -> usize {
-    message::size_of(&stored.meta.labels, &stored.spec, stored.status.as_ref())
+    store::memory_of(&stored.meta.labels, &stored.spec, stored.status.as_ref())
 }

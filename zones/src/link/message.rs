@@ -1,6 +1,6 @@
 //! Resources as messages.
 
-use model::{Key, Labels, Spec, registry};
+use model::{Key, registry};
 use serde_json::Value;
 use wire::zone_link as proto;
 
@@ -53,18 +53,15 @@ pub(super) fn resource(copy: &ResourceCopy) -> proto::Resource {
     }
 }
 
-/// What is added to the length of texts, for everything around them.
-const OVERHEAD_BYTES: usize = 128;
+/// What is added to the length of texts, for everything around them: for a resource, and for a label.
+const OVERHEAD_BYTES: usize = 256;
+const LABEL_OVERHEAD_BYTES: usize = 16;
 
-/// About how many bytes a message with this resource has.
-pub(super) fn size(copy: &ResourceCopy) -> usize {
-    size_of(&copy.labels, &copy.spec, copy.status.as_ref())
-}
-
-/// About how many bytes a resource takes, as a message or stored.
-pub(super) fn size_of(labels: &Labels, spec: &Spec, status: Option<&Spec>) -> usize {
-    let labels: usize = labels.iter().map(|(label, value)| label.len() + value.len()).sum();
-    labels + spec.json().len() + status.map_or(0, |status| status.json().len()) + OVERHEAD_BYTES
+/// About how many bytes a resource takes in a message or a transaction.
+pub(super) fn size(ResourceCopy { key, labels, spec, status }: &ResourceCopy) -> usize {
+    let labels: usize = labels.iter().map(|(label, value)| label.len() + value.len() + LABEL_OVERHEAD_BYTES).sum();
+    let texts = spec.json().len() + status.as_ref().map_or(0, |status| status.json().len());
+    key.mesh.len() + key.name.len() + labels + texts + OVERHEAD_BYTES
 }
 
 /// About how many bytes a message with this deletion has.

@@ -1,6 +1,6 @@
 //! The changes of a store, as the other control plane gets them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use model::registry::SECRET;
@@ -13,7 +13,7 @@ use super::message;
 use super::position::Position;
 use super::receiver::Receiver;
 use super::sent_revisions::{Concern, SentRevisions};
-use crate::flow::ResourceCopy;
+use crate::flow::{ResourceCopy, is_secret};
 
 /// About how many bytes a message has. Larger ones would keep small ones waiting.
 const MESSAGE_BYTES: usize = 256 * 1024;
@@ -105,14 +105,17 @@ impl Outbox {
             }
             match self.watch.next().await? {
                 Event::Snapshot(snapshot) => self.send_all(&snapshot),
-                Event::Batch(batch) if self.receiver.is_changed_by(&batch) => {
-                    let snapshot = self.store.snapshot();
-                    self.watch = self.store.watch(Some(snapshot.revision()), KindFilter::All);
-                    self.send_all(&snapshot);
-                }
+                Event::Batch(batch) if self.receiver.is_changed_by(&batch) => self.start_anew(),
                 Event::Batch(batch) => self.send(&batch),
             }
         }
+    }
+
+    /// Skips the changes that are left, and sends the newest state.
+    fn start_anew(&mut self) {
+        let snapshot = self.store.snapshot();
+        self.watch = self.store.watch(Some(snapshot.revision()), KindFilter::All);
+        self.send_all(&snapshot);
     }
 
     fn send_all(&mut self, snapshot: &Snapshot) {
@@ -148,6 +151,9 @@ impl Outbox {
             Step::between(of(&change.before, &former), of(&change.after, &self.receiver))
         });
         let steps: Vec<_> = self.secrets_by_need(&former, batch).into_iter().chain(changed).collect();
+        if self.has_outdated_secret(batch, &steps) {
+            return self.start_anew();
+        }
         let mut message = proto::Changes::default();
         let mut bytes = 0;
         for Step { gone, put } in steps {
@@ -178,6 +184,22 @@ impl Outbox {
         }
         self.complete(&mut message, batch.revision);
         self.ready.push_back(message);
+    }
+
+    /// Whether the steps have a Secret that the receiver would not get now. A zone can ask for changes from any revision
+    /// on, and must not read in them what was replaced, deleted or taken from it since.
+    fn has_outdated_secret(&self, batch: &ChangeBatch, steps: &[Step]) -> bool {
+        let mut sent = steps.iter().flat_map(|step| &step.put).filter(|copy| is_secret(copy.key.kind)).peekable();
+        if sent.peek().is_none() {
+            return false;
+        }
+        let (state, mut receiver) = (self.store.snapshot(), self.receiver.clone());
+        receiver.look_at(&state);
+        let mut keys = receiver.touched_secrets(batch);
+        keys.extend(batch.changes.iter().map(|change| change.key.clone()).filter(|key| is_secret(key.kind)));
+        let copies = keys.iter().filter_map(|key| receiver.copy(state.get(key)?));
+        let allowed: BTreeMap<_, _> = copies.map(|copy| (copy.key, copy.spec)).collect();
+        sent.any(|copy| allowed.get(&copy.key) != Some(&copy.spec))
     }
 
     /// Secrets that did not change, but that the receiver needs now, or no longer, because of what a batch changed.

@@ -13,6 +13,8 @@ use super::refused_resource::RefusedResource;
 
 /// The `Config` with the identifier of a store.
 const STORE_ID: &str = "zone-link-store-id";
+/// No identifier is longer, in bytes.
+const STORE_ID_LEN_MAX: usize = 256;
 /// The version of the rules that say what is sent. It is a part of the identifier: after a release that changed the rules,
 /// the other side gets everything again, and with that loses what it must not have any more.
 const RULES: u32 = 3;
@@ -82,7 +84,8 @@ impl ExchangeState {
 }
 
 impl From<proto::Position> for Position {
-    fn from(position: proto::Position) -> Self {
+    fn from(mut position: proto::Position) -> Self {
+        position.store.truncate(position.store.floor_char_boundary(STORE_ID_LEN_MAX));
         Self { store: position.store, revision: position.revision }
     }
 }

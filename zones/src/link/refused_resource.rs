@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use limits::LogLimit;
 use model::{Key, Kind, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
@@ -24,9 +25,13 @@ pub struct RefusedResource {
 }
 
 /// So many refused resources are remembered. More have one cause.
-pub(super) const REFUSED_MAX: usize = 100;
+const REFUSED_MAX: usize = 100;
+/// And none after so many bytes of text, because the list is stored again with each message.
+const REFUSED_LEN_MAX: usize = 32 << 10;
 /// So many bytes of a name, or of a reason, are remembered: the other side may have sent anything.
 const TEXT_LEN_MAX: usize = 1000;
+
+pub(super) static WARNINGS: LogLimit = LogLimit::for_refusals();
 
 impl RefusedResource {
     pub(super) fn new(id: &proto::ResourceId, reason: &dyn std::fmt::Display) -> Self {
@@ -52,15 +57,25 @@ impl RefusedResource {
         Self { name: name.unwrap_or(self.name), ..self }
     }
 
+    /// Adds it to a list, unless that is full.
+    pub(super) fn add_to(self, list: &mut Vec<Self>) {
+        let len = |one: &Self| one.kind.len() + one.mesh.len() + one.name.len() + one.reason.len();
+        if list.len() < REFUSED_MAX && list.iter().map(len).sum::<usize>() < REFUSED_LEN_MAX {
+            list.push(self);
+        }
+    }
+
     pub(super) fn is(&self, id: &proto::ResourceId) -> bool {
         self.kind == shortened(&id.r#type) && self.mesh == shortened(&id.mesh) && self.name == shortened(&id.name)
     }
 
     /// Reads what the other side did not take, and logs what is new: it says everything each time. `by` is its name,
     /// `known` what it said before.
-    pub(crate) fn read_all(refused: &[proto::Refusal], by: &str, known: &[Self]) -> Vec<Self> {
-        let refused: Vec<Self> = refused.iter().take(REFUSED_MAX).map(Self::from).collect();
-        for Self { kind, mesh, name, reason } in refused.iter().filter(|refused| !known.contains(refused)) {
+    pub(crate) fn read_all(said: &[proto::Refusal], by: &str, known: &[Self]) -> Vec<Self> {
+        let mut refused = Vec::new();
+        said.iter().take(REFUSED_MAX).for_each(|one| Self::from(one).add_to(&mut refused));
+        for Self { kind, mesh, name, reason } in refused.iter().filter(|one| !known.contains(one) && WARNINGS.allows())
+        {
             tracing::warn!(by, kind, mesh, name, reason, "the other control plane did not take a resource");
         }
         refused

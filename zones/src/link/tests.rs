@@ -77,6 +77,14 @@ fn timeout(connect: &str) -> Value {
     json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": connect}}]})
 }
 
+/// A MeshExternalService that refers to a Secret.
+fn external(secret: &str) -> Value {
+    let source = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": secret}});
+    let endpoint = json!({"address": "192.0.2.1", "port": 443});
+    json!({"match": {"port": 443, "protocol": "tcp", "type": "HostnameGenerator"}, "endpoints": [endpoint],
+        "tls": {"enabled": true, "verification": {"caCert": source}}})
+}
+
 fn names(store: &Arc<dyn Store>, kind: Kind) -> Vec<String> {
     store.snapshot().of_kind(kind).map(|resource| resource.key.name.to_string()).collect()
 }
@@ -182,12 +190,12 @@ async fn what_is_stored_of_a_zone_is_limited() {
         let position = Some(proto::Position { store: "east".to_owned(), revision: 1 });
         proto::Changes { puts: names.iter().map(put).collect(), position, ..proto::Changes::default() }
     };
-    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(15_000);
+    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(50_000);
     let received = inbox.receive(services(&["a", "b", "c"])).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 1));
     assert!(received.refused[0].reason.contains("maxZoneSize"));
     // A new connection counts what is there.
-    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(15_000);
+    let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(50_000);
     let received = inbox.receive(services(&["c"])).await.unwrap().unwrap();
     assert_eq!(received.refused.len(), 1);
     let deletes = services(&["a"]).puts.into_iter().filter_map(|put| put.id).collect();
@@ -207,12 +215,6 @@ async fn a_resource_that_is_too_long_keeps_no_other_back() {
 #[tokio::test]
 async fn a_secret_is_in_a_zone_as_long_as_something_refers_to_it() {
     let world = World::new().await;
-    let external = |secret: &str| {
-        let source = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": secret}});
-        let endpoint = json!({"address": "192.0.2.1", "port": 443});
-        json!({"match": {"port": 443, "protocol": "tcp", "type": "HostnameGenerator"}, "endpoints": [endpoint],
-            "tls": {"enabled": true, "verification": {"caCert": source}}})
-    };
     for name in ["a", "b", "c"] {
         write(&world.global, SECRET, "default", name, &[], json!({"data": "AAEC"})).await;
     }
@@ -255,4 +257,80 @@ async fn only_one_connection_of_a_zone_stores_its_changes() {
     inbox.receive(message).await.unwrap();
     let late = Inbox::new(Arc::clone(&world.global), sender());
     assert_eq!(late.position(), inbox.position());
+}
+
+#[tokio::test]
+async fn no_position_gives_a_zone_secrets_that_it_would_not_get_now() {
+    let global = World::new().await.global;
+    let id = store_id(&*global).await.unwrap();
+    let (hidden, shown) = (json!({"data": "AAAA"}), json!({"data": "BBBB"}));
+    for name in ["deleted", "moved", "replaced"] {
+        write(&global, SECRET, "default", name, TO_ALL, hidden.clone()).await;
+    }
+    write(&global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external("unused")).await;
+    write(&global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external("replaced")).await;
+    write(&global, SECRET, "default", "unused", &[], hidden.clone()).await;
+    write(&global, SECRET, "default", "moved", &[("zone.kuma.io/west", ENABLED)], hidden.clone()).await;
+    global.commit(Txn::new().delete(Key::new(SECRET, "default", "deleted"))).await.unwrap();
+    write(&global, SECRET, "default", "replaced", TO_ALL, shown.clone()).await;
+    for revision in 0..global.snapshot().revision().0 {
+        let (zone, position) = (Receiver::Zone(ZonePeer::new("east")), Position { store: id.clone(), revision });
+        let mut outbox = Outbox::new(Arc::clone(&global), id.clone(), zone, Some(position));
+        let messages = std::iter::from_fn(|| tokio::task::unconstrained(outbox.next()).now_or_never()?);
+        let specs: Vec<_> = messages.flat_map(|message| message.puts).map(|put| put.spec).collect();
+        assert!(specs.contains(&shown.to_string()) && !specs.contains(&hidden.to_string()), "{revision}: {specs:?}");
+    }
+}
+
+#[tokio::test]
+async fn little_is_stored_about_the_exchange_with_a_zone() {
+    let global = World::new().await.global;
+    let long = "x".repeat(990);
+    let id = |n| proto::ResourceId { r#type: long.clone(), mesh: long.clone(), name: format!("{n}{long}") };
+    let puts = (0..100).map(|n| proto::Resource { id: Some(id(n)), ..Default::default() }).collect();
+    let position = Some(proto::Position { store: long.repeat(100), revision: 1 });
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() });
+    inbox.receive(proto::Changes { puts, position, ..Default::default() }).await.unwrap();
+    assert!(global.snapshot().get(&Position::key(Some("east"))).unwrap().spec.json().len() < 40_000);
+}
+
+/// Refuses transactions with more than three operations, and the mesh `bad`.
+struct SmallTransactions(MemoryStore);
+
+#[async_trait::async_trait]
+impl Store for SmallTransactions {
+    fn snapshot(&self) -> store::Snapshot {
+        self.0.snapshot()
+    }
+
+    async fn consistent(&self) -> Result<store::Snapshot, store::ReadError> {
+        self.0.consistent().await
+    }
+
+    async fn commit(&self, txn: Txn) -> Result<store::Committed, store::CommitError> {
+        if txn.ops.len() > 3 || txn.ops.iter().any(|op| matches!(op, store::Op::Put(put) if &*put.key.name == "bad")) {
+            return Err(store::CommitError::Refused("too large".to_owned()));
+        }
+        self.0.commit(txn).await
+    }
+
+    fn watch(&self, from: Option<store::Revision>, filter: store::KindFilter) -> store::Watch {
+        self.0.watch(from, filter)
+    }
+
+    fn leadership(&self) -> tokio::sync::watch::Receiver<store::Leadership> {
+        self.0.leadership()
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_that_is_too_large_does_not_stop_the_link() {
+    let world = World { zone: Arc::new(SmallTransactions(MemoryStore::new())), ..World::new().await };
+    for name in ["a", "b", "bad", "c", "d", "e", "f", "g"] {
+        write(&world.global, MESH, "", name, &[], json!({})).await;
+    }
+    world.to_zone().await;
+    assert_eq!(names(&world.zone, MESH), ["a", "b", "c", "d", "e", "f", "g"]);
+    assert_eq!(position::ExchangeState::read(&world.zone.snapshot(), None).refused[0].name, "bad");
+    assert_eq!(world.to_zone().await, Sent::default());
 }

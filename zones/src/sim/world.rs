@@ -75,6 +75,16 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
         world.step().await;
     }
     world.heal().await;
+    world.compare()?;
+    // Most faults lead to a full sync, which would repair what single changes got wrong.
+    for _ in 0..STEPS / 10 {
+        world.edit(None).await;
+        for zone in 0..ZONES.len() {
+            world.ship(zone);
+            world.deliver(zone).await;
+        }
+    }
+    world.heal().await;
     world.compare()
 }
 

@@ -9,11 +9,11 @@ use crate::sources::{read, root, rust_files, shown};
 const FLOORS: &[(&str, &str, u8)] = &[
     ("model", "src/model", 0),
     ("wire", "src/wire", 0),
+    ("limits", "src/limits", 0),
     ("store", "src/store", 1),
     ("policy", "src/policy", 1),
     ("identity", "src/identity", 1),
     ("logging", "src/logging", 1),
-    ("limits", "src/limits", 1),
     ("settings", "src/settings", 1),
     ("tls-files", "src/tls-files", 1),
     ("transparent-proxy", "src/transparent-proxy", 1),
