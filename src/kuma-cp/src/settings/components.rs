@@ -153,6 +153,9 @@ impl Settings {
     }
 
     fn internal_addresses(&self) -> InternalAddresses {
+        if !self.tree.flag("ipam.trustForwardedFor") {
+            return InternalAddresses::none();
+        }
         InternalAddresses::parse(&self.tree.list("ipam.knownInternalCIDRs"))
     }
 

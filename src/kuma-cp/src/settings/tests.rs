@@ -142,7 +142,8 @@ fn a_bare_number_in_a_file_is_nanoseconds() {
 
 #[test]
 fn internal_addresses_and_the_spire_socket_reach_proxies_and_the_api_alike() {
-    let yaml = "{ipam: {knownInternalCIDRs: [100.64.0.0/10]}, runtime: {universal: {spire: {socketPath: /run/spire}}}}";
+    let yaml = "{ipam: {trustForwardedFor: true, knownInternalCIDRs: [100.64.0.0/10]},
+        runtime: {universal: {spire: {socketPath: /run/spire}}}}";
     let Loaded { settings, .. } = loaded(yaml, &[]).unwrap();
     let view = settings.view(&xds::ViewSettings::default());
     assert_eq!(view.internal_addresses, InternalAddresses::parse(&["100.64.0.0/10"]));

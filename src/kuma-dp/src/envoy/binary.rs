@@ -1,14 +1,14 @@
 //! Which Envoy is run, and which version it is.
 
 use std::ffi::OsStr;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use serde::Serialize;
 
-/// The Envoy that this kuma-dp was made for: the same minor version with this or a later patch is
-/// compatible.
-const MADE_FOR: (u32, u32, u32) = (1, 39, 0);
+/// The versions of Envoy that this kuma-dp was made for. Earlier ones have CVE-2026-73548.
+const MADE_FOR: Range<[u32; 3]> = [1, 39, 1]..[1, 41, 0];
 
 /// The version of an Envoy, as it is told to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -81,7 +81,7 @@ fn is_compatible(version: &str) -> bool {
     let core = version.split(['-', '+']).next().unwrap_or_default();
     let numbers: Option<Vec<u32>> = core.split('.').map(|n| n.parse().ok()).collect();
     match numbers.as_deref() {
-        Some([major, minor, patch]) => (*major, *minor) == (MADE_FOR.0, MADE_FOR.1) && *patch >= MADE_FOR.2,
+        Some(&[major, minor, patch]) => MADE_FOR.contains(&[major, minor, patch]),
         _ => false,
     }
 }
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(version.version, "1.39.2");
         assert_eq!(version.build, "5bd1a/1.39.2/Clean/RELEASE/BoringSSL");
         assert!(version.kuma_dp_compatible);
-        assert!(!parse("x version: a/1.40.0/c/d/e").unwrap().kuma_dp_compatible);
+        assert_eq!(["1.39.0", "1.40.0", "1.41.0-dev"].map(is_compatible), [false, true, false]);
     }
 
     #[test]

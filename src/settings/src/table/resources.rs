@@ -21,6 +21,7 @@ pub(super) const KEYS: &[Entry] = &[
     text("ipam.meshMultiZoneService.cidr", "IPAM_MESH_MULTI_ZONE_SERVICE_CIDR", "243.0.0.0/8"),
     time("ipam.allocationInterval", "IPAM_ALLOCATION_INTERVAL", "5s"),
     list("ipam.knownInternalCIDRs", "IPAM_KNOWN_INTERNAL_CIDRS", &["10.0.0.0/8", "192.168.0.0/16", "172.16.0.0/12", "fc00::/7", "fd00::/8", "127.0.0.1/32", "::1/128"]),
+    flag("ipam.trustForwardedFor", "IPAM_TRUST_FORWARDED_FOR", false),
     time("meshService.generationInterval", "MESH_SERVICE_GENERATION_INTERVAL", "2s"),
     time("meshService.deletionGracePeriod", "MESH_SERVICE_DELETION_GRACE_PERIOD", "1h"),
     flag("meshService.labelPropagation.enabled", "MESH_SERVICE_LABEL_PROPAGATION_ENABLED", false),

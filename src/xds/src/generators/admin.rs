@@ -48,8 +48,6 @@ pub struct AdminInputs<'a> {
     pub readiness_socket_path: &'a str,
     /// Whether inbound listeners reuse their port.
     pub reuse_port: bool,
-    /// Whether the proxy has IPv6.
-    pub ipv6: bool,
     /// Certificates of the listener.
     pub certs: &'a AdminCerts,
 }
@@ -102,7 +100,7 @@ pub fn generate(inputs: &AdminInputs<'_>) -> Result<ResourceSet, AdminListenerEr
 }
 
 fn listener(inputs: &AdminInputs<'_>) -> ListenerResource {
-    let internal = InternalAddresses::loopback().for_proxy(inputs.ipv6);
+    let internal = InternalAddresses::none();
     let hcm = |routes| {
         let config = route_configuration("", ENVOY_ADMIN, routes);
         vec![NetworkFilter::Hcm(Box::new(http_connection_manager(ENVOY_ADMIN, &internal, config)))]

@@ -64,7 +64,9 @@ pub fn tcp_proxy(stat_prefix: &str, cluster: &str) -> TcpProxy {
 /// Protocols that clients may upgrade an HTTP/1.1 connection to: WebSocket, and those that Kubernetes and container
 /// engines use for terminals and port forwarding. Between proxies they are sent as extended CONNECT of HTTP/2 (RFC
 /// 8441).
-const UPGRADES: [&str; 3] = ["websocket", "spdy/3.1", "tcp"];
+pub(crate) const UPGRADES: [&str; 3] = ["websocket", "spdy/3.1", "tcp"];
+/// Name of the filter that counts gRPC calls.
+pub(crate) const GRPC_STATS: &str = "envoy.filters.http.grpc_stats";
 /// Prefix of upgrades that some clients offer with every request and do not require.
 const IGNORED_UPGRADE_PREFIX: &str = "TLS/";
 /// The host for HTTP/1.0 requests without one: the next hop speaks HTTP/1.1, which requires it.
@@ -78,7 +80,7 @@ pub fn http_connection_manager(
 ) -> HttpConnectionManager {
     HttpConnectionManager {
         stat_prefix: stat_name(stat_prefix),
-        internal_address_config: Some(internal.to_message()),
+        internal_address_config: internal.to_message(),
         http_filters: vec![http_filter_of("envoy.filters.http.router", pack(&Router::default()))],
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         ..Default::default()
@@ -117,7 +119,7 @@ fn http1_options() -> core::Http1ProtocolOptions {
 /// Adds the filter that counts gRPC calls, before the router.
 pub fn add_grpc_stats(hcm: &mut HttpConnectionManager) {
     let config = GrpcStats { emit_filter_state: true, ..Default::default() };
-    crate::resource_set::add_http_filter_last(hcm, "envoy.filters.http.grpc_stats", pack(&config));
+    crate::resource_set::add_http_filter_last(hcm, GRPC_STATS, pack(&config));
 }
 
 /// A route configuration with one virtual host for all domains.

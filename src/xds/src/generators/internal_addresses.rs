@@ -1,4 +1,7 @@
 //! Source addresses that HTTP connection managers treat as internal.
+//!
+//! Envoy takes the address from the header `x-forwarded-for`, which the client chooses. It obeys the headers `x-envoy-*` of
+//! an internal request: these repeat it, change its timeouts, and create statistics that are never freed.
 
 use crate::envoy::core::CidrRange;
 use crate::envoy::{UInt32Value, hcm};
@@ -21,6 +24,11 @@ impl InternalAddresses {
         if ranges.is_empty() { Self::loopback() } else { Self(ranges) }
     }
 
+    /// No request is internal.
+    pub fn none() -> Self {
+        Self(Vec::new())
+    }
+
     /// Only the loopback addresses.
     pub fn loopback() -> Self {
         Self::parse(&["127.0.0.1/32", "::1/128"])
@@ -41,16 +49,16 @@ impl InternalAddresses {
         Self(self.0.iter().filter(|range| ipv6 || !range.address.contains(':')).cloned().collect())
     }
 
-    /// Envoy's message.
-    pub fn to_message(&self) -> hcm::http_connection_manager::InternalAddressConfig {
+    /// Envoy's message; `None` without ranges, because an empty list means all private addresses.
+    pub fn to_message(&self) -> Option<hcm::http_connection_manager::InternalAddressConfig> {
         let range = |range: &InternalRange| CidrRange {
             address_prefix: range.address.clone(),
             prefix_len: Some(UInt32Value { value: range.prefix_len }),
         };
-        hcm::http_connection_manager::InternalAddressConfig {
+        (!self.0.is_empty()).then(|| hcm::http_connection_manager::InternalAddressConfig {
             unix_sockets: false,
             cidr_ranges: self.0.iter().map(range).collect(),
-        }
+        })
     }
 }
 

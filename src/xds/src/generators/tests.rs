@@ -62,7 +62,6 @@ fn admin_inputs<'a>(certs: &'a admin::AdminCerts) -> admin::AdminInputs<'a> {
         readiness_port: 9902,
         readiness_socket_path: "",
         reuse_port: true,
-        ipv6: false,
         certs,
     }
 }

@@ -7,7 +7,7 @@ use model::kinds::mesh_fault_injection::{FaultInjectionConf, InjectedFault};
 use model::registry;
 use policy::InboundRules;
 
-use super::predicate::{extension, not, of};
+use super::predicate::{not, of, skip_filter_if};
 use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort};
@@ -18,10 +18,7 @@ use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatch
 use envoy_types::pb::envoy::extensions::filters::common::fault::v3::{
     FaultDelay, FaultRateLimit, fault_delay, fault_rate_limit,
 };
-use envoy_types::pb::envoy::extensions::filters::common::matcher::action::v3::SkipFilter;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::FieldMatcher;
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
 
 pub(super) const POLICY: PolicyPlugin =
     PolicyPlugin { kind: registry::MESH_FAULT_INJECTION, edits: &[(Part::Inbounds, &[Reads::InboundRules])], edit };
@@ -54,13 +51,7 @@ fn inject(listener: &mut ListenerResource, rules: &InboundRules, faults: &mut Po
 /// Skips the filter for all clients that do not match; `None` for unknown match types.
 fn matcher(matched: Option<&Match>) -> Option<Matcher> {
     let Some(matched) = matched else { return Some(Matcher::default()) };
-    let skip =
-        OnMatch { on_match: Some(on_match::OnMatch::Action(extension("skip", &SkipFilter {}))), ..Default::default() };
-    let others = FieldMatcher { predicate: Some(not(of(matched)?)), on_match: Some(skip) };
-    Some(Matcher {
-        matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers: vec![others] })),
-        ..Default::default()
-    })
+    Some(skip_filter_if(not(of(matched)?)))
 }
 
 fn filter(fault: &InjectedFault, matcher: Matcher) -> Any {
@@ -83,6 +74,8 @@ fn filter(fault: &InjectedFault, matcher: Matcher) -> Any {
                 limit_type: Some(fault_rate_limit::LimitType::FixedLimit(limit)),
             })
         }),
+        // Their names would come from a header of the client, and they are never freed.
+        disable_downstream_cluster_stats: true,
         ..Default::default()
     };
     let fault =

@@ -79,7 +79,7 @@ fn serve(conf: &Prometheus, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) {
         name: name.clone(),
         ..Default::default()
     };
-    let plain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path, Some("/meshmetric"), proxy)))]);
+    let plain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path, Some("/meshmetric"))))]);
     let chains = secured(plain, conf, proxy);
     set.add_listener(ListenerResource::new(Origin::Prometheus, Protocol::Http, message, chains));
 }
@@ -113,7 +113,7 @@ fn push(collector: &Collector, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) -
     let socket = proxy.socket(&format!("kuma-otel-{}", collector.name));
     let message =
         Listener { address: Some(pipe(&socket)), stat_prefix: name.clone(), name: name.clone(), ..Default::default() };
-    let mut hcm = hcm(&name, "/", None, proxy);
+    let mut hcm = hcm(&name, "/", None);
     add_grpc_stats(&mut hcm);
     let chain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm))]);
     set.add_listener(ListenerResource::new(Origin::OpenTelemetry, Protocol::Grpc, message, vec![chain]));
@@ -121,14 +121,14 @@ fn push(collector: &Collector, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) -
 }
 
 /// Routes requests under `path` to the cluster of the same name.
-fn hcm(name: &str, path: &str, rewrite: Option<&str>, proxy: &ProxyTraits<'_>) -> HttpConnectionManager {
+fn hcm(name: &str, path: &str, rewrite: Option<&str>) -> HttpConnectionManager {
     let mut route = cluster_route(prefix_match(path), name);
     if let Some(Action::Route(action)) = &mut route.action {
         let prefix_rewrite = rewrite.map(str::to_owned).unwrap_or_default();
         *action = RouteAction { timeout: None, prefix_rewrite, ..action.clone() };
     }
     let routes = route_configuration("", name, vec![route]);
-    http_connection_manager(name, &InternalAddresses::loopback().for_proxy(proxy.metadata.ipv6_enabled), routes)
+    http_connection_manager(name, &InternalAddresses::none(), routes)
 }
 
 #[cfg(test)]

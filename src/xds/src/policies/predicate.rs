@@ -3,14 +3,18 @@
 use model::kinds::matches::{Match, SniMatchType, SpiffeMatchType};
 
 use crate::envoy::pack;
+use envoy_types::pb::envoy::extensions::filters::common::matcher::action::v3::SkipFilter;
 use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::ServerNameInput;
 use envoy_types::pb::envoy::extensions::matching::common_inputs::ssl::v3::UriSanInput;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
+use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use envoy_types::pb::xds::r#type::matcher::v3::StringMatcher;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::FieldMatcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::predicate::{
     MatchType, PredicateList, SinglePredicate, single_predicate,
 };
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 
 /// Converts a match; `None` when it is empty or has an unknown type.
@@ -58,7 +62,15 @@ pub(super) fn not(predicate: Predicate) -> Predicate {
     Predicate { match_type: Some(MatchType::NotMatcher(Box::new(predicate))) }
 }
 
-fn all_of(predicate: Vec<Predicate>) -> Predicate {
+/// The matcher of an `ExtensionWithMatcher` whose filter does not run if the predicate holds.
+pub(super) fn skip_filter_if(predicate: Predicate) -> Matcher {
+    let skip =
+        OnMatch { on_match: Some(on_match::OnMatch::Action(extension("skip", &SkipFilter {}))), ..Default::default() };
+    let matchers = vec![FieldMatcher { predicate: Some(predicate), on_match: Some(skip) }];
+    Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), ..Default::default() }
+}
+
+pub(super) fn all_of(predicate: Vec<Predicate>) -> Predicate {
     Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate })) }
 }
 
@@ -70,7 +82,7 @@ fn server_name(pattern: MatchPattern) -> Predicate {
     single(extension("envoy.matching.inputs.server_name", &ServerNameInput {}), pattern)
 }
 
-fn single(input: TypedExtensionConfig, pattern: MatchPattern) -> Predicate {
+pub(super) fn single(input: TypedExtensionConfig, pattern: MatchPattern) -> Predicate {
     let value = StringMatcher { match_pattern: Some(pattern), ..Default::default() };
     Predicate {
         match_type: Some(MatchType::SinglePredicate(SinglePredicate {

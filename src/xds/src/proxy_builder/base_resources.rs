@@ -87,7 +87,6 @@ impl ProxyContext<'_> {
             readiness_port: u16::try_from(metadata.readiness_port).unwrap_or(0),
             readiness_socket_path: &readiness_socket_path,
             reuse_port: self.has(Feature::ReusePort),
-            ipv6: metadata.ipv6_enabled,
             certs: self.inputs.admin.as_deref().unwrap_or(&none),
         };
         admin::generate(&inputs).unwrap_or_else(|error| {

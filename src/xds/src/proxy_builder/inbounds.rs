@@ -105,6 +105,7 @@ impl ProxyContext<'_> {
         let inbounds: Vec<_> = self.inbounds.iter().map(of).collect();
         let traits = self.inbound_traits();
         let common = (traits.transparent, traits.reuse_port, traits.internal, traits.labels.is_empty());
-        Some(digest((inbounds, common, &self.identity, &self.trust_domains, self.view.mesh())))
+        let upgrades = self.inputs.metadata.has_unsafe_upgrades();
+        Some(digest((inbounds, common, upgrades, &self.identity, &self.trust_domains, self.view.mesh())))
     }
 }

@@ -94,6 +94,8 @@ fn edit(value: &mut Value) {
         open_listener(value);
     } else if has("Source") && has("Destination") {
         escaped_operators(value);
+    } else if value["name"] == "envoy.filters.http.fault" {
+        value["typedConfig"]["disableDownstreamClusterStats"] = json!(true);
     } else if value["tableSize"] == "27" {
         value["tableSize"] = json!("29");
     }
@@ -119,7 +121,8 @@ fn without_loop(listener: &mut Value) {
     }
 }
 
-/// Listeners for readiness and metrics keep little for a client, and those for direct access do not connect to themselves.
+/// Listeners for readiness and metrics keep little for a client, and take none as internal.
+/// Those for direct access do not connect to themselves.
 fn open_listener(listener: &mut Value) {
     let name = listener["name"].as_str().unwrap_or_default().to_owned();
     let Some(chains) = listener["filterChains"].as_array_mut() else { return };
@@ -129,6 +132,7 @@ fn open_listener(listener: &mut Value) {
         let filters = chains.iter_mut().filter_map(|chain| chain["filters"].as_array_mut()).flatten();
         for filter in filters.filter(|filter| filter["typedConfig"]["@type"] == CONNECTION_MANAGER) {
             filter["typedConfig"]["codecType"] = json!("HTTP1");
+            filter["typedConfig"].as_object_mut().and_then(|manager| manager.remove("internalAddressConfig"));
         }
         if listener["perConnectionBufferLimitBytes"].is_null() {
             listener["perConnectionBufferLimitBytes"] = json!(32_768);

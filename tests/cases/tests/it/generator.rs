@@ -75,7 +75,6 @@ fn admin_case(dir: &Path, case: &str, input: &Path) -> Result<(), String> {
         readiness_port: if case == "06" { 9400 } else { 9902 },
         readiness_socket_path: if case == "08" { "kuma-readiness-reporter.sock" } else { "" },
         reuse_port: false,
-        ipv6: true,
         certs: &certs,
     };
     let set = admin::generate(&inputs).map_err(|e| e.to_string())?;
@@ -227,7 +226,6 @@ fn profile_case(case: &str, golden: &Path) -> Result<(), String> {
         readiness_port: 9903,
         readiness_socket_path: "",
         reuse_port: false,
-        ipv6: true,
         certs: &certs,
     })
     .map_err(|e| e.to_string())?;

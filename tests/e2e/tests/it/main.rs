@@ -2,6 +2,7 @@
 
 mod application;
 mod bad_input;
+mod hostile_peers;
 mod kumactl;
 mod nack;
 mod observe;

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::bootstrap::ProxyMetadata;
+use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::ResourceType;
 use crate::test_mesh::{World, dataplane, service};
 
@@ -86,4 +88,18 @@ fn redirects_of_a_listener_share_one_script() {
         World::new(&[dataplane("web", "10.0.0.2"), service("pay", "pay", "241.0.0.1"), route]).config("web").unwrap();
     let listener = config.get(ResourceType::Listener, "kri_msvc_m_east__pay_http").unwrap();
     assert_eq!(String::from_utf8_lossy(&listener.resource.body).matches("envoy_on_response").count(), 1);
+}
+
+#[test]
+fn an_envoy_that_lets_requests_be_smuggled_upgrades_only_to_websocket() {
+    let world = World::new(&[dataplane("web", "10.0.0.2"), service("pay", "pay", "241.0.0.1")]);
+    // They share the caches of one view.
+    for (version, generic) in [("1.39.1", 2), ("1.39.0", 0), ("1.100.0-dev", 2), ("1.9.9", 0), ("odd", 0)] {
+        let metadata = ProxyMetadata::parse(&json!({"version": {"envoy": {"version": version}}})).unwrap();
+        let config =
+            generate(&world.view, &ProxyInputs::new("web", metadata.into()), &mut ProxyCache::default()).unwrap();
+        let listeners = config.of(ResourceType::Listener).iter();
+        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+        assert_eq!(["websocket", "spdy/3.1"].map(|name| text.matches(name).count()), [2, generic], "{version}");
+    }
 }

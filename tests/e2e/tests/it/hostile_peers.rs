@@ -1,0 +1,46 @@
+//! What callers and servers can make the Envoy of somebody else do.
+
+use anyhow::Result;
+use serde_json::json;
+
+use crate::application::Application;
+use crate::services::{Services, service};
+
+#[tokio::test]
+async fn headers_of_a_caller_repeat_no_request_and_name_no_statistics() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    let delay = json!({"http": [{"delay": {"value": "1ms", "percentage": 100}}]});
+    mesh.apply("MeshFaultInjection", "delay", json!({"rules": [{"default": delay}]})).await?;
+    let headers = "x-forwarded-for: 127.0.0.1\r\nx-envoy-upstream-alt-stat-name: chosen\r\n\
+                   x-envoy-downstream-service-cluster: chosen\r\nx-envoy-retry-on: 5xx\r\nx-envoy-max-retries: 3\r\n";
+    mesh.ask("POST", "/status/500", headers).await?;
+    assert_eq!(application.count("POST "), 1);
+    for proxy in [&mesh.client, &mesh.proxies[0]] {
+        assert_eq!(proxy.admin("/stats?filter=chosen").await?, "");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_server_names_few_statistics_of_its_callers() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    // The application does not speak gRPC. A patch adds the filter of such services, and a route adds the status.
+    let value = "{name: envoy.filters.http.grpc_stats, typedConfig: \
+                 {'@type': type.googleapis.com/envoy.extensions.filters.http.grpc_stats.v3.FilterConfig}}";
+    let add = json!({"httpFilter": {"operation": "AddFirst", "match": {"origin": "outbound"}, "value": value}});
+    mesh.apply("MeshProxyPatch", "grpc", json!({"default": {"appendModifications": [add]}})).await?;
+    let set = json!({"set": [{"name": "grpc-status", "value": "%REQ(wanted)%"}]});
+    let filters = json!([{"type": "ResponseHeaderModifier", "responseHeaderModifier": set}]);
+    let rule = json!({"matches": [{"method": "POST"}], "default": {"filters": filters}});
+    mesh.apply("MeshHTTPRoute", "status", json!({"to": [{"targetRef": service("app"), "rules": [rule]}]})).await?;
+    for (status, is_counted) in [("0", true), ("14", true), ("odd", false), ("100001", false)] {
+        let answer =
+            mesh.ask("POST", "/a.B/C", &format!("content-type: application/grpc\r\nwanted: {status}\r\n")).await?;
+        assert!(answer.contains(&format!("grpc-status: {status}\r\n")), "{answer}");
+        let counters = mesh.client.admin("/stats?filter=kri_.*grpc").await?;
+        assert_eq!(counters.contains(&format!(".grpc.{status}: 1")), is_counted, "{status}: {counters}");
+    }
+    Ok(())
+}
