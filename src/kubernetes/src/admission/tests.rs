@@ -295,6 +295,9 @@ fn a_namespace_chooses_neither_addresses_nor_identities() {
         assert!(write(&new, old.clone(), false).unwrap_err().to_string().contains("made by the control plane"));
         assert!(write(&new, old, true).is_ok());
     }
+    let spec = json!({"selector": {"meshService": {"matchLabels": {"a": "b"}}}, "ports": [{"port": 80}]});
+    let multi_zone = object("MeshMultiZoneService", json!({}), spec);
+    assert_eq!([false, true].map(|allows| write(&multi_zone, Value::Null, allows).is_ok()), [false, true]);
     let service =
         object("MeshService", json!({}), json!({"identities": [{"type": "SpiffeID", "value": "spiffe://a/b"}]}));
     assert_eq!(patched(&service, &write(&service, Value::Null, false).unwrap())["spec"], json!({}));

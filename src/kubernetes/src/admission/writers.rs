@@ -69,6 +69,16 @@ fn check_namespace(
                 resource.kind
             )))
         }
+        // References to this kind name no namespace, so its author could take them.
+        Site::Zone { .. }
+            if is_written && !settings.allows_user_addresses && resource.kind == registry::MESH_MULTI_ZONE_SERVICE =>
+        {
+            Err(Refusal::Denied(format!(
+                "resource type {} can be created only in the system namespace:{system} \
+                 (runtime.kubernetes.allowUserAddresses)",
+                resource.kind
+            )))
+        }
         Site::Zone { .. } => Ok(()),
     }
 }
