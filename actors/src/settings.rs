@@ -28,6 +28,8 @@ pub struct ActorSettings {
     pub trusts_producers: bool,
     /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
     pub resolves_backends_anywhere: bool,
+    /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
+    pub hardens_listeners: bool,
     /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
     pub keeps_budgets: bool,
     pub authentication: Authentication,
@@ -79,6 +81,7 @@ impl Default for ActorSettings {
             internal_addresses: InternalAddresses::default(),
             trusts_producers: false,
             resolves_backends_anywhere: false,
+            hardens_listeners: true,
             keeps_budgets: true,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },

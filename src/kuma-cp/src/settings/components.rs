@@ -103,6 +103,7 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
+            hardens_listeners: self.tree.flag("policies.hardenListeners"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
@@ -148,6 +149,7 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
+            hardens_listeners: self.tree.flag("policies.hardenListeners"),
             ..base.clone()
         }
     }

@@ -58,6 +58,11 @@ fn joined(kri: &Kri) -> String {
     parts.join(".")
 }
 
+/// Whether a server name is that of a MeshExternalService.
+pub fn is_external(server_name: &str) -> bool {
+    server_name.starts_with("sni.extsvc.")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,6 +8,7 @@ use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
+use crate::{Document, sni};
 use std::sync::LazyLock;
 
 /// Spec of a MeshTrafficPermission.
@@ -54,6 +55,16 @@ impl SpecType for MeshTrafficPermission {
             schema::object([("targetRef", target_ref::top_schema()), ("rules", schema::array(rule))])
         });
         Some(&SCHEMA)
+    }
+
+    fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
+        let confs = self.rules.iter().map(|rule| &rule.default);
+        let matches =
+            confs.flat_map(|conf| [&conf.deny, &conf.allow, &conf.allow_with_shadow_deny]).flatten().flatten();
+        let warning = "a client can send any SNI to an inbound, so 'sni' protects only external services; select inbounds \
+                       with 'targetRef'";
+        let unreliable = matches.flat_map(|matched| &matched.sni).find(|name| !sni::is_external(&name.value));
+        unreliable.map(|_| warning.to_owned()).into_iter().collect()
     }
 
     fn check(&self, faults: &mut Violations) {

@@ -25,7 +25,7 @@ use crate::names::{SPIRE_AGENT, TRUST_BUNDLE};
 /// Name of the secret with the CAs of all trust domains, from a SPIRE agent.
 const SPIRE_ALL_BUNDLES: &str = "ALL";
 /// The ALPN protocol between sidecars.
-const MESH_ALPN: &str = "kuma";
+pub(crate) const MESH_ALPN: &str = "kuma";
 
 /// Where certificates and trust bundles come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -188,7 +188,7 @@ pub fn prefix_san(kind: SanType, text: &str) -> SubjectAltNameMatcher {
     san(kind, MatchPattern::Prefix(text.to_owned()))
 }
 
-fn san(kind: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
+pub(crate) fn san(kind: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
     SubjectAltNameMatcher {
         san_type: kind.into(),
         matcher: Some(StringMatcher { match_pattern: Some(pattern), ..Default::default() }),

@@ -1,4 +1,4 @@
-//! Protects HTTP listeners from callers and servers. It follows the policies, so that patches find Kuma's filters.
+//! Protects listeners from callers and servers. It follows the policies, so that patches find Kuma's filters.
 
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
 use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
@@ -6,16 +6,58 @@ use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher};
 
 use super::predicate::{all_of, any_of, extension, not, single, skip_filter_if};
+use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
-use crate::envoy::pack;
+use crate::envoy::tcp_proxy::UpstreamConnectMode;
+use crate::envoy::{UInt32Value, pack, seconds};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
+use crate::generators::tls::MESH_ALPN;
 use crate::resource_set::{ListenerResource, Origin, ResourceSet};
 
 const COUNTED_STATUS: &str = "[0-9]{1,3}";
 /// Matches every header that is present, also one that is not UTF-8.
 const ANY_BYTES: &str = r"\C+";
+
+const HANDSHAKE_TIMEOUT_S: i64 = 10;
+/// What a client may send while the workload is being connected to. Then it has to wait.
+const EARLY_DATA_BYTES: u32 = 16 << 10;
+/// Connections of a zone ingress to one service. Envoy's default is 1,024.
+const INGRESS_CONNECTIONS_MAX: u32 = 1 << 20;
+
+/// Envoy would connect to a TCP workload for every stranger, and wait for his TLS handshake without end.
+pub(crate) fn wait_for_handshakes(set: &mut ResourceSet) {
+    let listeners =
+        set.listeners.values_mut().filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress));
+    for chain in listeners.flat_map(|listener| &mut listener.chains).filter(|chain| chain.terminates_tls()) {
+        chain.chain.transport_socket_connect_timeout.get_or_insert(seconds(HANDSHAKE_TIMEOUT_S));
+        if let Some(proxy) = chain.tcp_proxy_mut().filter(|proxy| proxy.max_early_data_bytes.is_none()) {
+            proxy.set_upstream_connect_mode(UpstreamConnectMode::OnDownstreamTlsHandshake);
+            proxy.max_early_data_bytes = Some(UInt32Value { value: EARLY_DATA_BYTES });
+        }
+    }
+}
+
+/// A zone ingress cannot authenticate. So it passes on only TLS that even a permissive inbound terminates, and has no low
+/// limit that strangers could use up.
+pub(crate) fn protect_ingress(set: &mut ResourceSet) {
+    let listeners = set.listeners.values_mut().filter(|listener| listener.origin == Origin::Ingress);
+    let matches =
+        listeners.flat_map(|listener| &mut listener.chains).flat_map(|chain| &mut chain.chain.filter_chain_match);
+    for matched in matches.filter(|matched| matched.application_protocols.is_empty()) {
+        matched.application_protocols.push(MESH_ALPN.to_owned());
+    }
+    for resource in set.clusters.values_mut().filter(|cluster| cluster.origin == Origin::Ingress) {
+        let thresholds = &mut resource.cluster.circuit_breakers.get_or_insert_default().thresholds;
+        thresholds.resize_with(thresholds.len().max(1), Thresholds::default);
+        for Thresholds { max_connections, max_pending_requests, max_requests, .. } in thresholds {
+            for most in [max_connections, max_pending_requests, max_requests] {
+                most.get_or_insert(UInt32Value { value: INGRESS_CONNECTIONS_MAX });
+            }
+        }
+    }
+}
 
 /// Envoy keeps a counter for each `grpc-status` that a server sends, and never frees it. So odd ones are not counted.
 pub(crate) fn limit_grpc_statistics(set: &mut ResourceSet) {

@@ -18,13 +18,10 @@ use crate::envoy::tls::{TlsParameters, UpstreamTlsContext};
 use crate::envoy::{pack, unpack};
 use crate::generators::envoy_builders::tls_inspector;
 use crate::generators::inbound::{self, InboundListener};
-use crate::generators::tls::{TlsIdentity, protocol_version, transport_socket, version_params};
+use crate::generators::tls::{MESH_ALPN, TlsIdentity, protocol_version, transport_socket, version_params};
 use crate::generators::transparent_proxy::{self, IpFamily};
 use crate::names;
 use crate::resource_set::{Chain, ListenerResource};
-
-/// The ALPN protocol between proxies of the mesh.
-const MESH_ALPN: &str = "kuma";
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_TLS,

@@ -5,6 +5,7 @@
 //! Everything that no policy allows is denied, even without any policy. An invalid policy denies
 //! everyone.
 
+mod handshake;
 mod matcher;
 
 use std::sync::Arc;
@@ -16,14 +17,13 @@ use policy::{InboundRule, InboundRules};
 use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
 use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
 use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
-use crate::envoy::{core, pack};
+use crate::envoy::pack;
 use crate::generators::envoy_builders::tls_inspector;
 use crate::names::stat_name;
-use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, add_http_filter_first};
+use crate::resource_set::{ListenerResource, NetworkFilter, Origin, add_http_filter_first};
 use matcher::{Permission, Permissions};
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
-const TLS_SOCKET: &str = "envoy.transport_sockets.tls";
 
 pub(super) const POLICY: PolicyPlugin =
     PolicyPlugin { kind: registry::MESH_TRAFFIC_PERMISSION, edits: &[(Part::Inbounds, &[Reads::InboundRules])], edit };
@@ -35,7 +35,13 @@ fn edit(edit: &mut Edit<'_>) {
     let listeners = edit.set.listeners.values_mut();
     for listener in listeners.filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress)) {
         let rules = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
-        let permissions = permissions(rules, edit.faults);
+        let mut permissions = permissions(rules, edit.faults);
+        if edit.proxy.hardens_listeners {
+            if listener.origin == Origin::Inbound {
+                permissions.remove_external_services();
+            }
+            listener.chains.iter_mut().for_each(|chain| handshake::restrict(chain, &permissions));
+        }
         protect(listener, &permissions);
     }
 }
@@ -53,7 +59,7 @@ fn permission(rule: &InboundRule, faults: &mut PolicyFaults) -> Permission {
 
 fn protect(listener: &mut ListenerResource, permissions: &Permissions) {
     let stat_prefix = format!("{}.", stat_name(listener.name()));
-    for chain in listener.chains.iter_mut().filter(|chain| terminates_tls(chain)) {
+    for chain in listener.chains.iter_mut().filter(|chain| chain.terminates_tls()) {
         let (matcher, shadow_matcher) = (Some(permissions.matcher()), permissions.shadow_matcher());
         if let Some(hcm) = chain.hcm_mut() {
             let rbac = HttpRbac { matcher, shadow_matcher, ..Default::default() };
@@ -67,10 +73,6 @@ fn protect(listener: &mut ListenerResource, permissions: &Permissions) {
     if permissions.name_servers() && filters.iter().all(|filter| filter.name != TLS_INSPECTOR) {
         filters.push(tls_inspector());
     }
-}
-
-fn terminates_tls(chain: &Chain) -> bool {
-    chain.chain.transport_socket.as_ref().is_some_and(|socket: &core::TransportSocket| socket.name == TLS_SOCKET)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ pub mod destinations;
 pub mod edit;
 #[cfg(test)]
 mod fixtures;
-pub(crate) mod http_guards;
+pub(crate) mod guards;
 pub mod mesh_access_log;
 pub mod mesh_circuit_breaker;
 pub mod mesh_fault_injection;

@@ -4,7 +4,7 @@ use super::context::ProxyContext;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
 use crate::generators::{admin, direct_access, transparent_proxy};
-use crate::policies::{self, Part, PolicyFaults, http_guards};
+use crate::policies::{self, Part, PolicyFaults, guards};
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
 
@@ -14,9 +14,13 @@ impl ProxyContext<'_> {
         let mut found = PolicyFaults::default();
         policies::apply(part, &self.rules, &self.traits(), set, &mut found);
         faults.extend(found.0);
-        http_guards::limit_grpc_statistics(set);
+        if self.view.settings().hardens_listeners {
+            guards::wait_for_handshakes(set);
+            guards::protect_ingress(set);
+        }
+        guards::limit_grpc_statistics(set);
         if self.inputs.metadata.has_unsafe_upgrades() {
-            http_guards::remove_generic_upgrades(set);
+            guards::remove_generic_upgrades(set);
         }
         if matches!(part, Part::Base | Part::Whole) {
             self.protect(set);

@@ -84,6 +84,10 @@ impl Chain {
         Self { chain: FilterChain::default(), filters }
     }
 
+    pub fn terminates_tls(&self) -> bool {
+        self.chain.transport_socket.as_ref().is_some_and(|socket| socket.name == "envoy.transport_sockets.tls")
+    }
+
     pub fn hcm_mut(&mut self) -> Option<&mut HttpConnectionManager> {
         self.filters.iter_mut().find_map(|filter| match filter {
             NetworkFilter::Hcm(hcm) => Some(&mut **hcm),

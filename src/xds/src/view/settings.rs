@@ -33,6 +33,8 @@ pub struct ViewSettings {
     pub trusts_producers: bool,
     /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
     pub resolves_backends_anywhere: bool,
+    /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
+    pub hardens_listeners: bool,
 }
 
 impl ViewSettings {
@@ -50,6 +52,7 @@ impl Default for ViewSettings {
             internal_addresses: InternalAddresses::default(),
             trusts_producers: false,
             resolves_backends_anywhere: false,
+            hardens_listeners: true,
             spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
         }
     }

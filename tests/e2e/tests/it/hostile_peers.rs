@@ -2,9 +2,13 @@
 
 use anyhow::Result;
 use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
 
 use crate::application::Application;
 use crate::services::{Services, service};
+use crate::world::SOON;
 
 #[tokio::test]
 async fn headers_of_a_caller_repeat_no_request_and_name_no_statistics() -> Result<()> {
@@ -41,6 +45,39 @@ async fn a_server_names_few_statistics_of_its_callers() -> Result<()> {
         assert!(answer.contains(&format!("grpc-status: {status}\r\n")), "{answer}");
         let counters = mesh.client.admin("/stats?filter=kri_.*grpc").await?;
         assert_eq!(counters.contains(&format!(".grpc.{status}: 1")), is_counted, "{status}: {counters}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_permitted_clients_are_connected_to_a_tcp_workload() -> Result<()> {
+    let (application, feed) = (Application::start("app", None).await?, TcpListener::bind("127.0.0.1:0").await?);
+    let mesh =
+        Services::with_protocol("tcp", &[("app", application.port()), ("feed", feed.local_addr()?.port())]).await?;
+    let connect = |port| TcpStream::connect(("127.0.0.1", port));
+    let deny = async |workload: &str| {
+        let id = json!({"type": "Exact", "value": format!("spiffe://default.default.mesh.local/workload/{workload}")});
+        mesh.apply("MeshTrafficPermission", "deny", json!({"rules": [{"default": {"deny": [{"spiffeID": id}]}}]})).await
+    };
+    deny("client").await?;
+    // A stranger at the inbound, and a denied client. Both are silent until they are disconnected.
+    for port in [mesh.proxies[1].inbound_port(), mesh.port(1)?] {
+        let mut silent = connect(port).await?;
+        tokio::select! {
+            _ = feed.accept() => anyhow::bail!("the workload was connected to"),
+            read = timeout(SOON, silent.read_u8()) => assert!(read?.is_err()),
+        }
+    }
+    deny("client-2").await?;
+    // The server speaks first.
+    let mut client = connect(mesh.port(1)?).await?;
+    timeout(SOON, feed.accept()).await??.0.write_u8(7).await?;
+    assert_eq!(client.read_u8().await?, 7);
+    // The client has finished before the workload is connected to.
+    for len in [0, 1, 40_000] {
+        connect(mesh.port(1)?).await?.write_all(&vec![1; len]).await?;
+        let received = async { feed.accept().await?.0.read_to_end(&mut Vec::new()).await };
+        assert_eq!(timeout(SOON, received).await??, len);
     }
     Ok(())
 }

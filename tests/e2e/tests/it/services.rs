@@ -25,13 +25,19 @@ pub(crate) fn service(name: &str) -> Value {
 impl Services {
     /// Starts a mesh in which each application is a service of this name.
     pub(crate) async fn start(applications: &[(&str, &Application)]) -> Result<Self> {
+        let ports: Vec<_> = applications.iter().map(|(name, application)| (*name, application.port())).collect();
+        Self::with_protocol("http", &ports).await
+    }
+
+    /// The same for any workloads on these ports. The first must answer a request of HTTP.
+    pub(crate) async fn with_protocol(protocol: &'static str, applications: &[(&str, u16)]) -> Result<Self> {
         let sandbox = Sandbox::new().await?;
         let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
         control_plane.apply(&identity("24h")).await?;
         control_plane.apply(&allow_all()).await?;
         let mut proxies = Vec::new();
-        for (name, application) in applications {
-            let settings = ProxySettings::service("default", name, name, application.port());
+        for (name, port) in applications {
+            let settings = ProxySettings { protocol, ..ProxySettings::service("default", name, name, *port) };
             proxies.push(Proxy::start(&sandbox, &control_plane, &settings).await?);
         }
         let outbounds = applications.iter().zip(&proxies).map(|((name, _), proxy)| Upstream {

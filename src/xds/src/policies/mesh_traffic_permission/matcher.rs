@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use model::kinds::matches::Match;
 use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
+use model::sni::is_external;
 
 use crate::policies::predicate::{self, any_of, everyone, extension};
 use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac::Action as Verdict};
@@ -32,6 +33,18 @@ impl Permissions {
         let confs = self.0.iter().filter_map(|permission| permission.conf.as_ref());
         let lists = confs.flat_map(|conf| [&conf.deny, &conf.allow, &conf.allow_with_shadow_deny]);
         lists.flatten().flatten().any(|matched| matched.sni.is_some())
+    }
+
+    /// Removes the permissions for external services. At an inbound, a client could send their SNI as well.
+    pub(super) fn remove_external_services(&mut self) {
+        if !self.name_servers() {
+            return;
+        }
+        for conf in self.0.iter_mut().flat_map(|permission| &mut permission.conf).map(Arc::make_mut) {
+            for allowed in conf.allow.iter_mut().chain(&mut conf.allow_with_shadow_deny) {
+                allowed.retain(|matched| !matched.sni.as_ref().is_some_and(|sni| is_external(&sni.value)));
+            }
+        }
     }
 
     /// The enforced matcher.

@@ -181,7 +181,50 @@ fn any_conf() -> impl Strategy<Value = TrafficPermissionConf> {
     })
 }
 
+/// Whether the TLS handshake accepts an ID.
+fn accepts(permissions: &Permissions, id: &str, sni: Option<&str>) -> bool {
+    use crate::envoy::matcher::string_matcher::MatchPattern::{Exact, Prefix, SafeRegex};
+    let patterns = super::handshake::accepted(permissions, sni);
+    patterns.is_empty()
+        || patterns.iter().any(|pattern| match pattern {
+            Exact(text) => id == text,
+            Prefix(text) => id.starts_with(text),
+            SafeRegex(matcher) => regex::Regex::new(&format!("^{}$", matcher.regex)).unwrap().is_match(id),
+            other => panic!("unknown pattern {other:?}"),
+        })
+}
+
+#[test]
+fn many_long_denials_make_no_large_expression() {
+    let deny = (0..100).map(|n| spiffe(SpiffeMatchType::Exact, &format!("spiffe://a/{n:x<2030}"))).collect();
+    let allow = Some(vec![spiffe(SpiffeMatchType::Prefix, "spiffe://a")]);
+    let permissions =
+        Permissions(vec![permission(TrafficPermissionConf { allow, deny: Some(deny), ..Default::default() })]);
+    assert!(format!("{:?}", super::handshake::accepted(&permissions, None)).len() < 120_000);
+}
+
+#[test]
+fn a_permission_for_an_external_service_opens_no_inbound() {
+    let allow = json!({"allow": [{"sni": {"type": "Exact", "value": "sni.extsvc.m.bank.443"}}]});
+    assert_eq!(
+        secured(World::new().policy(POLICY.kind, json!({"rules": [{"default": allow}]}))),
+        secured(World::new())
+    );
+}
+
 proptest! {
+    #[test]
+    fn the_handshake_decides_as_the_policies_say(confs in prop::collection::vec(any_conf(), 0..4)) {
+        let permissions = Permissions(confs.iter().cloned().map(permission).collect());
+        for id in IDS.into_iter().chain(["spiffe://a/", "spiffe://a/xz", "spiffe://a/x/y/z", "spiffe://c"]) {
+            for name in NAMES {
+                let is_allowed = reference(&confs, id, name);
+                prop_assert_eq!(accepts(&permissions, id, Some(name)), is_allowed, "{} {}", id, name);
+                prop_assert!(accepts(&permissions, id, None) || !is_allowed);
+            }
+        }
+    }
+
     #[test]
     fn envoy_decides_as_the_policies_say(confs in prop::collection::vec(any_conf(), 0..5)) {
         let permissions = Permissions(confs.iter().cloned().map(permission).collect());

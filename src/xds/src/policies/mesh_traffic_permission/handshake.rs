@@ -1,0 +1,130 @@
+//! Refuses denied clients of TCP services in the TLS handshake. The RBAC filter decides only at the first byte of a client,
+//! so a silent one could read what the server sends, and hold its connections.
+
+use model::kinds::matches::{Match, SpiffeMatchType};
+
+use super::matcher::Permissions;
+use crate::envoy::core::transport_socket::ConfigType;
+use crate::envoy::matcher::{RegexMatcher, string_matcher::MatchPattern};
+use crate::envoy::tls::DownstreamTlsContext;
+use crate::envoy::tls::common_tls_context::ValidationContextType;
+use crate::envoy::tls::subject_alt_name_matcher::SanType;
+use crate::envoy::{pack, unpack};
+use crate::generators::tls::san;
+use crate::resource_set::Chain;
+
+/// So many bytes of denied IDs, after the allowed prefix, become regular expressions. Envoy refuses very large ones.
+/// Further denials are left to the RBAC filter.
+const DENIED_LEN_MAX: usize = 8192;
+
+/// One SPIFFE ID, or all that begin with a text. In their order, a prefix comes directly before what it covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Ids<'a> {
+    text: &'a str,
+    is_exact: bool,
+}
+
+const EVERYONE: Ids<'static> = Ids { text: "spiffe://", is_exact: false };
+
+impl<'a> Ids<'a> {
+    /// `None` for an unknown type.
+    fn of(matched: &'a Match) -> Option<Self> {
+        let Some(id) = &matched.spiffe_id else { return Some(EVERYONE) };
+        match id.kind {
+            SpiffeMatchType::Exact => Some(Self { text: &id.value, is_exact: true }),
+            SpiffeMatchType::Prefix => Some(Self { text: &id.value, is_exact: false }),
+            SpiffeMatchType::Unknown(_) => None,
+        }
+    }
+
+    fn covers(&self, other: &Self) -> bool {
+        if self.is_exact { self == other } else { other.text.starts_with(self.text) }
+    }
+}
+
+/// Lets a chain with a TCP proxy accept only the certificates of permitted clients.
+pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) {
+    if chain.tcp_proxy_mut().is_some()
+        && let Some(socket) = &mut chain.chain.transport_socket
+        && let Some(ConfigType::TypedConfig(config)) = &mut socket.config_type
+        && let Some(mut context) = unpack::<DownstreamTlsContext>(config)
+        && let Some(common) = &mut context.common_tls_context
+        && let Some(ValidationContextType::CombinedValidationContext(combined)) = &mut common.validation_context_type
+    {
+        let server_name = chain.chain.filter_chain_match.as_ref().and_then(|matched| matched.server_names.first());
+        let patterns = accepted(permissions, server_name.map(String::as_str)).into_iter();
+        let validation = combined.default_validation_context.get_or_insert_default();
+        validation.match_typed_subject_alt_names = patterns.map(|pattern| san(SanType::Uri, pattern)).collect();
+        *config = pack(&context);
+    }
+}
+
+/// Patterns for the IDs that are permitted with this server name, or with any.
+pub(super) fn accepted(permissions: &Permissions, server_name: Option<&str>) -> Vec<MatchPattern> {
+    let holds = |matched: &&Match| matched.sni.as_ref().is_none_or(|sni| server_name == Some(&sni.value));
+    let may_hold = |matched: &&Match| !matched.is_empty() && (server_name.is_none() || holds(matched));
+    let (mut allowed, mut denied) = (Vec::new(), Vec::new());
+    for permission in &permissions.0 {
+        let Some(conf) = &permission.conf else { return nobody() };
+        allowed.extend(
+            conf.allow.iter().chain(&conf.allow_with_shadow_deny).flatten().filter(may_hold).filter_map(Ids::of),
+        );
+        denied.extend(conf.deny.iter().flatten().filter(holds).map(|matched| Ids::of(matched).unwrap_or(EVERYONE)));
+    }
+    for list in [&mut allowed, &mut denied] {
+        list.sort_unstable();
+        list.dedup_by(|later, earlier| earlier.covers(later));
+    }
+    let mut denied_len = 0;
+    let patterns = allowed.iter().filter_map(|ids| {
+        let (before, after) = denied.split_at(denied.partition_point(|other| other <= ids));
+        if before.last().is_some_and(|other| other.covers(ids)) {
+            return None;
+        }
+        let within = after.iter().take_while(|other| ids.covers(other)).take_while(|other| {
+            denied_len += other.text.len() - ids.text.len();
+            denied_len <= DENIED_LEN_MAX
+        });
+        Some(without(ids, &after[..within.count()]))
+    });
+    Some(patterns.collect::<Vec<_>>()).filter(|patterns| !patterns.is_empty()).unwrap_or_else(nobody)
+}
+
+/// To Envoy an empty list would mean everyone.
+fn nobody() -> Vec<MatchPattern> {
+    vec![MatchPattern::Exact(String::new())]
+}
+
+/// The pattern for IDs, except sorted ones among them.
+fn without(ids: &Ids<'_>, denied: &[Ids<'_>]) -> MatchPattern {
+    if ids.is_exact {
+        return MatchPattern::Exact(ids.text.to_owned());
+    }
+    if denied.is_empty() {
+        return MatchPattern::Prefix(ids.text.to_owned());
+    }
+    let mut regex = regex::escape(ids.text);
+    write_difference(&mut regex, denied, ids.text.len());
+    MatchPattern::SafeRegex(RegexMatcher { regex: regex + ".*", ..Default::default() })
+}
+
+/// RE2 has no negation. So this lists the ways to differ from IDs that are equal before the byte `at`: to end here, to go on
+/// with another character, or to differ later.
+fn write_difference(regex: &mut String, denied: &[Ids<'_>], at: usize) {
+    let next = |ids: &Ids<'_>| ids.text[at..].chars().next();
+    let groups = denied.chunk_by(|a, b| next(a) == next(b)).filter_map(|group| Some((next(&group[0])?, group)));
+    let taken = regex::escape(&groups.clone().map(|(first, _)| first).collect::<String>());
+    regex.push_str(&if taken.is_empty() { "(?:.".to_owned() } else { format!("(?:[^{taken}]") });
+    if denied.iter().all(|ids| next(ids).is_some()) {
+        regex.push_str("|$");
+    }
+    for (first, group) in groups {
+        let at = at + first.len_utf8();
+        if group[0].is_exact || group[0].text.len() > at {
+            regex.push('|');
+            regex.push_str(&regex::escape(&first.to_string()));
+            write_difference(regex, group, at);
+        }
+    }
+    regex.push(')');
+}
