@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::admission::RecentWorkloads;
 use crate::arbiters::Arbiters;
 use crate::health::Watchers;
 use crate::identities::CertificateIssuer;
@@ -48,6 +49,7 @@ pub(crate) struct SharedContext {
     pub(crate) streams_by_name: OpenCalls,
     /// Limits the work that each proxy causes, by the same names: `mesh/name`.
     budgets: Budgets,
+    pub(crate) recent_workloads: RecentWorkloads,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
     /// Cancelled when insights receive no further changes.
@@ -86,6 +88,7 @@ impl SharedContext {
             watchers: Watchers::default(),
             streams_by_name: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
             budgets: Budgets::default(),
+            recent_workloads: RecentWorkloads::default(),
             draining: CancellationToken::new(),
             last_write: CancellationToken::new(),
             all_written: CancellationToken::new(),

@@ -79,6 +79,11 @@ pub enum RegistrationError {
     /// Others changed the Dataplane at the same time, on every attempt.
     #[error("attempt to concurently register deleted DPP resource, needs retry")]
     Contended,
+    /// The proxy changes its workload again and again.
+    #[error(
+        "the proxy had {0} other workloads in the last hour: use one of them, or a token that is bound to the workload"
+    )]
+    Workloads(usize),
     /// It is not a valid Dataplane.
     #[error("{0}")]
     Invalid(String),

@@ -127,6 +127,11 @@ impl Grants {
         if let Proof::Token(claims) = &self.proof { Some(&**claims).filter(|_| !self.as_kuma) } else { None }
     }
 
+    /// Whether the token is for one proxy, which may choose its workload.
+    pub(super) fn binds_only_name(&self) -> bool {
+        self.claims().is_some_and(|claims| !claims.name.is_empty() && claims.workload.is_empty())
+    }
+
     /// Whether the Dataplane belongs to the proxy, and its identity and all roles are granted.
     ///
     /// # Errors
@@ -215,7 +220,9 @@ impl Grants {
         };
         let missing: Vec<_> =
             claimant.labels.keys().filter(|label| !granted.contains_key(*label)).filter(decides).collect();
-        match claimant.labels.get(WORKLOAD) {
+        // Kuma's message would not say that the labels differ from the stored ones.
+        let is_of_user = state.get(&claimant.id.dataplane()).is_some_and(|stored| stored.meta.owner.is_none());
+        match claimant.labels.get(WORKLOAD).filter(|_| !is_of_user || claims.name.is_empty()) {
             Some(workload) if missing.iter().any(|label| *label == WORKLOAD) => {
                 Err(NotGranted::Workload(DataplaneRefusal::UnboundWorkload(workload.clone())))
             }

@@ -8,6 +8,7 @@ mod grants;
 mod header_token;
 mod inline_dataplane;
 mod presented_token;
+mod recent_workloads;
 mod register;
 mod service_account;
 mod stream_token;
@@ -20,6 +21,7 @@ pub use error::{AdmissionError, RegistrationError};
 pub(crate) use grants::{Claimant, Grants};
 pub(crate) use header_token::{HeaderToken, require_token};
 pub(crate) use presented_token::PresentedToken;
+pub(crate) use recent_workloads::RecentWorkloads;
 pub use service_account::{ReviewedAccount, TokenReviewer};
 pub(crate) use token_secrets::follow as follow_token_secrets;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
+use model::labels::WORKLOAD;
 use model::registry::MESH;
 use model::{Key, Labels, Spec};
 use store::{CommitError, GuardFailure, Txn};
@@ -16,6 +17,7 @@ use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::inline_dataplane::InlineDataplane;
 use super::presented_token::PresentedToken;
+use super::recent_workloads::WORKLOADS_MAX;
 use crate::context::{SharedContext, endpoints_cost};
 use crate::proxy_id::ProxyId;
 
@@ -55,6 +57,10 @@ pub(crate) async fn register(
                 Txn::new().require_version(key.clone(), stored.meta.version)
             }
         };
+        let chosen = labels.get(WORKLOAD).filter(|_| grants.binds_only_name());
+        if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, workload)) {
+            return Err(RegistrationError::Workloads(WORKLOADS_MAX).into());
+        }
         // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
         // the proxy's own, and only a new resource gets an owner.
         let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
@@ -89,6 +95,8 @@ async fn limit_changes(shared: &SharedContext, inline: &InlineDataplane, labels:
     if stored.as_ref().is_some_and(|stored| stored.spec == inline.spec && stored.meta.labels == *labels) {
         return;
     }
+    // The ports of another workload are those of another service.
+    let stored = stored.filter(|stored| stored.meta.labels.get(WORKLOAD) == labels.get(WORKLOAD));
     let (new, old) = (ports(&inline.spec), stored.map(|stored| ports(&stored.spec)).unwrap_or_default());
     let cost = new.difference(&old).map(|_| PORT_COST).sum::<Duration>() + endpoints_cost(labels, new.len());
     shared.budget_of(&format!("ports of {}", inline.id)).spend(cost).await;
@@ -107,7 +115,9 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId) {
     let Some(stored) = state.get(&id.dataplane()) else { return };
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
-    if elsewhere {
+    // What a user stored grants labels, and the proxy needs it to come back.
+    let is_grant = stored.meta.owner.is_none() && !shared.settings.trust_inline_dataplanes;
+    if elsewhere || is_grant {
         return;
     }
     let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).delete(id.dataplane());

@@ -178,6 +178,18 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn one_proxy_leaves_few_services_behind() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let (unbound, bound) = (issue(claims(|_| ())), issue(claims(|c| c.workload = "d".into())));
+    let document = |workload| dataplane_document("web", &[("kuma.io/workload", workload)]);
+    for workload in ["a", "b", "c", "a"] {
+        assert_eq!(refusal(&world, &unbound, &document(workload)).await, None);
+    }
+    assert!(refusal(&world, &unbound, &document("d")).await.unwrap().contains("3 other workloads"));
+    assert_eq!(refusal(&world, &bound, &document("d")).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_setting_brings_back_kumas_trust_in_proxies() {
     let (world, issue) = world_with_tokens(ActorSettings { trust_inline_dataplanes: true, ..settings() }).await;
     let token = issue(claims(|_| ()));
