@@ -180,9 +180,13 @@ impl WaitingServer {
     }
 
     /// Stops and frees the port.
-    async fn close(self) {
+    async fn close(mut self) {
         drop(self.close);
-        drop(self.task.await);
+        // A graceful shutdown also waits for idle strangers.
+        if tokio::time::timeout(ANSWER_MAX, &mut self.task).await.is_err() {
+            self.task.abort();
+            drop(self.task.await);
+        }
     }
 }
 
