@@ -32,10 +32,18 @@ pub enum BadMessage {
 ///
 /// # Errors
 /// [`BadMessage`].
-pub fn decode_bounded<M: Message>(mut message: M, encoded: &[u8]) -> Result<M, BadMessage> {
-    let mut counted = Counted { rest: encoded, reads: 0 };
+pub fn decode_bounded<M: Message>(message: M, encoded: &[u8]) -> Result<M, BadMessage> {
+    decode_within(message, encoded, READS_MAX)
+}
+
+/// The same with another limit. A field needs two or three reads.
+///
+/// # Errors
+/// [`BadMessage`].
+pub fn decode_within<M: Message>(mut message: M, encoded: &[u8], reads_max: usize) -> Result<M, BadMessage> {
+    let mut counted = Counted { rest: encoded, reads: 0, reads_max };
     let merged = message.merge(&mut counted);
-    if counted.reads > READS_MAX {
+    if counted.reads > reads_max {
         return Err(BadMessage::TooManyFields);
     }
     Ok(merged.map(|()| message)?)
@@ -45,6 +53,7 @@ pub fn decode_bounded<M: Message>(mut message: M, encoded: &[u8]) -> Result<M, B
 struct Counted<'a> {
     rest: &'a [u8],
     reads: usize,
+    reads_max: usize,
 }
 
 impl Buf for Counted<'_> {
@@ -60,7 +69,7 @@ impl Buf for Counted<'_> {
         self.rest.advance(count);
         self.reads += 1;
         // prost reads a varint at the very end byte by byte, and does not expect the end to move meanwhile.
-        if self.reads > READS_MAX && self.rest.len() > VARINT_LEN_MAX {
+        if self.reads > self.reads_max && self.rest.len() > VARINT_LEN_MAX {
             self.rest = &[];
         }
     }

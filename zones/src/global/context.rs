@@ -1,9 +1,10 @@
 //! What the connections of all zones share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actors::Arbiters;
-use limits::{Client, OpenCall, OpenCalls};
+use limits::{Budgets, Client, OpenCall, OpenCalls};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -31,6 +32,7 @@ pub(crate) struct GlobalContext {
     draining: CancellationToken,
     refusals: Refusals,
     calls: OpenCalls,
+    budgets: Budgets,
     /// Streams on which zones of Kuma send their resources.
     senders: OpenCalls,
 }
@@ -56,6 +58,7 @@ impl GlobalContext {
             draining,
             refusals: Refusals::default(),
             calls: OpenCalls::at_most(CALLS_MAX),
+            budgets: Budgets::default(),
             senders: OpenCalls::at_most(1),
         })
     }
@@ -67,6 +70,12 @@ impl GlobalContext {
         let stream = call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream()));
         call.extensions_mut().insert(ZoneCredential { _stream: stream, ..credential });
         Ok(call)
+    }
+
+    /// Waits while a zone has opened too many calls lately. Each of them writes its ZoneInsight.
+    pub(super) async fn throttle(&self, zone: &str) {
+        const CALL_COST: Duration = Duration::from_millis(200);
+        self.budgets.of(zone).spend(CALL_COST).await;
     }
 
     /// Lets a zone of Kuma send its resources. Another zone of the same name would delete those of the first one.

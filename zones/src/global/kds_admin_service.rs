@@ -137,6 +137,7 @@ impl GlobalKdsService for AdminService {
         request: Request<ZoneHealthCheckRequest>,
     ) -> Result<Response<ZoneHealthCheckResponse>, Status> {
         let ZoneCredential { zone, .. } = zone_of_kuma(&self.context, &request)?;
+        self.context.throttle(&zone).await;
         let time = Some(Timestamp::now().into());
         let change = |insight: &mut ZoneInsight| {
             insight.health_check = Some(HealthCheck { time });

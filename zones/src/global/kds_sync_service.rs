@@ -146,6 +146,7 @@ pub(super) async fn note_stream(
     set: impl Fn(&mut KdsStreams, Option<KdsStream>),
     since: Timestamp,
 ) -> Result<(), Status> {
+    context.throttle(zone).await;
     let place = stream_place(&context.settings.instance_id, Some(since.into()));
     let change = |insight: &mut ZoneInsight| set(insight.kds_streams.get_or_insert_default(), place.clone());
     insight::edit(&*context.store, zone, Missing::Create, change).await.map_err(|error| {

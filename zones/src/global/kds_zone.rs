@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use limits::LogLimit;
 use model::Kind;
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -35,6 +36,7 @@ impl KdsZone {
         about: NodeMetadata,
     ) -> Result<Self, Status> {
         let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
+        context.throttle(zone).await;
         context.refuse_second(zone, insight::of_connection).await?;
         let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;
         slot.status.send_modify(|status| status.version.clone_from(&about.version.version));
@@ -89,7 +91,8 @@ impl KdsZone {
                 });
             }
             Exchanged::Answered(Answered { kind, refused }) => {
-                if let Some(reason) = &refused {
+                static WARNINGS: LogLimit = LogLimit::for_refusals();
+                if let Some(reason) = refused.as_ref().filter(|_| WARNINGS.allows()) {
                     tracing::warn!(zone = %self.slot.zone, %kind, reason, "a zone did not take all resources");
                 }
                 self.subscription.answered(&BTreeSet::from([kind.name]), refused.is_none(), now);

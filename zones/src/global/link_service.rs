@@ -51,6 +51,7 @@ impl ZoneLink for LinkService {
             return Err(Status::invalid_argument("expected a hello as the first message"));
         };
         check_introduction(hello.encoded_len())?;
+        context.throttle(&zone).await;
         if !is_known(&context.store.snapshot(), &zone, &hello) {
             context.refuse_second(&zone, insight::of_connection).await?;
         }

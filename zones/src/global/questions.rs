@@ -8,6 +8,8 @@ use wire::zone_link::{Answer, Request, answer, request};
 /// So many bytes of all answers that have not come completely. Configuration dumps of large meshes have some tens of
 /// megabytes.
 const ANSWERS_LEN_MAX: usize = 96 * 1024 * 1024;
+/// So many characters of an error are kept.
+const REASON_LEN_MAX: usize = 2000;
 
 /// Why a zone did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,7 +71,9 @@ impl Questions {
                 }
                 Err(QuestionError::Refused(format!("answers of the zone have more than {ANSWERS_LEN_MAX} bytes")))
             }
-            Some(answer::Outcome::Error(why)) => Err(QuestionError::Refused(why)),
+            Some(answer::Outcome::Error(why)) => {
+                Err(QuestionError::Refused(why.chars().take(REASON_LEN_MAX).collect()))
+            }
             Some(answer::Outcome::Body(_)) | None => Ok(question.answer),
         };
         // Who asked may have gone.

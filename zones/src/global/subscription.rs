@@ -29,6 +29,22 @@ pub(crate) struct ZoneIntroduction {
     pub(crate) protocol: Protocol,
 }
 
+impl ZoneIntroduction {
+    /// The same without what would make the ZoneInsight large. It is written often, and counts for no quota.
+    fn shortened(mut self) -> Self {
+        const TEXT_LEN_MAX: usize = 300;
+        const CONFIG_LEN_MAX: usize = 96 << 10;
+        let KumaCpVersion { version, git_tag, git_commit, build_date, .. } = &mut self.version;
+        for text in [&mut self.instance, version, git_tag, git_commit, build_date] {
+            text.truncate(text.floor_char_boundary(TEXT_LEN_MAX));
+        }
+        if !serde_json::to_vec(&self.config).is_ok_and(|stored| stored.len() <= CONFIG_LEN_MAX) {
+            self.config.clear();
+        }
+        self
+    }
+}
+
 /// The longest message in which a zone introduces itself, in bytes. Much of it is stored.
 const INTRODUCTION_LEN_MAX: usize = 256 * 1024;
 
@@ -60,6 +76,7 @@ pub(crate) struct Subscription {
 impl Subscription {
     /// A connection that begins now.
     pub(crate) fn open(global: &GlobalSettings, name: &str, zone: ZoneIntroduction, now: Timestamp) -> Self {
+        let zone = zone.shortened();
         let (own, version) = (&global.version, &zone.version.version);
         let is_suitable = is_compatible(own, version);
         if !is_suitable {
@@ -153,6 +170,7 @@ impl Subscription {
         }
         let excess = insight.subscriptions.len().saturating_sub(kept.max(1));
         insight.subscriptions.drain(..excess);
+        insight.subscriptions.iter_mut().rev().skip(1).for_each(|earlier| earlier.config.clear());
         if insight.subscriptions.last().is_none_or(|newest| newest.id != self.spec.id) {
             return;
         }
@@ -177,4 +195,17 @@ impl Subscription {
 /// Where a stream ends, and since when.
 pub(super) fn stream_place(global_instance: &str, since: Option<ProtoTime>) -> Option<KdsStream> {
     Some(KdsStream { global_instance_id: global_instance.to_owned(), connect_time: since })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_does_not_make_its_insight_large() {
+        let long = || "\u{1}".repeat(60_000);
+        let version = KumaCpVersion { version: long(), git_tag: long(), ..Default::default() };
+        let said = ZoneIntroduction { instance: long(), version, config: long(), ..Default::default() };
+        assert!(format!("{:?}", said.shortened()).len() < 6000);
+    }
 }

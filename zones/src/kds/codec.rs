@@ -19,6 +19,9 @@ use crate::link::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, 
 const DOMAIN: &str = "type.googleapis.com/";
 const KUMA_RESOURCE: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
+/// Enough for some thousand values of metadata. Nested ones take long to convert.
+const INSIGHT_READS_MAX: usize = 1 << 14;
+
 /// Kinds with specs in protobuf, and the names of their messages.
 const MESSAGES: [(Kind, &str); 6] = [
     (CONFIG, "kuma.system.v1alpha1.Config"),
@@ -152,8 +155,12 @@ fn decode_spec(kind: Kind, spec: &Any) -> Result<Value, CodecError> {
     if spec.type_url != expected {
         return Err(CodecError::OtherType { expected, found: spec.type_url.clone() });
     }
-    let message = wire::decode_bounded(DynamicMessage::new(message), &spec.value).map_err(malformed)?;
-    let mut json = serde_json::to_value(message).map_err(malformed)?;
+    let message = if kind == DATAPLANE_INSIGHT {
+        wire::decode_within(DynamicMessage::new(message), &spec.value, INSIGHT_READS_MAX)
+    } else {
+        wire::decode_bounded(DynamicMessage::new(message), &spec.value)
+    };
+    let mut json = serde_json::to_value(message.map_err(malformed)?).map_err(malformed)?;
     xds::json::shorten_numbers(&mut json);
     Ok(json)
 }

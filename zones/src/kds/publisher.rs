@@ -101,7 +101,11 @@ impl Publisher {
     /// The store has changed: gives what can be sent at once.
     pub(crate) fn advance(&mut self, state: Snapshot) -> Vec<DeltaDiscoveryResponse> {
         self.view = self.view.at(state);
-        self.ready()
+        let ready = self.ready();
+        for (kind, exchange) in &mut self.exchanges {
+            exchange.sent.shrink_if_old(*kind, &self.view);
+        }
+        ready
     }
 
     /// What can be sent now.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use model::{Kind, registry};
 use wire::kds::{DeltaDiscoveryRequest, DeltaDiscoveryResponse, ErrorDetail, Node};
 
 use super::codec::{self, CodecError};
 use super::node::NodeMetadata;
 use crate::flow::{self, Direction};
-use crate::link::{KindChanges, RefusedResource, id};
+use crate::link::{InboxError, KindChanges, RefusedResource, Unparsed, id};
 
 /// Stands for all resources of a kind.
 const EVERYTHING: &str = "*";
@@ -28,14 +29,6 @@ pub(crate) enum UnreadableResponse {
     /// It is about something that nobody asked for.
     #[error("{0:?} was not asked for")]
     NotAskedFor(String),
-    /// It is not what KDS says.
-    #[error("a response with {kind} cannot be read: {cause}")]
-    Malformed {
-        /// The kind.
-        kind: Kind,
-        /// Why.
-        cause: String,
-    },
 }
 
 impl Subscriber {
@@ -60,13 +53,17 @@ impl Subscriber {
     pub(crate) fn read(&self, response: DeltaDiscoveryResponse) -> Result<KindChanges, UnreadableResponse> {
         let kind = registry::by_name(&response.type_url).filter(|kind| flow::flows(*kind, self.direction));
         let kind = kind.ok_or(UnreadableResponse::NotAskedFor(response.type_url))?;
-        let malformed = |error: CodecError| UnreadableResponse::Malformed { kind, cause: error.to_string() };
-        let puts = response.resources.into_iter().map(|resource| codec::decode(kind, &resource));
-        let mut puts = puts.collect::<Result<Vec<_>, _>>().map_err(malformed)?;
-        if self.direction == Direction::ToZone {
+        let (direction, len) = (self.direction, response.resources.iter().map(Bytes::len).sum());
+        let parse = move |resource: Bytes| {
+            let malformed = |error: CodecError| InboxError::Malformed { kind, cause: error.to_string() };
+            let mut put = codec::decode(kind, &resource).map_err(malformed)?;
             // A zone finds out itself how its resources do.
-            puts.iter_mut().filter_map(|put| put.copy.as_mut().ok()).for_each(|copy| copy.status = None);
-        }
+            if let (Direction::ToZone, Ok(copy)) = (direction, &mut put.copy) {
+                copy.status = None;
+            }
+            Ok(put)
+        };
+        let puts = Unparsed::new(Box::new(response.resources.into_iter().map(parse)), len);
         let deletes = response.removed_resources.iter().map(|name| id(&codec::key(kind, name))).collect();
         Ok(KindChanges { kind, is_full: !self.complete.contains(&kind), puts, deletes })
     }

@@ -117,6 +117,28 @@ fn resources_of_every_kind_come_back_as_they_were() {
 }
 
 #[test]
+fn insights_with_many_values_are_not_read() {
+    for (count, is_read) in [(1000, true), (10_000, false)] {
+        let encoded = codec::encode(&copy(DATAPLANE_INSIGHT, json!({"metadata": {"a": vec![1; count]}}))).unwrap();
+        assert_eq!(codec::decode(DATAPLANE_INSIGHT, &encoded.encode_to_vec()).unwrap().copy.is_ok(), is_read);
+    }
+}
+
+#[test]
+fn a_response_without_an_answer_keeps_no_resources_of_other_kinds() {
+    let ResourceCopy { key, labels, spec, .. } = copy(CONFIG, json!({}));
+    let (txn, mut state) = (Txn::new().put(key.clone(), labels, spec), store::State::new());
+    state.apply(&txn, model::Timestamp::UNIX_EPOCH, 1).unwrap();
+    let former = Arc::downgrade(state.get(&key).unwrap());
+    let mut publisher = Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), state.clone().into());
+    publisher.request(DeltaDiscoveryRequest { type_url: MESH.name.to_owned(), ..Default::default() }).unwrap();
+    state.apply(&txn, model::Timestamp::UNIX_EPOCH, 1).unwrap();
+    state = state.without_history();
+    publisher.advance(state.into());
+    assert!(former.upgrade().is_none());
+}
+
+#[test]
 fn long_resources_are_not_read() {
     let packed =
         Any { type_url: "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource".to_owned(), value: vec![0; 4 << 20] };

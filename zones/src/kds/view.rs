@@ -45,6 +45,14 @@ impl View {
         Self { state: self.state.without_history().into(), receiver: self.receiver.clone() }
     }
 
+    /// Keeps only one kind, if this view is older than the history of the newest: nobody else needs its other resources.
+    pub(super) fn shrink_if_old(&mut self, kind: Kind, newest: &Self) {
+        let revision = self.state.revision();
+        if self.state.len() > self.state.count(kind) && newest.state.since(revision).is_none() {
+            self.state = State::restore(revision, self.state.of_kind(kind).map(|kept| (**kept).clone())).into();
+        }
+    }
+
     /// Everything of a kind.
     pub(super) fn all(&self, kind: Kind) -> Vec<ResourceCopy> {
         self.state.of_kind(kind).filter_map(|resource| self.receiver.copy(resource)).collect()

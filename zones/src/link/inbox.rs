@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use model::registry::{SECRET, ZONE};
 use model::{Key, Kind, Resource};
+use prost::Message;
 use store::{CommitError, Op, Put, Revision, State, Store, Txn};
 use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
+use super::parsing::Unparsed;
 use super::position::{ExchangeState, Position};
 use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
@@ -17,6 +19,8 @@ use crate::flow::ResourceCopy;
 
 /// About how many bytes one transaction takes. What belongs together but is larger comes in several.
 const TXN_BYTES: usize = 4 * 1024 * 1024;
+/// The same for the memory of its parsed resources.
+const TXN_MEMORY: usize = 64 << 20;
 
 /// Why changes could not be received. The link is closed, and goes on where it stopped when it is opened again.
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +29,17 @@ pub enum InboxError {
     /// deleted.
     #[error("could not store what was received: {0}")]
     Commit(#[from] CommitError),
+    /// The message is not what the protocol says.
+    #[error("a response with {kind} cannot be read: {cause}")]
+    Malformed {
+        /// The kind of its resources.
+        kind: Kind,
+        /// Why.
+        cause: String,
+    },
+    /// The thread that parses it panicked.
+    #[error(transparent)]
+    Ended(#[from] tokio::task::JoinError),
     /// The position could not be encoded.
     #[error("could not store how far was received: {0}")]
     Encoding(#[from] serde_json::Error),
@@ -37,6 +52,7 @@ pub struct Inbox {
     /// What is to be stored, by key; `None` is a deletion. A later change replaces an earlier one.
     changes: BTreeMap<Key, Option<ResourceCopy>>,
     bytes: usize,
+    memory: usize,
     /// What is stored and the sender has not named yet, while it sends everything.
     unnamed: Option<BTreeSet<Key>>,
     /// What was exchanged so far, as it is stored.
@@ -56,7 +72,7 @@ pub(crate) struct KindChanges {
     pub(crate) kind: Kind,
     /// Whether `puts` are everything that there is of the kind.
     pub(crate) is_full: bool,
-    pub(crate) puts: Vec<ReceivedResource>,
+    pub(crate) puts: Unparsed,
     pub(crate) deletes: Vec<proto::ResourceId>,
 }
 
@@ -80,6 +96,7 @@ impl Inbox {
             sender,
             changes: BTreeMap::new(),
             bytes: 0,
+            memory: 0,
             unnamed: None,
             exchange,
             version,
@@ -124,7 +141,9 @@ impl Inbox {
             self.unnamed = Some(self.governed(state.iter()));
             self.exchange.refused.clear();
         }
-        self.gather(message.puts.into_iter().map(message::read), message.deletes).await?;
+        let len = message.encoded_len();
+        let puts = Box::new(message.puts.into_iter().map(message::read).map(Ok));
+        self.gather(Unparsed::new(puts, len), message.deletes).await?;
         let Some(position) = message.position else { return Ok(None) };
         let revision = position.revision;
         self.commit(Progress::Complete(Some(position.into()))).await?;
@@ -163,11 +182,7 @@ impl Inbox {
     }
 
     /// Takes what was received. What is both deleted and there has come back.
-    async fn gather(
-        &mut self,
-        puts: impl IntoIterator<Item = ReceivedResource>,
-        deletes: Vec<proto::ResourceId>,
-    ) -> Result<(), InboxError> {
+    async fn gather(&mut self, mut puts: Unparsed, deletes: Vec<proto::ResourceId>) -> Result<(), InboxError> {
         for id in deletes {
             self.bytes += message::size_of_id(&id);
             self.exchange.refused.retain(|refused| !refused.is(&id));
@@ -177,10 +192,12 @@ impl Inbox {
                 Err(error) => tracing::debug!(%error, "a deletion of an unknown type"),
             }
         }
-        for resource in puts {
-            self.put(resource);
-            if self.bytes >= TXN_BYTES {
-                self.commit(Progress::Part).await?;
+        while let Some(resources) = puts.next().await? {
+            for resource in resources {
+                self.put(resource);
+                if self.bytes >= TXN_BYTES || self.memory >= TXN_MEMORY {
+                    self.commit(Progress::Part).await?;
+                }
             }
         }
         if self.bytes >= TXN_BYTES {
@@ -206,6 +223,7 @@ impl Inbox {
                     return;
                 }
                 self.bytes += bytes;
+                self.memory += store::memory_of(&copy.labels, &copy.spec, copy.status.as_ref());
                 let key = stored_key(copy.key, self.store.namespace_of_copies());
                 self.changes.insert(key.clone(), Some(ResourceCopy { key, ..copy }));
             }
@@ -236,7 +254,7 @@ impl Inbox {
         if matches!(progress, Progress::Complete(_)) {
             self.delete_absent(&state);
         }
-        self.bytes = 0;
+        (self.bytes, self.memory) = (0, 0);
         let mut txn = self.guarded();
         for (key, copy) in std::mem::take(&mut self.changes) {
             let stored = state.get(&key).map(Arc::as_ref);
@@ -282,7 +300,9 @@ impl Inbox {
     /// Whether a copy can be stored in place of `stored`. Then it counts.
     fn has_room(&mut self, copy: &ResourceCopy, stored: Option<&Resource>) -> bool {
         let without = self.stored_bytes.saturating_sub(stored.map_or(0, stored_size));
-        let with = without.saturating_add(store::memory_of(&copy.labels, &copy.spec, copy.status.as_ref()));
+        // A copy without a status keeps the stored one.
+        let status = copy.status.as_ref().or_else(|| stored?.status.as_ref());
+        let with = without.saturating_add(store::memory_of(&copy.labels, &copy.spec, status));
         let has_room = with <= self.stored_bytes_max.max(self.stored_bytes);
         if has_room {
             self.stored_bytes = with;

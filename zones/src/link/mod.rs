@@ -6,6 +6,7 @@
 mod inbox;
 mod message;
 mod outbox;
+mod parsing;
 mod position;
 mod receiver;
 mod refused_resource;
@@ -17,6 +18,7 @@ pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};
 pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 pub use outbox::Outbox;
+pub(crate) use parsing::Unparsed;
 pub(crate) use position::is_same_store;
 pub use position::{Position, PositionError, store_id};
 pub use receiver::Receiver;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use model::kinds::references::source_fields;
 use model::registry::SECRET;
 use model::{Key, Resource};
 use store::{ChangeBatch, Event, KindFilter, Revision, Snapshot, Store, Watch};
@@ -189,14 +190,14 @@ impl Outbox {
     /// Whether the steps have a Secret that the receiver would not get now. A zone can ask for changes from any revision
     /// on, and must not read in them what was replaced, deleted or taken from it since.
     fn has_outdated_secret(&self, batch: &ChangeBatch, steps: &[Step]) -> bool {
-        let mut sent = steps.iter().flat_map(|step| &step.put).filter(|copy| is_secret(copy.key.kind)).peekable();
+        let mut sent = steps.iter().flat_map(|step| &step.put).filter(|copy| has_secret(copy)).peekable();
         if sent.peek().is_none() {
             return false;
         }
         let (state, mut receiver) = (self.store.snapshot(), self.receiver.clone());
         receiver.look_at(&state);
         let mut keys = receiver.touched_secrets(batch);
-        keys.extend(batch.changes.iter().map(|change| change.key.clone()).filter(|key| is_secret(key.kind)));
+        keys.extend(batch.changes.iter().map(|change| change.key.clone()));
         let copies = keys.iter().filter_map(|key| receiver.copy(state.get(key)?));
         let allowed: BTreeMap<_, _> = copies.map(|copy| (copy.key, copy.spec)).collect();
         sent.any(|copy| allowed.get(&copy.key) != Some(&copy.spec))
@@ -226,4 +227,9 @@ impl Outbox {
         message.position = Some(proto::Position { store: self.store_id.clone(), revision: revision.0 });
         self.told = revision.0;
     }
+}
+
+/// Keys can also stand in a resource itself.
+fn has_secret(copy: &ResourceCopy) -> bool {
+    is_secret(copy.key.kind) || source_fields(&copy.spec).iter().any(|field| field.source.insecure_inline.is_some())
 }

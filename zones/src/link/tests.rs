@@ -204,6 +204,19 @@ async fn what_is_stored_of_a_zone_is_limited() {
 }
 
 #[tokio::test]
+async fn a_status_that_is_kept_counts_for_the_size_of_a_zone() {
+    let global = World::new().await.global;
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(50_000);
+    let long = json!({"addresses": [{"hostname": "x".repeat(15_000)}]}).to_string();
+    for (name, label, status) in [("a", "one", Some(&long)), ("a", "two", None), ("b", "one", Some(&long))] {
+        let copy = to_global(&resource(name, [(label.into(), "x".into())].into()), &ZoneIdentity::new("east")).unwrap();
+        let puts = vec![proto::Resource { status: status.cloned(), ..message::resource(&copy) }];
+        inbox.receive(proto::Changes { puts, position: Some(Default::default()), ..Default::default() }).await.unwrap();
+    }
+    assert_eq!(names(&global, MESH_SERVICE).len(), 1);
+}
+
+#[tokio::test]
 async fn a_resource_that_is_too_long_keeps_no_other_back() {
     let world = World::new().await;
     write(&world.global, SECRET, "default", "long", TO_ALL, json!({"data": "A".repeat(4_000_000)})).await;
@@ -267,6 +280,10 @@ async fn no_position_gives_a_zone_secrets_that_it_would_not_get_now() {
     for name in ["deleted", "moved", "replaced"] {
         write(&global, SECRET, "default", name, TO_ALL, hidden.clone()).await;
     }
+    let mut inline = external("");
+    inline["tls"]["verification"] =
+        json!({"clientKey": {"type": "InsecureInline", "insecureInline": {"value": "AAAA"}}});
+    write(&global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], inline).await;
     write(&global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external("unused")).await;
     write(&global, MESH_EXTERNAL_SERVICE, "default", "bank", &[], external("replaced")).await;
     write(&global, SECRET, "default", "unused", &[], hidden.clone()).await;
@@ -278,7 +295,7 @@ async fn no_position_gives_a_zone_secrets_that_it_would_not_get_now() {
         let mut outbox = Outbox::new(Arc::clone(&global), id.clone(), zone, Some(position));
         let messages = std::iter::from_fn(|| tokio::task::unconstrained(outbox.next()).now_or_never()?);
         let specs: Vec<_> = messages.flat_map(|message| message.puts).map(|put| put.spec).collect();
-        assert!(specs.contains(&shown.to_string()) && !specs.contains(&hidden.to_string()), "{revision}: {specs:?}");
+        assert!(specs.contains(&shown.to_string()) && !specs.concat().contains("AAAA"), "{revision}: {specs:?}");
     }
 }
 

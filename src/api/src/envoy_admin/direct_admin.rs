@@ -7,7 +7,7 @@
 //! A dataplane on a loopback address has no such listener, because it would clash with Envoy's own. Its proxy
 //! runs on this machine, so the control plane uses the admin socket that Envoy reported when it connected.
 
-mod answer;
+pub(crate) mod answer;
 #[cfg(test)]
 mod tests;
 

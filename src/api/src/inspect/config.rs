@@ -19,7 +19,7 @@ use crate::response::errors::Problem;
 use crate::response::json;
 use crate::settings::ApiState;
 use crate::zones::admin::{ANSWER_MAX, ProxyInZone};
-use crate::zones::ask_zone::ask;
+use crate::zones::ask_zone::ask_for_page;
 use crate::zones::zone_question::ZoneQuestion;
 
 const NOT_FOUND: &str = "Could not retrieve Dataplane";
@@ -45,8 +45,8 @@ async fn in_zone(api: &ApiState, state: &State, key: &Key, options: ConfigOption
     let dataplane = state.get(key).ok_or_else(|| Problem::not_found(NOT_FOUND))?;
     let ProxyInZone { zone, mesh, dataplane } = ProxyInZone::of(state, dataplane);
     let ConfigOptions { shadow, diff } = options;
-    let answer = ask(api, zone, ZoneQuestion::Config { mesh, dataplane, shadow, diff }, ANSWER_MAX).await;
-    answer.map(Option::unwrap_or_default).map_err(|why| Problem::malformed(format!("zone {zone}: {why}")))
+    let answer = ask_for_page(api, zone, ZoneQuestion::Config { mesh, dataplane, shadow, diff }, ANSWER_MAX).await;
+    answer.map(|(config, _permits)| config).map_err(|why| Problem::malformed(format!("zone {zone}: {why}")))
 }
 
 /// The configuration of a proxy of this zone, as JSON.

@@ -11,7 +11,7 @@ use store::State;
 
 use crate::control_plane::{AdminBody, AdminRequest, EnvoyAdminError};
 use crate::settings::ApiState;
-use crate::zones::ask_zone::{NoAnswer, ask};
+use crate::zones::ask_zone::{NoAnswer, ask_for_page};
 use crate::zones::zone_question::ZoneQuestion;
 
 /// How long a zone may take to answer.
@@ -61,8 +61,8 @@ pub(crate) async fn page(
         AdminRequest::Stats { .. } => ("Stats", "StatsRequest"),
         AdminRequest::Clusters { .. } => ("Clusters", "ClustersRequest"),
     };
-    match ask(api, zone, ZoneQuestion::Admin { mesh, dataplane, request }, ANSWER_MAX).await {
-        Ok(page) => Ok(AdminBody::new(page.unwrap_or_default().into_bytes(), Vec::new())),
+    match ask_for_page(api, zone, ZoneQuestion::Admin { mesh, dataplane, request }, ANSWER_MAX).await {
+        Ok((page, permits)) => Ok(AdminBody::new(page.into_bytes(), permits)),
         Err(NoAnswer::Offline(why)) => Err(EnvoyAdminError::Zone(format!(
             "couldn't execute {operation} operation, zone is offline (zone {zone}: {why})"
         ))),

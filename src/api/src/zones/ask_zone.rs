@@ -1,20 +1,26 @@
 //! Asks a zone through whichever replica of the global control plane it is connected to.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use model::kinds::zone_insight::ZoneInsight;
 use store::State;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
+use crate::envoy_admin::direct_admin::answer::Memory;
 use crate::replicas::replica_question::{NamedQuestion, ReplicaQuestion};
 use crate::settings::ApiState;
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
 
-/// Longest list of faults or of proxies, in bytes. Unlike pages and configurations, the lists are read here, and need
-/// several times their length then.
-const LIST_LEN_MAX: usize = 16 * 1024 * 1024;
+/// Longest list of faults or of proxies, in bytes, as text and parsed. Unlike pages and configurations, lists are read here.
+const LIST_LEN_MAX: usize = 16 << 20;
+const LIST_PARSED_MAX: usize = 64 << 20;
+
+/// For pages and configurations. A zone has the share of one proxy.
+static MEMORY: LazyLock<Memory> = LazyLock::new(Memory::default);
 
 /// Why a zone did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,19 +33,35 @@ pub(crate) enum NoAnswer {
     Refused(String),
 }
 
-/// Asks a zone. `None` if the question is about a revision that has nothing for the zone.
+/// Asks a zone for a list. `None` if the question is about a revision that has nothing for the zone.
 pub(crate) async fn ask(
     api: &ApiState,
     zone: &str,
     question: ZoneQuestion,
     patience: Duration,
 ) -> Result<Option<String>, NoAnswer> {
-    let is_list = matches!(question, ZoneQuestion::Faults | ZoneQuestion::Propagation { .. });
-    let answer = ask_wherever_it_is(api, zone, question, patience).await?;
-    if is_list && answer.as_ref().is_some_and(|answer| answer.len() > LIST_LEN_MAX) {
-        return Err(NoAnswer::Refused(format!("its answer has more than {LIST_LEN_MAX} bytes")));
+    match ask_wherever_it_is(api, zone, question, patience).await? {
+        Some(list) if list.len() > LIST_LEN_MAX => {
+            Err(NoAnswer::Refused(format!("its answer has more than {LIST_LEN_MAX} bytes")))
+        }
+        Some(list) if limits::parsed_json_len(list.as_bytes()) > LIST_PARSED_MAX => {
+            Err(NoAnswer::Refused("its answer has too many fields and items".to_owned()))
+        }
+        answer => Ok(answer),
     }
-    Ok(answer)
+}
+
+/// Asks a zone for a page or a configuration. Its memory counts until the permits are dropped.
+pub(crate) async fn ask_for_page(
+    api: &ApiState,
+    zone: &str,
+    question: ZoneQuestion,
+    patience: Duration,
+) -> Result<(String, Vec<OwnedSemaphorePermit>), NoAnswer> {
+    let page = ask_wherever_it_is(api, zone, question, patience).await?.unwrap_or_default();
+    let mut permits = Vec::new();
+    MEMORY.of(&ZoneInsight::key(zone)).cover(page.len(), &mut permits).map_err(NoAnswer::Refused)?;
+    Ok((page, permits))
 }
 
 async fn ask_wherever_it_is(

@@ -37,6 +37,8 @@ impl ZoneConnections for Zones {
 
 fn reply(question: &ZoneQuestion) -> ZoneReply {
     let answer = match question {
+        ZoneQuestion::Admin { dataplane, .. } if dataplane == "large" => "x".repeat(41 << 20),
+        ZoneQuestion::Propagation { revision: 3, .. } => format!(r#"{{"x":[{}0]}}"#, "[[[[]]]],".repeat(200_000)),
         ZoneQuestion::Admin { mesh, dataplane, request } => format!("{mesh}/{dataplane}{}", request.path()),
         ZoneQuestion::Config { mesh, dataplane, shadow, diff } => json!([mesh, dataplane, shadow, diff]).to_string(),
         ZoneQuestion::Faults => {
@@ -139,4 +141,18 @@ async fn propagation_covers_the_proxies_of_all_zones() {
     let refused = server.local(&format!("GET /propagation?revision={newest}"), None).await.json();
     let refusal = json!({"zone": "east", "type": "MeshTimeout", "mesh": "default", "name": "slow", "reason": "no"});
     assert_eq!(refused["refusedByZones"], json!([refusal]));
+}
+
+#[tokio::test]
+async fn answers_of_a_zone_get_limited_memory() {
+    let store = global().await.store;
+    let (labels, spec) = ([(ZONE_LABEL, "west")], json!({"networking": {"address": "10.0.0.1"}}));
+    put(&store, Key::new(DATAPLANE, "default", "large"), &labels, spec).await;
+    let settings = Settings { site: Site::Global, ..Settings::default() };
+    let mut state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, settings);
+    state.zones = Some(Arc::new(Zones(vec!["west"])));
+    let server = Server::of(store, state);
+    for path in ["/meshes/default/dataplanes/large/stats", "/propagation?revision=3"] {
+        assert!(server.local(&format!("GET {path}"), None).await.text.contains("too many"), "{path}");
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use model::Key;
 use reqwest::Client;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::control_plane::AdminBody;
 
@@ -21,7 +21,7 @@ const REASON_LEN_MAX: usize = 200;
 
 /// The memory budget for the responses of all proxies.
 #[derive(Debug)]
-pub(super) struct Memory {
+pub(crate) struct Memory {
     total: Arc<Semaphore>,
     by_proxy: Mutex<BTreeMap<Key, Arc<Semaphore>>>,
 }
@@ -33,7 +33,7 @@ impl Default for Memory {
 }
 
 impl Memory {
-    pub(super) fn of(&self, proxy: &Key) -> ProxyMemory {
+    pub(crate) fn of(&self, proxy: &Key) -> ProxyMemory {
         let mut by_proxy = self.by_proxy.lock().unwrap_or_else(PoisonError::into_inner);
         by_proxy.retain(|_, budget| Arc::strong_count(budget) > 1);
         let own = by_proxy.entry(proxy.clone()).or_insert_with(|| Arc::new(Semaphore::new(PROXY_MIB_MAX)));
@@ -42,25 +42,30 @@ impl Memory {
 }
 
 /// The budgets that a response of one proxy counts against.
-pub(super) struct ProxyMemory([Arc<Semaphore>; 2]);
+pub(crate) struct ProxyMemory([Arc<Semaphore>; 2]);
 
 impl ProxyMemory {
+    /// Adds permits until they are enough for so many bytes.
+    pub(crate) fn cover(&self, len: usize, permits: &mut Vec<OwnedSemaphorePermit>) -> Result<(), String> {
+        while permits.len() / self.0.len() * MIB < len {
+            for budget in &self.0 {
+                let permit = Arc::clone(budget).try_acquire_owned();
+                permits.push(permit.map_err(|_| "too many large responses of proxies at the same time")?);
+            }
+        }
+        Ok(())
+    }
+
     /// The body of a successful answer.
     pub(super) async fn get(&self, client: &Client, url: &str) -> Result<AdminBody, String> {
         let mut response = client.get(url).send().await.map_err(|e| e.to_string())?;
-        let (mut body, mut permits, mut permitted_len) = (Vec::new(), Vec::new(), 0);
+        let (mut body, mut permits) = (Vec::new(), Vec::new());
         while let Some(chunk) = response.chunk().await.map_err(|e| e.to_string())? {
             if body.len() + chunk.len() > ANSWER_MIB_MAX * MIB {
                 return Err(format!("the response is larger than {ANSWER_MIB_MAX} MiB"));
             }
             body.extend_from_slice(&chunk);
-            while permitted_len < body.len() {
-                for budget in &self.0 {
-                    let permit = Arc::clone(budget).try_acquire_owned();
-                    permits.push(permit.map_err(|_| "too many large responses of proxies at the same time")?);
-                }
-                permitted_len += MIB;
-            }
+            self.cover(body.len(), &mut permits)?;
         }
         let status = response.status();
         if !status.is_success() {
