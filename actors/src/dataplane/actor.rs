@@ -150,6 +150,9 @@ impl DataplaneActor {
 
     /// Generates the configuration from the newest view and passes it to the session.
     fn generate(&mut self) {
+        if !self.identity.may_generate() {
+            return;
+        }
         let Some(published) = self.newest.clone().filter(|published| self.may_use(&published.view)) else { return };
         let started = Instant::now();
         let former_identity = std::mem::replace(&mut self.inputs.identity, self.identity.workload().cloned());

@@ -9,7 +9,7 @@ use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::{self, Bundled, MeshIdentity, MeshIdentityStatus, ProviderType};
 use model::kinds::mesh_tls::MeshTls;
 use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
-use model::registry::{MESH_IDENTITY, MESH_TLS};
+use model::registry::{MESH_IDENTITY, MESH_TLS, MESH_TRUST};
 use model::spiffe::SpiffeId;
 use model::{Kri, Resource};
 use store::State;
@@ -42,7 +42,7 @@ pub(crate) struct CertificateRequest {
 /// The identity that a proxy needs.
 #[derive(Clone, Debug)]
 pub(crate) enum IdentityNeed {
-    /// None: no MeshIdentity selects it, or that one has never been ready.
+    /// None: no MeshIdentity selects it, or the mesh has never had mTLS.
     Nothing,
     /// An identity from its SPIRE agent.
     Spire(WorkloadIdentity),
@@ -60,9 +60,8 @@ impl IdentityNeed {
             return Self::Nothing;
         };
         if !is_ready(identity) {
-            let was_ready = mesh_ca::was_ready(state, identity);
-            let why = || format!("{} is not ready any more", identity.key);
-            return if was_ready { Self::Unavailable(why()) } else { Self::Nothing };
+            let why = || format!("{} is not ready", identity.key);
+            return if may_have_had_mtls(state, identity) { Self::Unavailable(why()) } else { Self::Nothing };
         }
         // Templates and selectors may have changed since the proxy was admitted.
         let claimant = Claimant::stored(id, dataplane);
@@ -80,6 +79,16 @@ impl IdentityNeed {
             Err(why) => Self::Unavailable(why),
         }
     }
+}
+
+/// Whether the proxies of an identity must wait until it is ready. Only the first one of a mesh leaves them in plain text.
+fn may_have_had_mtls(state: &State, identity: &Resource) -> bool {
+    let has_provider =
+        |identity: &Resource| identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some());
+    let mesh = &identity.key.mesh;
+    let mut others = state.in_mesh(MESH_IDENTITY, mesh).filter(|other| other.key != identity.key);
+    has_provider(identity)
+        && (state.in_mesh(MESH_TRUST, mesh).next().is_some() || others.any(|other| has_provider(other)))
 }
 
 fn is_ready(identity: &Resource) -> bool {
@@ -137,7 +146,7 @@ fn leaf_key(state: &State, dataplane: &Resource) -> LeafKey {
 
 #[cfg(test)]
 mod tests {
-    use model::registry::{DATAPLANE, MESH_TRUST};
+    use model::registry::DATAPLANE;
     use model::{Key, Kind, Labels, Timestamp};
     use serde_json::{Value, json};
     use store::Txn;
@@ -203,5 +212,18 @@ mod tests {
             state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
             assert_eq!(leaf_key(&state, &web), expected, "{labels:?}");
         }
+    }
+
+    #[test]
+    fn a_further_identity_never_means_plain_text() {
+        let ready = json!({"conditions": [{"type": "Ready", "status": "True", "reason": "Ready", "message": ""}]});
+        let without_provider = json!({"selector": {"dataplane": {}}, "spiffeID": {"path": "/web"}});
+        let mut spire = without_provider.clone();
+        spire["provider"] = json!({"type": "Spire", "spire": {}});
+        let mut state = state();
+        put(&mut state, MESH_IDENTITY, "old", spire, Some(ready));
+        assert!(matches!(need(&state), IdentityNeed::Unavailable(_)));
+        put(&mut state, MESH_IDENTITY, "all", without_provider, None);
+        assert!(matches!(need(&state), IdentityNeed::Spire(_)));
     }
 }

@@ -71,7 +71,10 @@ impl CertificateState {
                 CertificateAction::Ready
             }
             IdentityNeed::Unavailable(why) => {
-                tracing::warn!(why, "the certificate of a proxy cannot be issued");
+                static WARNINGS: limits::LogLimit = limits::LogLimit::for_refusals();
+                if WARNINGS.allows() {
+                    tracing::warn!(why, "the certificate of a proxy cannot be issued");
+                }
                 self.forget_expired(now);
                 self.complete = false;
                 CertificateAction::Waiting

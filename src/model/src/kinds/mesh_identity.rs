@@ -45,16 +45,16 @@ impl MeshIdentity {
 }
 
 /// The MeshIdentity that a Dataplane with these labels belongs to. Most labels win, then the smallest
-/// name. Readiness plays no role: who belongs to an identity that is not ready has none.
+/// name. Readiness plays no role. Those without a provider come last: they only announce SPIFFE IDs, and would switch off mTLS.
 pub fn best_match<'a>(
     identities: impl IntoIterator<Item = &'a Arc<Resource>>,
     dataplane: &Labels,
 ) -> Option<&'a Arc<Resource>> {
     let matching = identities.into_iter().filter_map(|resource| {
-        let specificity = resource.spec::<MeshIdentity>()?.specificity(dataplane)?;
-        Some((specificity, Reverse(&resource.key.name), resource))
+        let spec = resource.spec::<MeshIdentity>()?;
+        Some(((spec.provider.is_some(), spec.specificity(dataplane)?, Reverse(&resource.key.name)), resource))
     });
-    matching.max_by_key(|(specificity, name, _)| (*specificity, *name)).map(|(_, _, resource)| resource)
+    matching.max_by_key(|(rank, _)| *rank).map(|(_, resource)| resource)
 }
 
 /// The dataplanes of an identity.
