@@ -108,6 +108,11 @@ async fn a_proxy_brings_nothing_that_burdens_others() {
         ("/networking/inbound", json!([{"port": 80, "name": "a".repeat(254)}]), "inbound[0].name: must not be longer"),
         ("/networking/inbound", (1..=257).map(|port| json!({"port": port})).collect(), "must have at most 256"),
         ("/networking", json!({"address": "10.0.0.1", "outbound": vec![search; 129]}), "at most 128 items may select"),
+        (
+            "/networking",
+            json!({"address": "10.0.0.1", "transparentProxying": {"directAccessServices": vec!["a"; 4097]}}),
+            "at most 4096 items",
+        ),
     ] {
         let mut document: Value = serde_json::from_str(&dataplane_document("web", &[])).unwrap();
         *document.pointer_mut(field).unwrap() = value;

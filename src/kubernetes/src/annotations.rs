@@ -25,6 +25,10 @@ pub const ENVOY_ADMIN_PORT: &str = "kuma.io/envoy-admin-port";
 /// ContainerPatches that the containers of Kuma in a Pod get.
 pub const CONTAINER_PATCHES: &str = "kuma.io/container-patches";
 
+/// Limits for all annotations of a Pod that are read, together. An item of a few bytes can need kilobytes of memory.
+const LEN_MAX: usize = 256 << 10;
+const ITEMS_MAX: usize = 4096;
+
 /// A value that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnnotationError {
@@ -54,6 +58,14 @@ pub enum AnnotationError {
         /// What is wrong.
         reason: String,
     },
+    /// With it, the annotations are too large.
+    #[error(
+        "annotation {key:.300} is too large: those of Kuma may have {LEN_MAX} bytes and {ITEMS_MAX} items or lines together"
+    )]
+    TooLarge {
+        /// Of the annotation.
+        key: String,
+    },
     /// It is no list of keys and values.
     #[error("invalid format. Map in {key:?} has to be provided in the following format: key1=value1;key2=value2")]
     Map {
@@ -67,6 +79,24 @@ pub enum AnnotationError {
 pub struct Annotations<'a>(pub &'a BTreeMap<String, String>);
 
 impl<'a> Annotations<'a> {
+    /// Checks the annotations of Kuma and of Multus before they are split or parsed.
+    ///
+    /// # Errors
+    /// [`AnnotationError::TooLarge`].
+    pub fn check_size(self) -> Result<(), AnnotationError> {
+        let (mut len, mut items) = (0, 0);
+        for (key, value) in
+            self.0.iter().filter(|(key, _)| key.contains("kuma.io/") || key.ends_with("cncf.io/networks"))
+        {
+            len += key.len() + value.len();
+            items += 1 + value.bytes().filter(|byte| b",;\n\r[{".contains(byte)).count();
+            if len > LEN_MAX || items > ITEMS_MAX {
+                return Err(AnnotationError::TooLarge { key: key.clone() });
+            }
+        }
+        Ok(())
+    }
+
     /// A text.
     pub fn text(self, key: &str) -> Option<&'a str> {
         self.0.get(key).map(String::as_str)

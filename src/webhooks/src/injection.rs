@@ -27,7 +27,9 @@ struct Surroundings {
 impl Webhooks {
     /// Adds the sidecar to a Pod that should have one.
     pub(crate) async fn inject(&self, request: &AdmissionRequest) -> Result<Allowance, Refusal> {
-        let patches = Annotations(&metadata(&request.object).annotations).list(CONTAINER_PATCHES).len();
+        let annotations = Annotations(&metadata(&request.object).annotations);
+        annotations.check_size().map_err(|error| Refusal::Denied(error.to_string()))?;
+        let patches = annotations.list(CONTAINER_PATCHES).len();
         if patches > PATCHES_MAX {
             let message =
                 format!("annotation {CONTAINER_PATCHES:?} names {patches} patches, the most are {PATCHES_MAX}");

@@ -193,6 +193,7 @@ fn services_of<'a>(
 /// What the proxy of a Pod listens on and calls.
 fn networking(pod: &PodView, services: &[&ServiceView], owners: KnownOwners<'_>) -> Result<Networking, DataplaneFault> {
     let annotations = Annotations(&pod.metadata.annotations);
+    annotations.check_size()?;
     let mut transparent_proxying = outbound_settings(annotations)?;
     let mut networking = Networking { address: pod.status.pod_ip.clone(), ..Networking::default() };
     if let Some(gateway) = annotations::delegated_gateway(annotations)? {

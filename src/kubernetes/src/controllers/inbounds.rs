@@ -1,6 +1,7 @@
 //! The ports of a Pod that its Services lead to.
 
 use model::kinds::dataplane::{Inbound, InboundHealth, InboundState};
+use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::protocol::Protocol;
 
 use crate::injector::SIDECAR;
@@ -63,6 +64,10 @@ pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView]) -> Vec<Inbound>
             let Some(inbound) = find_port(pod, port).map(|target| inbound(pod, service, port, &target)) else {
                 continue;
             };
+            // The Dataplane will be refused.
+            if found.len() > PORTS_MAX {
+                return found;
+            }
             match found.iter_mut().find(|other| other.port == inbound.port) {
                 Some(other) if rank(inbound.state) < rank(other.state) => *other = inbound,
                 Some(_) => {}

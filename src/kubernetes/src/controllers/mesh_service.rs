@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::protocol::Protocol;
 use model::{Labels, labels, registry};
 use serde_json::{Value, json};
@@ -137,7 +138,8 @@ fn common(service: &ServiceView, mesh: &str, is_headless: &str) -> DerivedObject
 }
 
 fn ports(service: &ServiceView) -> Vec<Value> {
-    let tcp = service.spec.ports.iter().filter(|port| port.is_tcp());
+    // One too many is enough to have the MeshService refused.
+    let tcp = service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX + 1);
     let written = tcp.map(|port| {
         let target = match &port.target_port {
             PortRef::Number(0) => port.port.into(),

@@ -111,6 +111,23 @@ async fn pods_get_the_sidecar_that_their_annotations_ask_for() {
 }
 
 #[tokio::test]
+async fn long_lists_in_annotations_are_not_read() {
+    let serving = Serving::start(Objects::installed()).await;
+    for (key, item, is_allowed) in [
+        ("kuma.io/sidecar-env-vars", "a=;", false),
+        ("traffic.kuma.io/exclude-outbound-ports", "1,", false),
+        ("kuma.io/reachable-backends", "- a\n", false),
+        ("k8s.v1.cni.cncf.io/networks", "[", false),
+        ("example.org/list", "a,", true),
+    ] {
+        let asked = review("CREATE", "shop", pod(&json!({key: item.repeat(5000)})));
+        let response = serving.review(Webhook::Injector.path(), &asked).await;
+        assert_eq!(response["status"].to_string().contains("is too large"), !is_allowed, "{key}");
+    }
+    serving.stop().await;
+}
+
+#[tokio::test]
 async fn what_cannot_be_read_is_named() {
     let serving = Serving::start(Objects::installed().without(types::MESHES)).await;
     let response = serving.review(Webhook::Injector.path(), &review("CREATE", "shop", pod(&json!({})))).await;

@@ -21,6 +21,8 @@ const BAD_REF_KIND: &str = "invalid value. Available values are: MeshExternalSer
 
 /// How many references of a list may select without a name. All destinations are searched for each.
 const SEARCHES_MAX: usize = 128;
+/// How many destinations a transparent proxy may list.
+const LISTED_MAX: usize = 4096;
 
 fn check_searches<'a>(faults: &mut Violations, field: &str, all: impl Iterator<Item = &'a BTreeMap<String, String>>) {
     let name = labels::DISPLAY_NAME;
@@ -118,6 +120,14 @@ impl Networking {
         let reachable = self.transparent_proxying.as_ref().and_then(|proxying| proxying.reachable_backends.as_ref());
         let of_refs = reachable.iter().flat_map(|backends| &backends.refs).map(|backend| &backend.labels);
         check_searches(&mut faults, "transparentProxying.reachableBackends.refs", of_refs);
+        let direct = self.transparent_proxying.as_ref().map(|proxying| proxying.direct_access_services.len());
+        for (field, len) in
+            [("directAccessServices", direct), ("reachableBackends.refs", reachable.map(|all| all.refs.len()))]
+        {
+            if len > Some(LISTED_MAX) {
+                faults.add(format!("transparentProxying.{field}"), format!("must have at most {LISTED_MAX} items"));
+            }
+        }
         faults
     }
 
