@@ -40,7 +40,11 @@ fn edit(edit: &mut Edit<'_>) {
             if listener.origin == Origin::Inbound {
                 permissions.remove_external_services();
             }
-            listener.chains.iter_mut().for_each(|chain| handshake::restrict(chain, &permissions));
+            for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
+                let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
+                let longest = rules.and_then(|rules| rules.rules.iter().max_by_key(denials));
+                edit.faults.blame(longest.map(|rule| &rule.origin.policy), why);
+            }
         }
         protect(listener, &permissions);
     }

@@ -42,8 +42,16 @@ impl<'a> Ids<'a> {
     }
 }
 
-/// Lets a chain with a TCP proxy accept only the certificates of permitted clients.
-pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) {
+/// The clients whose handshake succeeds.
+#[derive(Debug)]
+pub(super) struct Accepted {
+    pub(super) patterns: Vec<MatchPattern>,
+    /// Whether denials were beyond [`DENIED_LEN_MAX`].
+    pub(super) lacks_denials: bool,
+}
+
+/// Lets a chain with a TCP proxy accept only the certificates of permitted clients. The error is a fault of the policies.
+pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(), &'static str> {
     if chain.tcp_proxy_mut().is_some()
         && let Some(socket) = &mut chain.chain.transport_socket
         && let Some(ConfigType::TypedConfig(config)) = &mut socket.config_type
@@ -52,15 +60,23 @@ pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) {
         && let Some(ValidationContextType::CombinedValidationContext(combined)) = &mut common.validation_context_type
     {
         let server_name = chain.chain.filter_chain_match.as_ref().and_then(|matched| matched.server_names.first());
-        let patterns = accepted(permissions, server_name.map(String::as_str)).into_iter();
+        let Accepted { patterns, lacks_denials } = accepted(permissions, server_name.map(String::as_str));
         let validation = combined.default_validation_context.get_or_insert_default();
-        validation.match_typed_subject_alt_names = patterns.map(|pattern| san(SanType::Uri, pattern)).collect();
+        validation.match_typed_subject_alt_names =
+            patterns.into_iter().map(|pattern| san(SanType::Uri, pattern)).collect();
         *config = pack(&context);
+        if lacks_denials {
+            return Err(
+                "too many denials for the TLS handshake: some denied clients of a TCP service can read until they \
+                        send a byte; deny by prefixes, or allow less",
+            );
+        }
     }
+    Ok(())
 }
 
 /// Patterns for the IDs that are permitted with this server name, or with any.
-pub(super) fn accepted(permissions: &Permissions, server_name: Option<&str>) -> Vec<MatchPattern> {
+pub(super) fn accepted(permissions: &Permissions, server_name: Option<&str>) -> Accepted {
     let holds = |matched: &&Match| matched.sni.as_ref().is_none_or(|sni| server_name == Some(&sni.value));
     let may_hold = |matched: &&Match| !matched.is_empty() && (server_name.is_none() || holds(matched));
     let (mut allowed, mut denied) = (Vec::new(), Vec::new());
@@ -87,12 +103,13 @@ pub(super) fn accepted(permissions: &Permissions, server_name: Option<&str>) -> 
         });
         Some(without(ids, &after[..within.count()]))
     });
-    Some(patterns.collect::<Vec<_>>()).filter(|patterns| !patterns.is_empty()).unwrap_or_else(nobody)
+    let patterns: Vec<_> = patterns.collect();
+    if patterns.is_empty() { nobody() } else { Accepted { patterns, lacks_denials: denied_len > DENIED_LEN_MAX } }
 }
 
 /// To Envoy an empty list would mean everyone.
-fn nobody() -> Vec<MatchPattern> {
-    vec![MatchPattern::Exact(String::new())]
+fn nobody() -> Accepted {
+    Accepted { patterns: vec![MatchPattern::Exact(String::new())], lacks_denials: false }
 }
 
 /// The pattern for IDs, except sorted ones among them.

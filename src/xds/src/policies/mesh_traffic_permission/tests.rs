@@ -184,7 +184,7 @@ fn any_conf() -> impl Strategy<Value = TrafficPermissionConf> {
 /// Whether the TLS handshake accepts an ID.
 fn accepts(permissions: &Permissions, id: &str, sni: Option<&str>) -> bool {
     use crate::envoy::matcher::string_matcher::MatchPattern::{Exact, Prefix, SafeRegex};
-    let patterns = super::handshake::accepted(permissions, sni);
+    let patterns = super::handshake::accepted(permissions, sni).patterns;
     patterns.is_empty()
         || patterns.iter().any(|pattern| match pattern {
             Exact(text) => id == text,
@@ -200,7 +200,8 @@ fn many_long_denials_make_no_large_expression() {
     let allow = Some(vec![spiffe(SpiffeMatchType::Prefix, "spiffe://a")]);
     let permissions =
         Permissions(vec![permission(TrafficPermissionConf { allow, deny: Some(deny), ..Default::default() })]);
-    assert!(format!("{:?}", super::handshake::accepted(&permissions, None)).len() < 120_000);
+    let accepted = super::handshake::accepted(&permissions, None);
+    assert!(accepted.lacks_denials && format!("{accepted:?}").len() < 120_000);
 }
 
 #[test]
