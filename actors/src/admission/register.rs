@@ -115,9 +115,7 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId) {
     let Some(stored) = state.get(&id.dataplane()) else { return };
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
-    // What a user stored grants labels, and the proxy needs it to come back.
-    let is_grant = stored.meta.owner.is_none() && !shared.settings.trust_inline_dataplanes;
-    if elsewhere || is_grant {
+    if elsewhere {
         return;
     }
     let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).delete(id.dataplane());

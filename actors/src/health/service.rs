@@ -144,9 +144,13 @@ async fn exchange(
     let budget = shared.budget(id);
     loop {
         budget.spend(MESSAGE_COST).await;
-        let state = shared.store.snapshot();
-        let stored = state.get(&id.dataplane()).ok_or_else(|| Status::unknown("the dataplane is gone"))?;
-        reporter.check(shared, &state, stored)?;
+        // The state is not kept while the stream waits: it holds former versions of all resources.
+        let stored = {
+            let state = shared.store.snapshot();
+            let stored = state.get(&id.dataplane()).ok_or_else(|| Status::unknown("the dataplane is gone"))?;
+            reporter.check(shared, &state, stored)?;
+            Arc::clone(stored)
+        };
         let Some(dataplane) = stored.spec::<Dataplane>() else {
             return Err(Status::unknown("the dataplane cannot be read"));
         };
