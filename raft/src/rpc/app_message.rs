@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde_json::Value;
+use tokio::sync::Semaphore;
 
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::client::CallError;
 use crate::rpc::message::{Reply, Request};
+use crate::rpc::server::STREAMS_MAX;
 
 /// Answers a message of another replica.
 pub type AppHandler = Arc<dyn Fn(Value) -> BoxFuture<'static, Value> + Send + Sync>;
@@ -26,10 +28,19 @@ pub struct AppReply {
     pub answer: Result<Value, String>,
 }
 
-/// The handler for messages on this replica.
-#[derive(Default)]
+/// Messages can wait long for their answer, and share their connections with Raft, which must always find a free stream.
+const OPEN_MAX: usize = STREAMS_MAX as usize / 2;
+
+/// The handler for messages on this replica, and the limit for those that it sends.
 pub(crate) struct AppMessages {
     respond: Mutex<Option<AppHandler>>,
+    open: Semaphore,
+}
+
+impl Default for AppMessages {
+    fn default() -> Self {
+        Self { respond: Mutex::default(), open: Semaphore::new(OPEN_MAX) }
+    }
 }
 
 impl AppMessages {
@@ -71,9 +82,11 @@ impl RaftStore {
     }
 
     async fn question(&self, id: ReplicaId, address: &str, what: &Value, patience: Duration) -> Result<Value, String> {
+        let open = self.last_reports().app_messages.open.try_acquire();
+        let _open = open.map_err(|_| "too many questions to other replicas are open")?;
         let text = serde_json::to_vec(what).map_err(|e| e.to_string())?;
         match self.call_replica(id, address, &Request::AppMessage(text.into()), patience).await {
-            Ok(Reply::AppMessage(text)) => serde_json::from_slice(&text).map_err(|e| e.to_string()),
+            Ok(Reply::AppMessage(text)) => off_thread(move || serde_json::from_slice(&text)).await,
             Ok(Reply::Refused(why)) => Err(why),
             Ok(other) => Err(format!("{address}: unexpected answer {other:?}")),
             Err(CallError::Older(_)) => Err("it runs an older version without this information".to_owned()),
@@ -89,9 +102,16 @@ impl RaftStore {
             Ok(question) => respond(question).await,
             Err(error) => return Reply::Refused(error.to_string()),
         };
-        match serde_json::to_vec(&answer) {
+        match off_thread(move || serde_json::to_vec(&answer)).await {
             Ok(text) => Reply::AppMessage(text.into()),
-            Err(error) => Reply::Refused(error.to_string()),
+            Err(why) => Reply::Refused(why),
         }
     }
+}
+
+/// Reads or writes an answer, which can have many megabytes, without delaying heartbeats.
+async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> serde_json::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
 }

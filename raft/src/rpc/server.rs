@@ -205,7 +205,7 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
 const JOIN_BYTES_MAX: usize = 4096;
 
 /// Open calls on one connection. A follower has one for each write that it forwards.
-const STREAMS_MAX: u32 = 1024;
+pub(super) const STREAMS_MAX: u32 = 1024;
 /// All calls on a connection without a certificate. A replica that joins needs one.
 const STRANGER_CALLS_MAX: usize = 32;
 

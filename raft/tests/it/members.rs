@@ -232,3 +232,14 @@ async fn messages_reach_all_other_replicas_and_missing_answers_are_marked() {
     let said = futures::future::join_all(first.ask_others(&question, PATIENCE)).await;
     assert_eq!(said.iter().filter(|said| said.answer.is_ok()).map(|said| said.id).collect::<Vec<_>>(), [id]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn questions_that_wait_leave_streams_for_raft() {
+    let group = Group::of(2).await;
+    let (leader, follower) = (group.leader().await, group.follower().await);
+    follower.respond(std::sync::Arc::new(|_| Box::pin(std::future::pending())));
+    let questions = (0..1100).flat_map(|_| leader.ask_others(&serde_json::Value::Null, PATIENCE));
+    let mut open: tokio::task::JoinSet<_> = questions.collect();
+    assert!(open.join_next().await.unwrap().unwrap().answer.unwrap_err().contains("too many questions"));
+    crate::fixture::surely(leader, store::Txn::new().delete(store_conformance::fixture::config("any"))).await;
+}

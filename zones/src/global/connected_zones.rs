@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use wire::zone_link::AdminQuestion;
 use wire::zone_link::request::Question;
 
-use super::questions::QuestionError;
+use super::questions::{CountedAnswer, QuestionError};
 use crate::kds::AdminStream;
 use crate::link::{RefusedResource, SentRevisions, is_same_store};
 
@@ -45,7 +45,7 @@ pub struct ZoneStatus {
 #[derive(Debug)]
 pub(super) struct AskedQuestion {
     pub(super) question: Question,
-    pub(super) reply: oneshot::Sender<Result<Vec<u8>, QuestionError>>,
+    pub(super) reply: oneshot::Sender<Result<CountedAnswer, QuestionError>>,
 }
 
 /// The zones that are connected to this instance. Clones share them.
@@ -151,7 +151,7 @@ impl ConnectedZones {
         let questions = self.who_answers(zone, &question).ok_or_else(not_connected)?;
         let (reply, answer) = oneshot::channel();
         questions.send(AskedQuestion { question, reply }).await.map_err(|_| not_connected())?;
-        answer.await.map_err(|_| not_connected())?
+        answer.await.map_err(|_| not_connected())?.map(|answer| answer.body)
     }
 
     fn who_answers(&self, zone: &str, question: &Question) -> Option<mpsc::Sender<AskedQuestion>> {

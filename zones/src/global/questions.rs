@@ -1,13 +1,15 @@
 //! Questions to a zone that have not been answered yet.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::zone_link::{Answer, Request, answer, request};
 
-/// So many bytes of all answers that have not come completely. Configuration dumps of large meshes have some tens of
-/// megabytes.
-const ANSWERS_LEN_MAX: usize = 96 * 1024 * 1024;
+/// Maximum bytes of the answers on one connection, and on all, until those who asked have taken them. Configuration dumps
+/// of large meshes have some tens of megabytes.
+const ANSWERS_LEN_MAX: usize = 40 << 20;
+static OF_ALL_ZONES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(5 * ANSWERS_LEN_MAX)));
 /// So many characters of an error are kept.
 const REASON_LEN_MAX: usize = 2000;
 
@@ -22,19 +24,46 @@ pub enum QuestionError {
     Refused(String),
 }
 
-/// Questions by id, with what came of their answers.
+/// An answer, and the permits for its memory.
 #[derive(Debug, Default)]
+pub(crate) struct CountedAnswer {
+    pub(super) body: Vec<u8>,
+    permits: [Option<OwnedSemaphorePermit>; 2],
+}
+
+impl CountedAnswer {
+    /// `None` if there is no memory for the piece.
+    fn append(&mut self, piece: &[u8], of_connection: &Arc<Semaphore>) -> Option<()> {
+        for (held, budget) in self.permits.iter_mut().zip([of_connection, &OF_ALL_ZONES]) {
+            let permit = Arc::clone(budget).try_acquire_many_owned(piece.len().try_into().ok()?).ok()?;
+            match held {
+                Some(held) => held.merge(permit),
+                None => *held = Some(permit),
+            }
+        }
+        self.body.extend_from_slice(piece);
+        Some(())
+    }
+}
+
+/// Questions by id, with what came of their answers.
+#[derive(Debug)]
 pub(super) struct Questions {
     last_id: u64,
     open: BTreeMap<u64, OpenQuestion>,
-    /// Bytes of the answers in `open`.
-    bytes: usize,
+    memory: Arc<Semaphore>,
+}
+
+impl Default for Questions {
+    fn default() -> Self {
+        Self { last_id: 0, open: BTreeMap::new(), memory: Arc::new(Semaphore::new(ANSWERS_LEN_MAX)) }
+    }
 }
 
 #[derive(Debug)]
 struct OpenQuestion {
-    answer: Vec<u8>,
-    reply: oneshot::Sender<Result<Vec<u8>, QuestionError>>,
+    answer: CountedAnswer,
+    reply: oneshot::Sender<Result<CountedAnswer, QuestionError>>,
 }
 
 impl Questions {
@@ -42,13 +71,12 @@ impl Questions {
     pub(super) fn ask(
         &mut self,
         question: request::Question,
-        reply: oneshot::Sender<Result<Vec<u8>, QuestionError>>,
+        reply: oneshot::Sender<Result<CountedAnswer, QuestionError>>,
     ) -> Request {
         // Who asked may have gone.
         self.open.retain(|_, question| !question.reply.is_closed());
-        self.bytes = self.open.values().map(|question| question.answer.len()).sum();
         self.last_id += 1;
-        self.open.insert(self.last_id, OpenQuestion { answer: Vec::new(), reply });
+        self.open.insert(self.last_id, OpenQuestion { answer: CountedAnswer::default(), reply });
         Request { id: self.last_id, question: Some(question) }
     }
 
@@ -60,12 +88,9 @@ impl Questions {
     /// Takes a piece of an answer. One that nobody waits for any more is dropped.
     pub(super) fn answer(&mut self, Answer { id, outcome }: Answer) {
         let Some(mut question) = self.open.remove(&id) else { return };
-        self.bytes -= question.answer.len();
         let outcome = match outcome {
             Some(answer::Outcome::Body(piece)) if !piece.is_empty() => {
-                if self.bytes + question.answer.len() + piece.len() <= ANSWERS_LEN_MAX {
-                    question.answer.extend_from_slice(&piece);
-                    self.bytes += question.answer.len();
+                if question.answer.append(&piece, &self.memory).is_some() {
                     self.open.insert(id, question);
                     return;
                 }
@@ -78,5 +103,27 @@ impl Questions {
         };
         // Who asked may have gone.
         drop(question.reply.send(outcome));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_counts_until_it_is_taken() {
+        let mut questions = Questions::default();
+        let mut answered = || {
+            let (reply, answer) = oneshot::channel();
+            let id = questions.ask(request::Question::Faults(Default::default()), reply).id;
+            for len in [ANSWERS_LEN_MAX / 2 + 1, 0] {
+                questions.answer(Answer { id, outcome: Some(answer::Outcome::Body(vec![0; len].into())) });
+            }
+            answer
+        };
+        let mut first = answered();
+        assert!(answered().try_recv().unwrap().is_err());
+        assert!(first.try_recv().unwrap().is_ok());
+        assert!(answered().try_recv().unwrap().is_ok());
     }
 }

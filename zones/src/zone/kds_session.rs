@@ -171,9 +171,11 @@ impl<'a> Session<'a> {
             let (id, AdminQuestion { mesh, dataplane, page }) = question.read();
             let (answers, responses) = (Arc::clone(answers), responses.clone());
             tokio::spawn(async move {
-                let answer = match page {
-                    Some(page) => answers.admin(&mesh, &dataplane, page).await,
-                    None => Err("the question is empty".to_owned()),
+                let turn = super::replies::turn_for_page().await;
+                let answer = match (page, &turn) {
+                    (Some(page), Ok(_)) => answers.admin(&mesh, &dataplane, page).await,
+                    (_, Err(why)) => Err(why.clone()),
+                    (None, _) => Err("the question is empty".to_owned()),
                 };
                 // The connection may have ended.
                 drop(responses.send(R::answer(id, answer.and_then(short_enough))).await);

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use limits::{Client, ParsingRoom};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, watch};
 use tokio::time::Instant;
 use wire::zone_link::request::Question;
 use wire::zone_link::{AdminQuestion, Answer, PropagationQuestion, Request, ZoneMessage, answer, zone_message};
@@ -16,6 +17,18 @@ const PIECE_LEN: usize = 64 * 1024;
 /// How long a revision is waited for at least that was sent just before the question.
 const ARRIVAL_MIN: Duration = Duration::from_secs(1);
 
+/// Everybody can have the global control plane ask. So answers are computed off the threads that serve proxies.
+static PAGES: ParsingRoom = ParsingRoom::new();
+static LISTS: ParsingRoom = ParsingRoom::new();
+
+/// Waits until few pages and configurations are being made or sent.
+pub(super) async fn turn_for_page() -> Result<SemaphorePermit<'static>, String> {
+    const WAIT_MAX: Duration = Duration::from_secs(5);
+    static TURNS: Semaphore = Semaphore::const_new(8);
+    let turn = tokio::time::timeout(WAIT_MAX, TURNS.acquire()).await;
+    turn.ok().and_then(Result::ok).ok_or_else(|| "the zone is asked for too many pages at the same time".to_owned())
+}
+
 /// Answers a question. An error is an answer too; the connection goes on.
 pub(super) async fn reply(
     answers: Arc<dyn ZoneAnswers>,
@@ -27,8 +40,15 @@ pub(super) async fn reply(
         let message = zone_message::Message::Answer(Answer { id, outcome: Some(outcome) });
         outgoing.send(ZoneMessage { message: Some(message) }).await
     };
-    let body = match find(&*answers, question, brought).await {
-        Ok(body) => body,
+    let found = async {
+        let is_page = matches!(question, Some(Question::Admin(_) | Question::Config(_)));
+        let (room, turn) = if is_page { (&PAGES, Some(turn_for_page().await?)) } else { (&LISTS, None) };
+        let body =
+            room.run_future_for(&Client::default(), async move { find(&*answers, question, brought).await }).await;
+        Ok::<_, String>((body.map_err(|error| error.to_string())??, turn))
+    };
+    let (body, _turn) = match found.await {
+        Ok(found) => found,
         // A closed connection needs no answer.
         Err(why) => return drop(say(answer::Outcome::Error(why)).await),
     };

@@ -78,7 +78,7 @@ impl PropagationTotal {
                 Ok(told) => {
                     total.unknown.extend(told.unknown.into_iter().map(|silent| silent.in_zone(&zone)));
                     total.add(in_zone(told.propagation, &zone));
-                    total.replicas += told.replicas;
+                    total.replicas = total.replicas.saturating_add(told.replicas);
                     zones += 1;
                 }
                 Err(why) => total.unknown.push(Silent::Zone { zone, why }),
@@ -115,8 +115,8 @@ impl PropagationTotal {
     fn add(&mut self, of: PropagationStatus) {
         let total = &mut self.propagation;
         total.folded &= of.folded;
-        total.concerned += of.concerned;
-        total.acknowledged += of.acknowledged;
+        total.concerned = total.concerned.saturating_add(of.concerned);
+        total.acknowledged = total.acknowledged.saturating_add(of.acknowledged);
         total.pending.extend(of.pending);
         total.rejected.extend(of.rejected);
     }

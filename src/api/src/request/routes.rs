@@ -14,7 +14,7 @@ use http::request::Parts;
 use http::{HeaderMap, Method, header};
 use http_server::Connection;
 use identity::User;
-use limits::{Client, ParsingRoom};
+use limits::{Client, ParsingRoom, Shares};
 
 use crate::request::auth;
 use crate::request::body::{self, Takes};
@@ -26,6 +26,14 @@ use crate::settings::ApiState;
 /// strangers.
 static READS_OF_USERS: ParsingRoom = ParsingRoom::new();
 static READS_OF_STRANGERS: ParsingRoom = ParsingRoom::new();
+
+/// Reads of strangers that wait for other replicas, zones or proxies. They leave most of the calls to these for users.
+static RELAYED_FOR_STRANGERS: Shares<8> = Shares::for_addresses(8);
+
+fn is_relayed(call: &Call) -> bool {
+    let ends = ["/propagation", "/_vitals", "faults", "/_config", "/dataplanes/{name}/{type}"];
+    ends.iter().any(|end| call.template.ends_with(end)) || call.query.get("consistent").is_some()
+}
 
 /// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;
@@ -103,6 +111,8 @@ where
     let mut response = match receive(api, takes, Arc::clone(&template), &mut parts, body).await {
         Ok(call) => {
             let answer = if parts.method.is_safe() {
+                let is_limited = !is_user && is_relayed(&call);
+                let _share = if is_limited { Some(RELAYED_FOR_STRANGERS.take(&client, 1).await) } else { None };
                 let room = if is_user { &READS_OF_USERS } else { &READS_OF_STRANGERS };
                 room.run_future_for(&client, handler(call)).await.ok()
             } else {

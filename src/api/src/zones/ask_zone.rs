@@ -7,7 +7,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use model::kinds::zone_insight::ZoneInsight;
 use store::State;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use crate::envoy_admin::direct_admin::answer::Memory;
@@ -78,6 +78,11 @@ async fn ask_wherever_it_is(
     if let Some(answer) = outcome(here) {
         return answer;
     }
+    // Both replicas hold several copies of a page that is forwarded.
+    static FORWARDED_PAGES: Semaphore = Semaphore::const_new(4);
+    let is_page = matches!(question, ZoneQuestion::Admin { .. } | ZoneQuestion::Config { .. });
+    let turn = timeout(patience, FORWARDED_PAGES.acquire_many(is_page.into())).await;
+    let _turn = turn.map_err(|_| NoAnswer::Refused("too many pages are asked for at the same time".to_owned()))?;
     let forwarded = ReplicaQuestion::Named(NamedQuestion::Zone { zone: zone.to_owned(), question });
     let mut replies: FuturesUnordered<_> = forwarded.ask::<ZoneReply>(api, patience).into_iter().collect();
     let mut silent = Vec::new();

@@ -68,9 +68,16 @@ fn page(request: AdminRequest) -> Page {
     }
 }
 
-/// Answers are JSON, or text of Envoy.
-fn text(answer: Vec<u8>) -> String {
-    String::from_utf8(answer).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+/// Answers are JSON, or text of Envoy. Other bytes are replaced, because they would be six times as long on their way to
+/// another replica.
+fn text(mut answer: Vec<u8>) -> String {
+    let is_utf8 = std::str::from_utf8(&answer).is_ok();
+    for byte in &mut answer {
+        if byte.is_ascii_control() && !byte.is_ascii_whitespace() || !is_utf8 && !byte.is_ascii() {
+            *byte = b'?';
+        }
+    }
+    String::from_utf8(answer).unwrap_or_default()
 }
 
 fn vitals(status: ZoneStatus, at_global: impl Fn(RefusedResource) -> RefusedResource) -> ZoneVitals {
