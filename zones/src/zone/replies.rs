@@ -21,6 +21,10 @@ const ARRIVAL_MIN: Duration = Duration::from_secs(1);
 static PAGES: ParsingRoom = ParsingRoom::new();
 static LISTS: ParsingRoom = ParsingRoom::new();
 
+/// The zone is not told when a client has gone. A wait that is refused is asked for again.
+static OPEN_WAITS: Semaphore = Semaphore::const_new(64);
+static OPEN_LISTS: Semaphore = Semaphore::const_new(128);
+
 /// Waits until few pages and configurations are being made or sent.
 pub(super) async fn turn_for_page() -> Result<SemaphorePermit<'static>, String> {
     const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -41,8 +45,12 @@ pub(super) async fn reply(
         outgoing.send(ZoneMessage { message: Some(message) }).await
     };
     let found = async {
-        let is_page = matches!(question, Some(Question::Admin(_) | Question::Config(_)));
-        let (room, turn) = if is_page { (&PAGES, Some(turn_for_page().await?)) } else { (&LISTS, None) };
+        let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| "the zone has too many open questions");
+        let (room, turn) = match &question {
+            Some(Question::Admin(_) | Question::Config(_)) => (&PAGES, turn_for_page().await?),
+            Some(Question::Propagation(asked)) if asked.wait_ms > 0 => (&LISTS, place(&OPEN_WAITS)?),
+            Some(Question::Propagation(_) | Question::Faults(_)) | None => (&LISTS, place(&OPEN_LISTS)?),
+        };
         let body =
             room.run_future_for(&Client::default(), async move { find(&*answers, question, brought).await }).await;
         Ok::<_, String>((body.map_err(|error| error.to_string())??, turn))
