@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
+use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType};
 use model::labels::{
     self, DISPLAY_NAME, ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, NAMESPACE, WORKLOAD,
@@ -44,6 +45,9 @@ pub(crate) enum NotGranted {
          Dataplane first, with the same labels, and use a token with its name"
     )]
     Labels(String),
+    /// It would be an endpoint of the service of this workload.
+    #[error("workloads have identities in this mesh, so an instance of {0:?} requires a workload-bound token")]
+    Service(String),
     /// It has a role.
     #[error(
         "dataplane is {role}: use a token with the tag {label}={ENABLED}, or store the Dataplane first, with the \
@@ -205,7 +209,9 @@ impl Grants {
     ) -> Result<(), NotGranted> {
         let Some(claims) = self.claims() else { return Ok(()) };
         let (mesh, zone) = (&*claimant.id.mesh, &*settings.zone);
-        let Some(claimed) = spiffe_id(state, mesh, zone, claimant.labels) else { return Ok(()) };
+        let Some(claimed) = spiffe_id(state, mesh, zone, claimant.labels) else {
+            return check_workload(claims, state, settings, claimant);
+        };
         let granted = granted(claims, state, settings, claimant);
         let is_granted = spiffe_id(state, mesh, zone, &granted).is_some_and(|id| id == claimed)
             // A MeshIdentity may select by any label if it gives the proxy its default SPIFFE ID.
@@ -229,6 +235,31 @@ impl Grants {
             _ => Err(NotGranted::Labels(format!("{missing:?}"))),
         }
     }
+}
+
+/// For a proxy that gets no certificate from us. It can arrange that with its labels. Where workloads are identities, it
+/// must not join their services that way: it would keep their callers in plain text.
+fn check_workload(
+    claims: &DataplaneClaims,
+    state: &State,
+    settings: &ActorSettings,
+    claimant: Claimant<'_>,
+) -> Result<(), NotGranted> {
+    let Some(workload) = claimant.labels.get(WORKLOAD).filter(|_| claims.workload.is_empty()) else { return Ok(()) };
+    let has_inbounds = claimant.spec.get::<Dataplane>().is_some_and(|dataplane| !dataplane.inbounds().is_empty());
+    let mut identities = state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
+    if has_inbounds
+        && identities.any(|identity| may_use_workload(path_template(identity, &Labels::new())))
+        && !granted(claims, state, settings, claimant).contains_key(WORKLOAD)
+    {
+        return Err(NotGranted::Service(workload.clone()));
+    }
+    Ok(())
+}
+
+/// Finds more spellings than Kuma's [`derives_from_workload`].
+fn may_use_workload(template: &str) -> bool {
+    template.contains(".Workload") || template.contains(WORKLOAD)
 }
 
 /// The labels of a Dataplane that are granted by the control plane, by the token, or by the user who stored the

@@ -219,6 +219,19 @@ async fn an_authority_does_not_pass_for_a_secret_of_tokens() {
 }
 
 #[tokio::test]
+async fn a_service_takes_mtls_while_a_further_identity_is_not_ready() {
+    let world = World::new(ControllerSettings::default());
+    for (name, may_sign) in [("broken", false), ("main", true)] {
+        let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": may_sign});
+        let spec = json!({"selector": {"dataplane": {}}, "provider": {"type": "Bundled", "bundled": bundled}});
+        world.put(MESH_IDENTITY, "default", name, &[], spec);
+    }
+    world.dataplane("web-1", "web", http_port(8080));
+    let tls = |r: &Resource| r.status::<MeshServiceStatus>().is_some_and(|s| s.tls.status == Some(TlsStatus::Ready));
+    world.until(MESH_SERVICE, "web", tls).await;
+}
+
+#[tokio::test]
 async fn an_older_service_takes_no_hostname_by_new_labels() {
     let world = World::new(ControllerSettings::default());
     let put = async |name, display_name, expected| {

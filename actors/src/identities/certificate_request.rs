@@ -225,5 +225,11 @@ mod tests {
         assert!(matches!(need(&state), IdentityNeed::Unavailable(_)));
         put(&mut state, MESH_IDENTITY, "all", without_provider, None);
         assert!(matches!(need(&state), IdentityNeed::Spire(_)));
+        // It goes on getting policies while another identity is not ready.
+        let mut proxy = crate::identities::CertificateState::default();
+        for need in [need(&state), IdentityNeed::Unavailable(String::new())] {
+            proxy.step(need, Timestamp::UNIX_EPOCH);
+            assert!(proxy.may_generate() && proxy.workload().is_some());
+        }
     }
 }

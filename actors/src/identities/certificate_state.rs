@@ -47,7 +47,7 @@ impl CertificateState {
     /// Whether a configuration may be generated. Without its certificate a proxy gets none, because it
     /// would use plaintext. With an older certificate it keeps working.
     pub(crate) fn may_generate(&self) -> bool {
-        self.complete || self.current.is_some()
+        self.complete || self.workload().is_some()
     }
 
     /// Whether the proxy has the identity that it needs, or needs none.
@@ -57,7 +57,11 @@ impl CertificateState {
 
     /// Compares the current certificate with the needed one.
     pub(crate) fn step(&mut self, need: IdentityNeed, now: Timestamp) -> CertificateAction {
-        self.spire.take_if(|spire| !matches!(&need, IdentityNeed::Spire(needed) if **spire == *needed));
+        self.spire.take_if(|spire| match &need {
+            IdentityNeed::Spire(needed) => **spire != *needed,
+            IdentityNeed::Unavailable(_) => false,
+            IdentityNeed::Nothing | IdentityNeed::Certificate(_) => true,
+        });
         match need {
             IdentityNeed::Spire(workload) => {
                 self.current = None;

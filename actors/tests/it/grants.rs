@@ -155,8 +155,9 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
     let deregistration_delay = Duration::from_secs(600);
     let (world, issue) = world_with_tokens(ActorSettings { deregistration_delay, ..settings() }).await;
     let token = issue(claims(|_| ()));
-    let (web, bank, selected) = (("kuma.io/workload", "web"), ("kuma.io/workload", "bank"), ("mtls", "on"));
-    world.put(MESH_IDENTITY, "all", identity(json!({"mtls": "on"}), json!({}))).await;
+    let (web, bank, selected) = (("app", "web"), ("app", "bank"), ("mtls", "on"));
+    let by_app = json!({"path": r#"/app/{{ label "app" }}"#});
+    world.put(MESH_IDENTITY, "all", identity(json!({"mtls": "on"}), by_app.clone())).await;
     let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(dataplane_spec()).unwrap());
     let written = [web, selected, ("env", "dev")].map(|(label, value)| (label.to_owned(), value.to_owned()));
     let subject = model::labels::LabelSubject::new(DATAPLANE, &spec, "default", "web");
@@ -177,9 +178,23 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
         drop(proxy);
         world.until(|control_plane| control_plane.proxies().is_empty()).await;
     }
-    world.put(MESH_IDENTITY, "all", identity(json!({}), json!({}))).await;
+    world.put(MESH_IDENTITY, "all", identity(json!({}), by_app)).await;
     let status = world.refusal("default.web", &[], &[&token]).await;
-    assert!(status.message().contains("workload-bound token"), "{}", status.message());
+    assert!(status.message().contains(r#"["app"]"#), "{}", status.message());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_does_not_join_a_service_by_avoiding_its_identity() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let (unbound, bound) = (issue(claims(|_| ())), issue(claims(|c| c.workload = "pay".into())));
+    world.put(MESH_IDENTITY, "all", identity(json!({"mtls": "on"}), json!({}))).await;
+    let not_selected = dataplane_document("web", &[("kuma.io/workload", "pay")]);
+    let not_rendered =
+        dataplane_document("web", &[("kuma.io/workload", "pay"), ("mtls", "on"), ("k8s.kuma.io/namespace", "a")]);
+    for document in [&not_selected, &not_rendered] {
+        assert!(refusal(&world, &unbound, document).await.unwrap().contains("workload-bound token"));
+    }
+    assert_eq!(refusal(&world, &bound, &not_selected).await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::Dataplane;
-use model::kinds::mesh_identity::{self, MeshIdentity, MeshIdentityStatus, ProviderType};
+use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus, ProviderType};
 use model::kinds::mesh_service::{
     DataplaneProxies, MeshService, MeshServiceStatus, MeshServiceTls, ServiceIdentity, ServiceIdentityType,
     ServiceState, TlsStatus,
@@ -113,14 +113,18 @@ impl<'a> MeshIdentities<'a> {
         }
     }
 
-    /// Whether the identity of the dataplane is ready and its trust domain is trusted.
+    /// Whether an identity of the dataplane is ready and its trust domain is trusted. Any counts, because a proxy keeps its
+    /// certificate while a better match is not ready.
     fn takes_mtls(&self, dataplane: &Resource) -> bool {
-        let Some(identity) = mesh_identity::best_match(&self.identities, &dataplane.meta.labels) else { return false };
-        let Some(spec) = identity.spec::<MeshIdentity>() else { return false };
-        let is_spire = spec.provider.as_ref().is_some_and(|p| p.kind == ProviderType::Spire);
-        let is_trusted =
-            || mesh_ca::trust_domain(identity, self.zone).is_ok_and(|domain| self.trust_domains.contains(&domain));
-        self.is_ready(identity, false) && (is_spire || is_trusted())
+        self.identities.iter().any(|identity| {
+            let Some(spec) = identity.spec::<MeshIdentity>() else { return false };
+            let is_spire = spec.provider.as_ref().is_some_and(|p| p.kind == ProviderType::Spire);
+            let is_trusted =
+                || mesh_ca::trust_domain(identity, self.zone).is_ok_and(|domain| self.trust_domains.contains(&domain));
+            spec.specificity(&dataplane.meta.labels).is_some()
+                && self.is_ready(identity, false)
+                && (is_spire || is_trusted())
+        })
     }
 
     /// Whether an identity is ready, or has been: dataplanes keep their certificates and SPIFFE IDs while

@@ -140,7 +140,8 @@ fn service(resource: &Resource) -> Option<Parts> {
         hostnames: status.map(|s| s.addresses.iter().map(|a| a.hostname.clone()).collect()).unwrap_or_default(),
         details: Details::Service {
             selector: spec.selector.clone(),
-            tls_ready: status.is_some_and(|s| s.tls.status == Some(TlsStatus::Ready)),
+            // Until a controller has decided, nothing is sent in plain text.
+            tls_ready: status.and_then(|s| s.tls.status.as_ref()).is_none_or(|tls| *tls == TlsStatus::Ready),
             available: spec.state == ServiceState::Available,
             spiffe_ids: Arc::new(spec.identities.iter().map(|identity| identity.value.clone()).collect()),
         },

@@ -103,3 +103,15 @@ fn an_envoy_that_lets_requests_be_smuggled_upgrades_only_to_websocket() {
         assert_eq!(["websocket", "spdy/3.1"].map(|name| text.matches(name).count()), [2, generic], "{version}");
     }
 }
+
+#[test]
+fn a_new_service_is_not_called_in_plain_text() {
+    for (tls, is_encrypted) in [(json!({}), true), (json!({"status": "NotReady"}), false)] {
+        let mut pay = service("pay", "pay", "241.0.0.1");
+        pay["status"]["tls"] = tls;
+        let config =
+            World::new(&[dataplane("web", "10.0.0.2"), pay, crate::test_mesh::identity()]).config("web").unwrap();
+        let cluster = &config.of(ResourceType::Cluster).get("kri_msvc_m_east__pay_http").unwrap().resource;
+        assert_eq!(String::from_utf8_lossy(&cluster.body).contains("UpstreamTlsContext"), is_encrypted);
+    }
+}
