@@ -31,7 +31,7 @@ pub struct Rules {
     /// The policies that select the dataplane, lowest precedence first.
     pub policies: Arc<Vec<Arc<Policy>>>,
     /// Rules by inbound. An inbound without a policy is missing.
-    pub inbound: BTreeMap<InboundKey, Arc<InboundRules>>,
+    pub inbound: Arc<BTreeMap<InboundKey, Arc<InboundRules>>>,
     /// Rules by destination.
     pub to: Arc<ResourceRules>,
     /// The configuration for the whole proxy, if a policy has one.
@@ -41,7 +41,7 @@ pub struct Rules {
 impl Rules {
     /// Rules for a dataplane without a policy of this kind.
     pub fn none(kind: Kind) -> Self {
-        Self { kind, policies: Arc::default(), inbound: BTreeMap::new(), to: Arc::default(), proxy: None }
+        Self { kind, policies: Arc::default(), inbound: Arc::default(), to: Arc::default(), proxy: None }
     }
 
     /// The rules of an inbound.
@@ -96,7 +96,15 @@ impl MeshRules {
         let matched = self.set.match_dataplane(subject, shadow);
         let inbound = matched.inbounds.into_iter().map(|(key, policies)| (key, self.inbound_rules(policies))).collect();
         let Parts { policies, to, proxy } = self.parts(matched.policies);
-        Rules { kind: self.set.kind(), policies, inbound, to, proxy }
+        Rules { kind: self.set.kind(), policies, inbound: Arc::new(inbound), to, proxy }
+    }
+
+    /// The same for a dataplane that had the rules `former` when only the destinations were others. Nothing is matched again.
+    pub fn renewed(&self, former: &Rules) -> Rules {
+        let mut selecting = former.policies.iter().peekable();
+        let all = (0..).zip(self.set.policies());
+        let matched = all.filter(|(_, policy)| selecting.next_if(|own| Arc::ptr_eq(own, policy)).is_some());
+        Rules { to: self.parts(matched.map(|(index, _)| index).collect()).to, ..former.clone() }
     }
 
     fn parts(&self, matched: Vec<u32>) -> Parts {

@@ -5,7 +5,7 @@
 //! scopes, and a policy can read only what it declares. So a cached part is never out of date.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use model::Labels;
@@ -78,7 +78,7 @@ impl PolicyPlugin {
         Some(Cow::Owned(Rules {
             kind: rules.kind,
             policies: Arc::clone(&rules.policies),
-            inbound: if inbound { BTreeMap::new() } else { rules.inbound.clone() },
+            inbound: if inbound { Default::default() } else { rules.inbound.clone() },
             to: if to { Arc::default() } else { Arc::clone(&rules.to) },
             proxy: rules.proxy.clone().filter(|_| !proxy),
         }))

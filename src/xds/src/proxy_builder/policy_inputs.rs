@@ -37,7 +37,7 @@ impl ProxyContext<'_> {
             for read in reads {
                 match read {
                     Reads::InboundRules => {
-                        for (at, inbound) in &rules.inbound {
+                        for (at, inbound) in &*rules.inbound {
                             (rules.kind, at, policies.inbound_digest(inbound)).hash(&mut hasher);
                         }
                     }

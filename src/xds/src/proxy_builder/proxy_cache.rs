@@ -61,15 +61,20 @@ impl ProxyCache {
         entry: &Arc<DataplaneEntry>,
     ) -> Arc<BTreeMap<Kind, Rules>> {
         let policies = view.policies();
-        let is_same = |last: &&Last| Arc::ptr_eq(&last.entry, entry) && last.inputs.shadow == inputs.shadow;
-        let last = self.last.as_ref().filter(is_same);
+        let is_same_proxy = |last: &&Last| Arc::ptr_eq(&last.entry, entry) && last.inputs.shadow == inputs.shadow;
+        let last = self.last.as_ref().filter(is_same_proxy);
         if let Some(last) = last.filter(|last| Arc::ptr_eq(&last.policies, policies)) {
             return Arc::clone(&last.rules);
         }
         view.cache.count(Count::Matched);
         let known = |kind: Kind| {
-            let last = last.filter(|last| last.policies.has_same_book(policies, kind))?;
-            last.rules.get(&kind).cloned()
+            let last = last.filter(|last| is_same(last.policies.of_kind(kind), policies.of_kind(kind)))?;
+            let former = last.rules.get(&kind)?;
+            if last.policies.has_same_book(policies, kind) {
+                Some(former.clone())
+            } else {
+                Some(policies.book(kind)?.renewed(former))
+            }
         };
         let rules = |kind| {
             let rules = known(kind).or_else(|| Some(policies.book(kind)?.rules(&entry.subject, inputs.shadow)))?;
