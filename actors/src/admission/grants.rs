@@ -217,7 +217,9 @@ impl Grants {
             // A MeshIdentity may select by any label if it gives the proxy its default SPIFFE ID.
             || default_id(mesh, zone, &granted).is_some_and(|id| id == claimed);
         if is_granted {
-            return Ok(());
+            let identity = mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, mesh), claimant.labels);
+            let is_issued = identity.is_some_and(|identity| mesh_ca::bundled(identity).is_some());
+            return if is_issued { Ok(()) } else { check_workload(claims, state, settings, claimant) };
         }
         let decides = |label: &&String| {
             let others = claimant.labels.iter().filter(|(key, _)| key != label);

@@ -194,6 +194,8 @@ async fn a_proxy_does_not_join_a_service_by_avoiding_its_identity() {
     for document in [&not_selected, &not_rendered] {
         assert!(refusal(&world, &unbound, document).await.unwrap().contains("workload-bound token"));
     }
+    world.put(MESH_IDENTITY, "only-ids", json!({"selector": {"dataplane": {}}, "spiffeID": {"path": "/any"}})).await;
+    assert!(refusal(&world, &unbound, &not_selected).await.unwrap().contains("workload-bound token"));
     assert_eq!(refusal(&world, &bound, &not_selected).await, None);
 }
 
