@@ -219,8 +219,12 @@ async fn an_authority_does_not_pass_for_a_secret_of_tokens() {
 }
 
 #[tokio::test]
-async fn a_service_takes_mtls_while_a_further_identity_is_not_ready() {
+async fn a_new_service_takes_mtls_while_a_further_identity_is_not_ready() {
     let world = World::new(ControllerSettings::default());
+    world.dataplane("plain-1", "plain", http_port(8080));
+    world
+        .until(MESH_SERVICE, "plain", |r| r.status::<MeshServiceStatus>().is_some_and(|s| s.tls.status.is_some()))
+        .await;
     for (name, may_sign) in [("broken", false), ("main", true)] {
         let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": may_sign});
         let spec = json!({"selector": {"dataplane": {}}, "provider": {"type": "Bundled", "bundled": bundled}});
@@ -229,6 +233,7 @@ async fn a_service_takes_mtls_while_a_further_identity_is_not_ready() {
     world.dataplane("web-1", "web", http_port(8080));
     let tls = |r: &Resource| r.status::<MeshServiceStatus>().is_some_and(|s| s.tls.status == Some(TlsStatus::Ready));
     world.until(MESH_SERVICE, "web", tls).await;
+    assert!(!tls(&*world.until(MESH_SERVICE, "plain", |_| true).await), "its proxy never had a certificate");
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::Dataplane;
-use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus, ProviderType};
+use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
 use model::kinds::mesh_service::{
     DataplaneProxies, MeshService, MeshServiceStatus, MeshServiceTls, ServiceIdentity, ServiceIdentityType,
     ServiceState, TlsStatus,
@@ -106,17 +106,18 @@ impl<'a> MeshIdentities<'a> {
             return TlsStatus::NotReady;
         }
         let was_ready = status.tls.status == Some(TlsStatus::Ready);
-        if was_ready || dataplanes.iter().all(|dataplane| self.takes_mtls(dataplane)) {
+        if was_ready || dataplanes.iter().all(|dataplane| self.takes_mtls(dataplane, status.tls.status.is_none())) {
             TlsStatus::Ready
         } else {
             TlsStatus::NotReady
         }
     }
 
-    /// Whether an identity of the dataplane is ready and its trust domain is trusted. Any counts, because a proxy keeps its
-    /// certificate while a better match is not ready.
-    fn takes_mtls(&self, dataplane: &Resource) -> bool {
-        self.identities.iter().any(|identity| {
+    /// Whether the identity of the dataplane is ready and its trust domain is trusted. For a new service any matching one
+    /// counts, because a proxy keeps its certificate while a better match is not ready.
+    fn takes_mtls(&self, dataplane: &Resource, is_new_service: bool) -> bool {
+        let Some(best) = best_match(&self.identities, &dataplane.meta.labels) else { return false };
+        self.identities.iter().filter(|identity| is_new_service || identity.key == best.key).any(|identity| {
             let Some(spec) = identity.spec::<MeshIdentity>() else { return false };
             let is_spire = spec.provider.as_ref().is_some_and(|p| p.kind == ProviderType::Spire);
             let is_trusted =
