@@ -31,7 +31,7 @@ pub fn has_ipv6() -> bool {
     ipv6_addresses().lines().any(|line| !line.starts_with("00000000000000000000000000000001 "))
 }
 
-/// Whether an interface other than loopback has an IPv6 address that is not link-local.
+/// Whether the machine has an IPv6 address that is neither link-local nor one like `::1`.
 pub(crate) fn has_routed_ipv6() -> bool {
     ipv6_addresses().lines().any(|line| !line.starts_with("0000") && !line.starts_with("fe80"))
 }

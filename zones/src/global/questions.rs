@@ -87,7 +87,7 @@ impl Questions {
 
     /// Takes a piece of an answer. One that nobody waits for any more is dropped.
     pub(super) fn answer(&mut self, Answer { id, outcome }: Answer) {
-        let Some(mut question) = self.open.remove(&id) else { return };
+        let Some(mut question) = self.open.remove(&id).filter(|question| !question.reply.is_closed()) else { return };
         let outcome = match outcome {
             Some(answer::Outcome::Body(piece)) if !piece.is_empty() => {
                 if question.answer.append(&piece, &self.memory).is_some() {
