@@ -1,7 +1,7 @@
 //! Detects requests from a program on this machine, as opposed to a browser that runs a foreign web page. Only
 //! such requests may be those of the administrator without a token.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::user::User;
 
@@ -20,6 +20,10 @@ const FORWARDING_HEADERS: [&str; 11] = [
     "true-client-ip",
 ];
 
+/// The source addresses of local programs. Other loopback addresses are chosen on purpose: a transparent proxy passes the
+/// connections of strangers on from 127.0.0.6, without adding headers.
+const LOCAL_PEERS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
+
 /// The parts of a request that matter.
 pub struct LocalRequest<'a> {
     /// The other end of the TCP connection.
@@ -34,11 +38,11 @@ pub struct LocalRequest<'a> {
 
 /// The administrator if the request can only come from this machine; `None` means anonymous.
 ///
-/// All conditions must hold: a loopback peer, no forwarding header, a loopback `Host` and server name, no cross-site
-/// `Sec-Fetch-Site`, and an `Origin`, if any, equal to the requested host.
+/// All conditions must hold: the peer 127.0.0.1 or ::1, no forwarding header, a loopback `Host` and server name, no
+/// cross-site `Sec-Fetch-Site`, and an `Origin`, if any, equal to the requested host.
 pub fn local_admin(request: &LocalRequest<'_>) -> Option<User> {
     let header = |name: &str| (request.header)(name);
-    let peer_is_local = request.peer.ip().to_canonical().is_loopback();
+    let peer_is_local = LOCAL_PEERS.contains(&request.peer.ip().to_canonical());
     let forwarded = FORWARDING_HEADERS.into_iter().any(|name| header(name).iter().any(|v| !v.is_empty()));
     let fetch_is_harmless = header("sec-fetch-site").iter().all(|v| matches!(v.as_str(), "" | "same-origin" | "none"));
     let host = loopback_host(request.host)?;
@@ -78,7 +82,7 @@ fn loopback_host(host: &str) -> Option<LoopbackHost> {
 fn split_port(host: &str) -> Option<(&str, Option<&str>)> {
     if let Some(rest) = host.strip_prefix('[') {
         let (literal, after) = rest.split_once(']')?;
-        literal.parse::<std::net::Ipv6Addr>().ok()?;
+        literal.parse::<Ipv6Addr>().ok()?;
         return match after.strip_prefix(':') {
             Some(port) => Some((literal, Some(port))),
             None => after.is_empty().then_some((literal, None)),
@@ -120,7 +124,8 @@ mod tests {
     fn programs_on_this_machine_are_the_administrator() {
         for (peer, host) in [
             ("127.0.0.1:4000", "localhost:5681"),
-            ("127.9.9.9:4000", "LOCALHOST."),
+            ("127.0.0.1:4000", "LOCALHOST."),
+            ("127.0.0.1:4000", "127.0.1.1"),
             ("[::1]:4000", "[::1]:5681"),
             ("[::ffff:127.0.0.1]:4000", "127.0.0.1:5681"),
         ] {
@@ -157,6 +162,13 @@ mod tests {
             (local, "localhost:5681", vec![("origin", "ftp://localhost:5681")]),
         ] {
             assert!(!is_admin(peer, host, &headers), "{peer} {host} {headers:?}");
+        }
+    }
+
+    #[test]
+    fn what_a_transparent_proxy_passes_on_is_not_local() {
+        for peer in ["127.0.0.6:4000", "[::ffff:127.0.0.6]:4000", "[::6]:4000", "127.9.9.9:4000"] {
+            assert!(!is_admin(peer, "localhost:5681", &[]), "{peer}");
         }
     }
 }
