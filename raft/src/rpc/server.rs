@@ -112,6 +112,8 @@ impl ReloadingServer {
         trusted: Vec<Fingerprint>,
     ) -> Result<(), String> {
         let builder = transport::Server::builder().max_concurrent_streams(STREAMS_MAX);
+        // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
+        let builder = builder.http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
         let mut builder = builder.tls_config(tls).map_err(|e| e.to_string())?;
         let router = builder.add_service(ReplicaService { store: store.clone(), trusted: trusted.into() });
         let (connections, accepted) = mpsc::unbounded_channel();

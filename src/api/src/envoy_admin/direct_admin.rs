@@ -11,6 +11,7 @@ pub(crate) mod answer;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,6 +29,7 @@ use reqwest::{Client, ClientBuilder};
 use rustls::ClientConfig;
 use serde::Deserialize;
 use store::Store;
+use tokio::sync::Semaphore;
 
 use crate::control_plane::{AdminAnswer, AdminBody, AdminRequest, EnvoyAdmin, EnvoyAdminError};
 use answer::{Memory, ProxyMemory};
@@ -55,6 +57,8 @@ pub struct DirectAdmin {
     /// TLS settings of the client, and the version of the CA secret that they were made from.
     tls: Arc<Mutex<Option<(u64, ClientConfig)>>>,
     memory: Memory,
+    /// A permit for each proxy that is being asked.
+    turns: Mutex<BTreeMap<Key, Arc<Semaphore>>>,
     /// Whether a proxy can have this address; tests allow loopback.
     is_remote: fn(IpAddr) -> bool,
 }
@@ -62,7 +66,7 @@ pub struct DirectAdmin {
 impl DirectAdmin {
     /// Connects to proxies of dataplanes in `store`. `default_port` is for those that do not set one.
     pub fn new(store: Arc<dyn Store>, default_port: u16) -> Self {
-        Self { store, default_port, tls: Arc::default(), memory: Memory::default(), is_remote }
+        Self { store, default_port, tls: Arc::default(), memory: Memory::default(), turns: Mutex::default(), is_remote }
     }
 
     /// Ends the Envoy of a proxy. `kuma-dp` ends with it.
@@ -108,6 +112,14 @@ impl DirectAdmin {
                 }
             }
         }
+    }
+
+    /// Envoy answers on the thread that also applies its configuration and reports its health. So it gets one request at a
+    /// time.
+    fn turn(&self, proxy: &Key) -> Arc<Semaphore> {
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+        Arc::clone(turns.entry(proxy.clone()).or_insert_with(|| Arc::new(Semaphore::new(1))))
     }
 
     fn target(&self, dataplane: &Resource) -> Result<Target, String> {
@@ -162,11 +174,18 @@ fn is_remote(address: IpAddr) -> bool {
 impl EnvoyAdmin for DirectAdmin {
     fn ask(&self, dataplane: &Arc<Resource>, request: AdminRequest) -> AdminAnswer {
         let (client, memory) = (self.client(dataplane), self.memory.of(&dataplane.key));
-        let asked = async move {
-            let (client, url) = client.await?;
-            memory.get(&client, &format!("{url}{}", request.path())).await
-        };
-        Box::pin(in_time(asked))
+        let turn = self.turn(&dataplane.key);
+        Box::pin(async move {
+            let turn = tokio::time::timeout(TOTAL_TIMEOUT, turn.acquire_owned()).await;
+            let turn = turn.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;
+            // Envoy goes on with a request whose client has disconnected, so the turn lasts until it has answered.
+            let asked = tokio::spawn(in_time(async move {
+                let _turn = turn;
+                let (client, url) = client.await?;
+                memory.get(&client, &format!("{url}{}", request.path())).await
+            }));
+            asked.await.map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))?
+        })
     }
 }
 

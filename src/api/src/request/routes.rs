@@ -35,6 +35,17 @@ fn is_relayed(call: &Call) -> bool {
     ends.iter().any(|end| call.template.ends_with(end)) || call.query.get("consistent").is_some()
 }
 
+/// Runs such a read to its end, also if the client disconnects: whoever was asked goes on working, so the read must keep its
+/// share. `None` if it panicked.
+async fn relay_for_stranger(client: Client, read: impl Future<Output = Answer> + Send + 'static) -> Option<Answer> {
+    let share = RELAYED_FOR_STRANGERS.take(&client, 1).await;
+    let to_its_end = async move {
+        let _share = share;
+        READS_OF_STRANGERS.run_future_for(&client, read).await
+    };
+    tokio::spawn(to_its_end).await.ok()?.ok()
+}
+
 /// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;
 
@@ -111,10 +122,13 @@ where
     let mut response = match receive(api, takes, Arc::clone(&template), &mut parts, body).await {
         Ok(call) => {
             let answer = if parts.method.is_safe() {
-                let is_limited = !is_user && is_relayed(&call);
-                let _share = if is_limited { Some(RELAYED_FOR_STRANGERS.take(&client, 1).await) } else { None };
-                let room = if is_user { &READS_OF_USERS } else { &READS_OF_STRANGERS };
-                room.run_future_for(&client, handler(call)).await.ok()
+                if is_user {
+                    READS_OF_USERS.run_future_for(&client, handler(call)).await.ok()
+                } else if is_relayed(&call) {
+                    relay_for_stranger(client.clone(), handler(call)).await
+                } else {
+                    READS_OF_STRANGERS.run_future_for(&client, handler(call)).await.ok()
+                }
             } else {
                 AssertUnwindSafe(handler(call)).catch_unwind().await.ok()
             };
@@ -178,4 +192,29 @@ fn negotiate(method: &Method, headers: &HeaderMap, media_type: &str) -> Result<(
         return Err(if unsized_body { Refusal::UnsupportedMediaType } else { Refusal::NotAcceptable });
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_stranger_who_disconnects_cancels_no_relayed_read() {
+        let ((began, has_begun), (answer, answered), (ended, has_ended)) =
+            (oneshot::channel(), oneshot::channel(), oneshot::channel());
+        let read = async move {
+            began.send(()).unwrap();
+            answered.await.unwrap();
+            ended.send(()).unwrap();
+            Ok(Response::default())
+        };
+        let connection = tokio::spawn(relay_for_stranger(Client::default(), read));
+        has_begun.await.unwrap();
+        connection.abort();
+        assert!(connection.await.is_err());
+        answer.send(()).expect("the read still waits");
+        has_ended.await.unwrap();
+    }
 }

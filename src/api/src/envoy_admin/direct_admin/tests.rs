@@ -173,3 +173,21 @@ async fn one_proxy_leaves_memory_for_the_answers_of_others() {
     drop(held);
     ask(&greedy).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_proxy_gets_one_request_at_a_time_even_if_clients_disconnect() {
+    let authority = authority();
+    let listener = TcpListener::bind((ADDRESS, 0)).await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let (admin, dataplane) = control_plane(&authority, ADDRESS, port, |_| true).await;
+    let ask = || tokio::spawn(admin.ask(&dataplane, AdminRequest::Clusters { json: false }));
+    let first = ask();
+    let (unanswered, _) = listener.accept().await.unwrap();
+    first.abort();
+    assert!(first.await.is_err());
+    let second = ask();
+    assert_eq!(admin.turn(&dataplane.key).available_permits(), 0, "the proxy has not answered");
+    drop(unanswered);
+    tokio::spawn(serve(listener, admin_tls(&authority, &own_hosts()), OK.to_owned(), 0));
+    assert_eq!(second.await.unwrap().unwrap().as_ref(), b"/clusters");
+}
