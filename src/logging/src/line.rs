@@ -41,12 +41,25 @@ where
         };
         let logger = metadata.target().replace("::", ".").replace('_', "-");
         let time = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S.%3fZ");
-        write!(out, "{time}\t{level}\t{logger}\t{}", fields.message)?;
+        write!(out, "{time}\t{level}\t{logger}\t{}", Escaped(&fields.message))?;
         if !fields.rest.is_empty() {
             let json = serde_json::to_string(&fields.rest).map_err(|_| fmt::Error)?;
-            write!(out, "\t{json}")?;
+            write!(out, "\t{}", Escaped(&json))?;
         }
         writeln!(out)
+    }
+}
+
+/// A text with its control characters written as in JSON, so that a client can neither forge a line nor steer a terminal.
+struct Escaped<'a>(&'a str);
+
+impl fmt::Display for Escaped<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.chars().try_for_each(|character| match character {
+            '\n' => f.write_str("\\n"),
+            control if control.is_control() => write!(f, "\\u{:04x}", u32::from(control)),
+            other => f.write_char(other),
+        })
     }
 }
 
@@ -179,5 +192,18 @@ mod tests {
     fn short_texts_stay_whole() {
         let line = line(|| tracing::warn!(proxy = "default.web", count = 3, "refused"));
         assert!(line.ends_with("\trefused\t{\"count\":3,\"proxy\":\"default.web\"}\n"), "{line}");
+    }
+
+    #[test]
+    fn no_text_of_a_client_becomes_a_line_of_its_own() {
+        let forged = "a\nINFO\tcommitted\u{1b}[2J\u{9b}";
+        for line in [
+            line(|| tracing::warn!("refused: {forged}")),
+            line(|| tracing::warn!(message = forged)),
+            line(|| tracing::warn!(reason = forged, "refused")),
+        ] {
+            let text = line.trim_end_matches('\n').splitn(4, '\t').last().unwrap().replace("refused\t", "");
+            assert!(text.contains(r"a\nINFO") && !text.contains(char::is_control), "{line:?}");
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use model::Key;
+use tokio::time::Instant;
 use tracing::{info, warn};
 use xds::session::Rejection;
 
@@ -21,7 +22,7 @@ impl DataplaneActor {
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
         for rejection in self.rejections.update(self.session.rejections(), self.exclusions.reasons()) {
             let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
-            warn!(proxy = %self.slot.id, type_url, resource = %name, message = &**message, "the proxy rejected a resource");
+            warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
             self.budget.charge(DIAGNOSIS_COST);
             let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else { return };
             self.diagnoses += 1;
@@ -48,7 +49,9 @@ impl DataplaneActor {
         self.diagnoses -= 1;
         let is_refused = self.rejections.blame(rejection, Arc::clone(causes));
         if is_refused && self.exclusions.refused(rejection, causes) {
+            let started = Instant::now();
             self.offer_newest(ctx);
+            self.budget.charge_work(started);
             self.slot.publisher().exclude(&self.slot.id.name, &self.exclusions);
             info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
         }

@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use limits::LogLimit;
+
 use super::authentication::ZoneRefused;
 
-/// So many reasons are remembered, because anybody can cause them. Beyond that nothing is logged.
+/// So many reasons are remembered, because anybody can cause them. Further ones are logged each time, within [`LINES`].
 const REASONS_MAX: usize = 256;
 /// After this time a reason is logged again.
 const REMINDER: Duration = Duration::from_secs(3600);
+
+static LINES: LogLimit = LogLimit::for_refusals();
 
 /// The reasons that were logged, and when.
 #[derive(Debug, Default)]
@@ -19,7 +23,7 @@ impl Refusals {
     /// Logs why a zone is not let in, unless that was done lately.
     pub(crate) fn log(&self, refused: &ZoneRefused) {
         let reason = refused.to_string();
-        if self.is_news(&reason, Instant::now()) {
+        if self.is_news(&reason, Instant::now()) && LINES.allows() {
             tracing::warn!(reason, "a zone is refused");
         }
     }
@@ -27,11 +31,11 @@ impl Refusals {
     fn is_news(&self, reason: &str, now: Instant) -> bool {
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logged.retain(|_, at| now.duration_since(*at) < REMINDER);
-        if logged.contains_key(reason) || logged.len() == REASONS_MAX {
-            return false;
+        let is_news = !logged.contains_key(reason);
+        if is_news && logged.len() < REASONS_MAX {
+            logged.insert(reason.to_owned(), now);
         }
-        logged.insert(reason.to_owned(), now);
-        true
+        is_news
     }
 }
 
@@ -45,7 +49,7 @@ mod tests {
         let now = Instant::now();
         assert!(refusals.is_news("a", now) && !refusals.is_news("a", now) && refusals.is_news("b", now));
         assert!(refusals.is_news("a", now + REMINDER));
-        let news = (0..9999).filter(|reason| refusals.is_news(&reason.to_string(), now + REMINDER)).count();
-        assert_eq!(news, REASONS_MAX - 1);
+        assert!((0..999).all(|reason| refusals.is_news(&reason.to_string(), now + REMINDER)));
+        assert_eq!(refusals.0.lock().unwrap().len(), REASONS_MAX);
     }
 }
