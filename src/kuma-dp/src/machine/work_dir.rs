@@ -10,6 +10,8 @@ use tempfile::TempDir;
 
 /// Others may pass, because Envoy's sockets and files have rights of their own.
 const MODE: u32 = 0o711;
+/// Maximum length of the path, in bytes. Paths of sockets are cut to 98 bytes, and must stay in the directory and differ.
+const LEN_MAX: usize = 88;
 const GROUP_WRITES: u32 = 0o020;
 const OTHERS_WRITE: u32 = 0o002;
 /// In a directory such as `/tmp`, users can replace only their own files.
@@ -34,6 +36,8 @@ pub(crate) enum WorkDirError {
         path = .0.display()
     )]
     Writable(PathBuf),
+    #[error("--work-dir: {} is too long for sockets; choose a path of at most {LEN_MAX} bytes", .0.display())]
+    TooLong(PathBuf),
 }
 
 /// Where kuma-dp and Envoy keep their files.
@@ -64,6 +68,9 @@ impl WorkDir {
             .and_then(|()| configured.canonicalize())
             .map_err(|error| WorkDirError::Io(configured.to_owned(), error))?;
         check(&path, geteuid().as_raw(), getegid().as_raw())?;
+        if path.as_os_str().len() > LEN_MAX {
+            return Err(WorkDirError::TooLong(path));
+        }
         Ok(Self { path, _temporary: None })
     }
 
@@ -142,5 +149,12 @@ mod tests {
         std::fs::create_dir(&target).unwrap();
         std::os::unix::fs::symlink(&target, &link).unwrap();
         assert_eq!(WorkDir::open(link.to_str().unwrap()).unwrap().path(), target.canonicalize().unwrap());
+    }
+
+    #[test]
+    fn a_directory_whose_sockets_would_be_outside_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let opened = WorkDir::open(dir.path().join("a".repeat(100)).to_str().unwrap());
+        assert!(matches!(opened, Err(WorkDirError::TooLong(_))), "{opened:?}");
     }
 }
