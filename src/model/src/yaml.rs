@@ -19,6 +19,10 @@ const ALIASED_NODES_MAX: usize = 20_000;
 /// How many bytes aliases may add to the texts of a document.
 const ALIASED_BYTES_MAX: usize = 1 << 20;
 
+/// The same two limits for each byte of the text, because one resource can contain thousands of short texts.
+const ALIASED_NODES_BY_BYTE: usize = 2;
+const ALIASED_BYTES_BY_BYTE: usize = 32;
+
 /// How many `<<` a text may have.
 const MERGES_MAX: usize = 1000;
 
@@ -36,16 +40,20 @@ pub struct BadYaml {
 /// [`BadYaml`] for malformed text, and documents that exhaust the limits on
 /// nesting and aliases.
 pub fn read_all(text: &str) -> Result<Vec<Value>, BadYaml> {
+    let aliased_nodes = ALIASED_NODES_MAX.min(text.len().saturating_mul(ALIASED_NODES_BY_BYTE));
+    let aliased_bytes = ALIASED_BYTES_MAX.min(text.len().saturating_mul(ALIASED_BYTES_BY_BYTE));
     let options = serde_saphyr::options! {
         legacy_octal_numbers: true,
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         with_snippet: false,
         budget: serde_saphyr::budget! {
             max_merge_keys: MERGES_MAX,
+            // A node is kept once for each anchor around it.
+            max_recorded_anchor_events: 5 * ALIASED_NODES_MAX,
             // An escape sequence is at least half as long as the character that it stands for.
-            max_total_scalar_bytes: ALIASED_BYTES_MAX.saturating_add(text.len().saturating_mul(2)),
+            max_total_scalar_bytes: aliased_bytes.saturating_add(text.len().saturating_mul(2)),
         },
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: ALIASED_NODES_MAX },
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: aliased_nodes },
     };
     serde_saphyr::from_multiple_with_options::<Value>(text, options)
         .map_err(|e| BadYaml { message: e.to_string() })

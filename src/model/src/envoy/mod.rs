@@ -2,4 +2,4 @@
 
 pub mod format;
 pub mod re2;
-pub(crate) mod size;
+pub mod size;

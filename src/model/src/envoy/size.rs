@@ -19,29 +19,44 @@ pub(crate) const COUNTED: &str = "a rule counts for each of its matches, a heade
 
 /// Checks the size of `spec.to`.
 pub(crate) fn check(faults: &mut Violations, to: &impl Serialize) {
-    if serde_json::to_value(to).is_ok_and(|to| expanded_len(&to) > LEN_MAX) {
+    if is_larger_than(to, LEN_MAX) {
         faults.add("spec.to", format!("must not be larger than {LEN_MAX} bytes in Envoy: {COUNTED}"));
     }
 }
 
-/// The size of a part of a policy in Envoy, in bytes.
-pub(crate) fn expanded_len(value: &Value) -> usize {
+/// Whether a part of a policy needs more than so many bytes in Envoy.
+pub(crate) fn is_larger_than(part: &impl Serialize, len: usize) -> bool {
+    serde_json::to_value(part).is_ok_and(|part| expanded_len(&part) > len)
+}
+
+/// The size of a part of a policy in Envoy, in bytes; `usize::MAX` if it is larger. Some fields take any JSON, so each value
+/// is visited only once, whatever its keys are.
+pub fn expanded_len(value: &Value) -> usize {
     match value {
-        Value::Object(fields) => fields.iter().map(|(name, field)| name.len() + field_len(value, name, field)).sum(),
-        Value::Array(items) => items.iter().map(|item| 1 + expanded_len(item)).sum(),
+        Value::Object(fields) => {
+            sum(fields.iter().map(|(name, field)| field_len(value, name, field).saturating_add(name.len())))
+        }
+        Value::Array(items) => sum(items.iter().map(|item| expanded_len(item).saturating_add(1))),
         Value::String(text) => text.len(),
         Value::Null | Value::Bool(_) | Value::Number(_) => 1,
     }
 }
 
+fn sum(lens: impl Iterator<Item = usize>) -> usize {
+    lens.fold(0, usize::saturating_add)
+}
+
 fn field_len(parent: &Value, name: &str, field: &Value) -> usize {
     match (name, field) {
-        ("default", _) => parent["matches"].as_array().map_or(1, Vec::len) * (ROUTE_LEN + expanded_len(field)),
+        ("default", _) => {
+            let copies = parent["matches"].as_array().map_or(1, |matches| matches.len().max(1));
+            expanded_len(field).saturating_add(ROUTE_LEN).saturating_mul(copies)
+        }
         ("value", Value::String(text)) if parent["type"] == "RegularExpression" => {
             text.len() + re2::instructions(text).map_or(0, |count| count as usize * INSTRUCTION_LEN)
         }
         ("value", Value::String(text)) => {
-            text.len() + text.matches(',').count() * (HEADER_LEN + expanded_len(&parent["name"]))
+            text.len() + text.matches(',').count() * (HEADER_LEN + parent["name"].as_str().map_or(1, str::len))
         }
         _ => expanded_len(field),
     }
@@ -65,5 +80,13 @@ mod tests {
             check(&mut faults, &json!([{"default": {"headers": [part]}}]));
             assert_eq!(faults.is_empty(), is_taken, "{part}");
         }
+    }
+
+    #[test]
+    fn deep_json_with_the_keys_of_policies_is_counted_in_one_pass() {
+        let nested = |level: fn(Value) -> Value| (0..100).fold(json!("x"), |inner, _| level(inner));
+        assert!(expanded_len(&nested(|inner| json!({"value": "a,b", "name": inner}))) < LEN_MAX);
+        assert_eq!(expanded_len(&nested(|inner| json!({"matches": [1, 2, 3], "default": inner}))), usize::MAX);
+        assert!(is_larger_than(&json!({"matches": [], "default": "x".repeat(1000)}), 1000));
     }
 }

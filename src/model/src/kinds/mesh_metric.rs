@@ -2,7 +2,6 @@
 
 use std::sync::LazyLock;
 
-use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 
 use super::conditions::ConditionsStatus;
@@ -15,6 +14,10 @@ use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
+
+mod name_pattern;
+
+pub use name_pattern::{PatternError, metric_name_pattern};
 
 /// Spec of a MeshMetric.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -331,19 +334,8 @@ impl MetricBackend {
     }
 }
 
-/// Memory of a compiled regular expression, in bytes. Short ones with repetitions would otherwise take megabytes, and
-/// milliseconds, each.
-const PATTERN_SIZE_MAX: usize = 64 << 10;
 /// How many selectors each list of a profile may have.
 const SELECTORS_LEN_MAX: usize = 500;
-
-/// A regular expression for names of metrics. These are ASCII, and classes as `\w` are as well, as in Go.
-///
-/// # Errors
-/// When the expression is invalid or needs too much memory.
-pub fn metric_name_pattern(text: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(text).unicode(false).size_limit(PATTERN_SIZE_MAX).build()
-}
 
 impl Profiles {
     fn faults(&self) -> Violations {
@@ -355,14 +347,16 @@ impl Profiles {
             }
             for (i, selector) in selectors.iter().flatten().enumerate() {
                 match &selector.kind {
-                    SelectorType::Regex if metric_name_pattern(&selector.matched).is_err() => {
-                        faults.add(format!("{name}[{i}].match"), "invalid regex");
+                    SelectorType::Regex => {
+                        if let Err(why) = metric_name_pattern(&selector.matched) {
+                            faults.add(format!("{name}[{i}].match"), why.to_string());
+                        }
                     }
                     SelectorType::Unknown(kind) => faults.add(
                         format!("{name}[{i}].type"),
                         format!("unrecognized type '{kind}' - 'Regex', 'Prefix', 'Exact' are supported"),
                     ),
-                    SelectorType::Regex | SelectorType::Prefix | SelectorType::Exact | SelectorType::Contains => {}
+                    SelectorType::Prefix | SelectorType::Exact | SelectorType::Contains => {}
                 }
             }
         }
@@ -379,19 +373,3 @@ impl Profiles {
 }
 
 pub(crate) const CODEC: Codec = with_status::<MeshMetric, ConditionsStatus>();
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn expressions_for_names_of_metrics_are_small() {
-        let names = vec!["envoy_cluster_upstream_rq_total"; 30].join("|");
-        for usual in [r".*_rq_(time|total)$", r"^\w+_\d{1,3}\b", r"(\w{8}){12}", &names] {
-            assert!(metric_name_pattern(usual).is_ok(), "{usual}");
-        }
-        for refused in ["((a{100}){100}){100}", "["] {
-            assert!(metric_name_pattern(refused).is_err(), "{refused}");
-        }
-    }
-}

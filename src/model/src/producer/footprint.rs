@@ -51,8 +51,9 @@ impl Footprint {
             // Sticky sessions need a copy of the route for each backend.
             let (matches, backends) = (count(&rule["matches"]), count(&rule["default"]["backendRefs"]));
             routes += matches * backends;
-            bytes +=
-                (backends - 1) * (expanded_len(&rule["matches"]) + matches * expanded_len(&rule["default"]["filters"]));
+            let filters = expanded_len(&rule["default"]["filters"]).saturating_mul(matches);
+            let copy = filters.saturating_add(expanded_len(&rule["matches"]));
+            bytes = bytes.saturating_add(copy.saturating_mul(backends - 1));
         }
         if list(&conf["rules"]).flat_map(|rule| list(&rule["default"]["filters"])).any(needs_script) {
             routes += SCRIPT_ROUTES;
@@ -66,7 +67,8 @@ impl Footprint {
     /// # Errors
     /// When the sum would be too large. Nothing is added then.
     pub fn add(&mut self, item: Self, ports: usize) -> Result<(), TooLarge> {
-        let (routes, bytes) = (self.routes + item.routes * ports, self.bytes + item.bytes * ports);
+        let routes = self.routes.saturating_add(item.routes.saturating_mul(ports));
+        let bytes = self.bytes.saturating_add(item.bytes.saturating_mul(ports));
         if routes > ROUTES_MAX {
             Err(TooLarge::Routes)
         } else if bytes > BYTES_MAX {

@@ -161,3 +161,18 @@ proptest! {
         prop_assert_eq!(read(&text), Ok(value), "{}", text);
     }
 }
+
+#[test]
+fn anchors_within_anchors_do_not_multiply_their_content() {
+    let opened: String = (0..30).map(|level| format!("&a{level} [")).collect();
+    let refused = read(&format!("{opened}{}{}", "1,".repeat(10_000), "]".repeat(30))).expect_err("30 copies");
+    assert!(refused.message.to_lowercase().contains("anchor"), "{refused}");
+}
+
+#[test]
+fn a_short_text_stands_for_few_nodes() {
+    let level = |name: &str, below: &str| format!("{name}: &{name} [{}]\n", format!("{below},").repeat(10));
+    let two_levels = level("a", "x") + &level("b", "*a");
+    assert!(read(&two_levels).is_ok());
+    assert!(read(&(two_levels + &level("c", "*b"))).expect_err("1000 nodes").message.contains("alias"));
+}

@@ -14,6 +14,17 @@ use crate::yaml;
 const PLAIN_OPERATIONS: &[&str] = &["Add", "Remove", "Patch"];
 const FILTER_OPERATIONS: &[&str] = &["Remove", "Patch", "AddFirst", "AddBefore", "AddAfter", "AddLast"];
 
+/// Maximum length of all values of a policy, in bytes. Each is parsed and converted to a message.
+const VALUES_LEN_MAX: usize = 1 << 20;
+
+impl MeshProxyPatch {
+    /// Whether its values are too long to be checked.
+    pub fn is_too_long(&self) -> bool {
+        let values = self.default.append_modifications.iter().flatten().flat_map(Modification::values);
+        values.map(String::len).sum::<usize>() > VALUES_LEN_MAX
+    }
+}
+
 impl SpecType for MeshProxyPatch {
     fn schema() -> Option<&'static Schema> {
         static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
@@ -40,6 +51,11 @@ impl SpecType for MeshProxyPatch {
         if modifications.is_empty() {
             faults.add("spec.default.appendModifications", MUST_NOT_BE_EMPTY);
         }
+        if self.is_too_long() {
+            let message = format!("all values together must not be longer than {VALUES_LEN_MAX} bytes");
+            faults.add("spec.default.appendModifications", message);
+            return;
+        }
         for (i, modification) in modifications.iter().enumerate() {
             faults.nest(&format!("spec.default.appendModifications[{i}]"), modification.faults());
         }
@@ -64,6 +80,18 @@ fn mod_schema(operations: &[&str], names: &[&'static str], tags: Option<(&'stati
 }
 
 impl Modification {
+    fn values(&self) -> impl Iterator<Item = &String> {
+        let Self { cluster, listener, network_filter, http_filter, virtual_host } = self;
+        let values = [
+            cluster.as_ref().map(|one| &one.value),
+            listener.as_ref().map(|one| &one.value),
+            network_filter.as_ref().map(|one| &one.value),
+            http_filter.as_ref().map(|one| &one.value),
+            virtual_host.as_ref().map(|one| &one.value),
+        ];
+        values.into_iter().flatten().flatten()
+    }
+
     fn faults(&self) -> Violations {
         let mut faults = Violations::new();
         let Self { cluster, listener, network_filter, http_filter, virtual_host } = self;

@@ -3,12 +3,16 @@
 use std::sync::LazyLock;
 
 use super::{CollectorUrl, MeshTrace, Tag, TraceBackend, TraceBackendType};
+use crate::envoy::size;
 use crate::kinds::otel_backend_ref;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, PORT, is_port, one_line, split_port};
 use crate::kinds::target_ref;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
+
+/// Maximum size of the configuration, in bytes. It is copied into each listener.
+const LEN_MAX: usize = 16 << 10;
 
 impl SpecType for MeshTrace {
     fn schema() -> Option<&'static Schema> {
@@ -36,6 +40,9 @@ impl SpecType for MeshTrace {
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
+        if size::is_larger_than(&self.default, LEN_MAX) {
+            faults.add("spec.default", format!("must not be larger than {LEN_MAX} bytes: each listener gets a copy"));
+        }
         match self.default.backends.as_deref() {
             None => faults.add("spec.default.backends", MUST_BE_DEFINED),
             Some([]) => {}

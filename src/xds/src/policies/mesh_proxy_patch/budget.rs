@@ -47,6 +47,11 @@ impl Budget {
         spend(&self.to_convert, len(message), "change")
     }
 
+    /// Counts a text that is parsed. That is done again for each message that it changes.
+    pub(super) fn parse(&self, text: &str) -> Result<(), String> {
+        spend(&self.to_add, text.len(), "add")
+    }
+
     /// Counts a value that is put at a JSON pointer.
     pub(super) fn add(&self, path: &str, value: &Value) -> Result<(), String> {
         if levels(path) + depth(value) > DEPTH_MAX {

@@ -16,6 +16,10 @@ use crate::json::from_json_of_any_version;
 /// checked.
 pub fn faults(spec: &MeshProxyPatch) -> Violations {
     let mut faults = Violations::new();
+    if spec.is_too_long() {
+        // The rules of the kind say so.
+        return faults;
+    }
     for (i, modification) in spec.default.append_modifications.iter().flatten().enumerate() {
         let mut check = |name: &str, patches: &Option<Vec<JsonPatch>>, fault: Option<String>| {
             let path = format!("spec.default.appendModifications[{i}].{name}");
@@ -83,5 +87,18 @@ mod tests {
         }
         let unreadable = faults_of(json!({"cluster": {"operation": "Patch", "value": "{connectTimeout: soon}"}}));
         assert!(unreadable.starts_with(PATH), "{unreadable}");
+    }
+
+    #[test]
+    fn values_that_are_too_long_together_are_not_parsed() {
+        let modification = json!({"cluster": {"operation": "Add", "value": "[".repeat(2000)}});
+        let spec = json!({"default": {"appendModifications": vec![modification; 1000]}});
+        let codec = model::registry::MESH_PROXY_PATCH.codec;
+        let spec = codec.admit(spec).expect("a spec");
+        let found =
+            (codec.validate)(&model::Document { mesh: "m", name: "p", labels: &model::Labels::new(), spec: &spec });
+        let expected = "spec.default.appendModifications: all values together must not be longer than 1048576 bytes";
+        assert_eq!(found.to_string(), expected);
+        assert!(faults(spec.get().expect("a patch")).is_empty());
     }
 }

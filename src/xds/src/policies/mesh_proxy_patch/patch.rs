@@ -39,6 +39,7 @@ impl Change<'_> {
 
     /// The value as a message, perhaps only the part of it that changes.
     fn parse<T: Message + Name + Default>(&self) -> Result<T, String> {
+        self.budget.parse(self.value.unwrap_or_default())?;
         let json = read_json(self.value)?;
         self.budget.add("", &json)?;
         from_json(&json).map_err(|e| e.to_string())

@@ -138,3 +138,11 @@ fn many_modifications_take_no_long_time() {
         assert!(matches!(&faults.0[..], [only] if only.message.contains(text)), "{faults:?}");
     }
 }
+
+#[test]
+fn comments_count_each_time_that_they_are_parsed() {
+    let value = format!("{{}} # {}", "a".repeat(500_000));
+    let patch = json!({"cluster": {"operation": "Patch", "value": value}});
+    let (_, faults) = patched(json!([patch, patch]));
+    assert!(matches!(&faults.0[..], [only] if only.message.contains("add too much")), "{faults:?}");
+}

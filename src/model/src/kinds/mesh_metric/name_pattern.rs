@@ -1,0 +1,75 @@
+//! Regular expressions that select metrics by their names.
+
+use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ast::{self, Ast, Flag};
+
+/// Maximum length of an expression, in bytes. [`SIZE_MAX`] is checked only after the whole text is translated.
+const LEN_MAX: usize = 4096;
+/// Memory of a compiled expression, in bytes. Short ones with repetitions would otherwise take megabytes, and
+/// milliseconds, each.
+const SIZE_MAX: usize = 64 << 10;
+
+/// Why an expression is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PatternError {
+    /// Its syntax is wrong, or it needs too much memory.
+    #[error("invalid regex")]
+    Invalid,
+    /// Its text is too long.
+    #[error("must not be longer than {LEN_MAX} bytes")]
+    TooLong,
+}
+
+/// A regular expression for names of metrics. These are ASCII, and classes as `\w` are as well, as in Go.
+///
+/// # Errors
+/// [`PatternError`].
+pub fn metric_name_pattern(text: &str) -> Result<Regex, PatternError> {
+    if text.len() > LEN_MAX {
+        return Err(PatternError::TooLong);
+    }
+    let syntax = ast::parse::Parser::new().parse(text).map_err(|_| PatternError::Invalid)?;
+    ast::visit(&syntax, WithoutUnicode)?;
+    RegexBuilder::new(text).unicode(false).size_limit(SIZE_MAX).build().map_err(|_| PatternError::Invalid)
+}
+
+/// Refuses the flag `u`, which Go does not have. With it, a class of a few characters takes kilobytes and milliseconds.
+struct WithoutUnicode;
+
+impl ast::Visitor for WithoutUnicode {
+    type Output = ();
+    type Err = PatternError;
+
+    fn visit_pre(&mut self, part: &Ast) -> Result<(), PatternError> {
+        let flags = match part {
+            Ast::Flags(set) => Some(&set.flags),
+            Ast::Group(group) => group.flags(),
+            _ => None,
+        };
+        if flags.is_some_and(|flags| flags.flag_state(Flag::Unicode).is_some()) {
+            return Err(PatternError::Invalid);
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Result<(), PatternError> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expressions_for_names_of_metrics_are_small() {
+        let names = vec!["envoy_cluster_upstream_rq_total"; 30].join("|");
+        for usual in [r".*_rq_(time|total)$", r"^\w+_\d{1,3}\b", r"(\w{8}){12}", r"(?i)up[(?u)]", &names] {
+            assert!(metric_name_pattern(usual).is_ok(), "{usual}");
+        }
+        for refused in ["((a{100}){100}){100}", "[", "(?u)a", "a(?iu:b)", "(?x)( ?u)a", r"\p{Any}"] {
+            assert_eq!(metric_name_pattern(refused).err(), Some(PatternError::Invalid), "{refused}");
+        }
+        assert_eq!(metric_name_pattern(&"a{0}".repeat(2000)).err(), Some(PatternError::TooLong));
+    }
+}
