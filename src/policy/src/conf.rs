@@ -8,10 +8,10 @@ use serde_json::Value;
 
 /// A configuration that does not match the type of its policy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("cannot read the merged conf: {0}")]
+#[error("{0}")]
 pub struct ConfError(String);
 
-/// The result of a merge. It is decoded only once, for all proxies.
+/// The result of a merge. It is decoded only once, for all proxies. A text instead of an object says why there is none.
 #[derive(Debug, Default)]
 pub struct Conf {
     value: Value,
@@ -45,7 +45,11 @@ impl Conf {
         if let Some(typed) = self.typed.get().and_then(|typed| Arc::clone(typed).downcast().ok()) {
             return Ok(typed);
         }
-        let typed: Arc<T> = Arc::new(T::deserialize(&self.value).map_err(|e| ConfError(e.to_string()))?);
+        let why = |error| match &self.value {
+            Value::String(reason) => ConfError(reason.clone()),
+            _ => ConfError(format!("cannot read the merged conf: {error}")),
+        };
+        let typed: Arc<T> = Arc::new(T::deserialize(&self.value).map_err(why)?);
         // Another thread may have stored the same value first.
         drop(self.typed.set(Arc::clone(&typed) as Arc<dyn Any + Send + Sync>));
         Ok(typed)

@@ -1,13 +1,42 @@
 //! Rules for incoming traffic.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use model::envoy::size;
 use model::kinds::matches::{Match, SpiffeMatchType};
 
 use crate::conf::Conf;
 use crate::merge::{merge, strategy};
 use crate::policy::Policy;
+use crate::policy_spec::RuleItem;
 use crate::set::PolicySet;
+
+/// What the policies of one kind and one namespace may add to all inbounds of a proxy, in bytes.
+pub(crate) const LEN_MAX: usize = 4 << 20;
+/// The bytes of a rule in Envoy without its content.
+const RULE_LEN: usize = 512;
+
+/// Stands for the rules of a policy that would exceed [`LEN_MAX`].
+static TOO_LARGE: LazyLock<RuleItem> = LazyLock::new(|| {
+    RuleItem {
+    matches: Vec::new(),
+    conf: format!(
+        "spec.rules is not applied: the policies of one kind in a namespace may add {LEN_MAX} bytes to the inbounds of a \
+         proxy, and a rule counts for each of its matches and for each inbound"
+    )
+    .into(),
+}
+});
+
+/// What these rules need in Envoy for one inbound, in bytes. A configuration is copied for each of its matches.
+pub(crate) fn expanded_len(rules: &[RuleItem]) -> usize {
+    let of_rule = |rule: &RuleItem| {
+        let matches = serde_json::to_vec(&rule.matches).map_or(0, |text| text.len());
+        let copy = size::expanded_len(&rule.conf).saturating_add(RULE_LEN);
+        copy.saturating_mul(rule.matches.len().max(1)).saturating_add(matches)
+    };
+    rules.iter().map(of_rule).fold(0, usize::saturating_add)
+}
 
 /// The item of a policy that a rule comes from.
 #[derive(Clone, Debug)]
@@ -51,11 +80,14 @@ fn specificity(matched: Option<&Match>) -> (u8, bool) {
 }
 
 impl InboundRules {
-    /// Builds the rules from policies of `set`, which are in order of precedence.
-    pub(crate) fn build(set: &PolicySet, policies: &[u32]) -> Self {
+    /// Builds the rules from policies of `set`, which are in order of precedence. Those that are `too_large` get one rule
+    /// that cannot be read: it is shown as a fault, and as a permission it denies everything.
+    pub(crate) fn build(set: &PolicySet, policies: &[u32], too_large: &[u32]) -> Self {
         let mut rules = Vec::new();
-        for policy in policies.iter().filter_map(|index| set.policies().get(*index as usize)) {
-            for (rule_index, item) in policy.spec.rules.iter().enumerate() {
+        for index in policies {
+            let Some(policy) = set.policies().get(*index as usize) else { continue };
+            let items = if too_large.contains(index) { std::slice::from_ref(&*TOO_LARGE) } else { &policy.spec.rules };
+            for (rule_index, item) in items.iter().enumerate() {
                 let conf = Arc::new(Conf::new(item.conf.clone()));
                 let rule = |matched| InboundRule {
                     matched,

@@ -65,6 +65,9 @@ struct Parts {
     proxy: Option<Arc<ProxyConf>>,
 }
 
+/// The policies that select an inbound, and those of its proxy that are too large.
+type InboundPolicies = (Vec<u32>, Vec<u32>);
+
 /// Computes [`Rules`] and caches them. It belongs to one version of a mesh and is used by several threads.
 #[derive(Debug)]
 pub struct MeshRules {
@@ -72,7 +75,7 @@ pub struct MeshRules {
     destinations: Arc<PolicyTargets>,
     resolved: ResolvedSet,
     parts: Mutex<BTreeMap<Vec<u32>, Parts>>,
-    inbound: Mutex<BTreeMap<Vec<u32>, Arc<InboundRules>>>,
+    inbound: Mutex<BTreeMap<InboundPolicies, Arc<InboundRules>>>,
 }
 
 impl MeshRules {
@@ -94,7 +97,8 @@ impl MeshRules {
     /// The rules of a dataplane.
     pub fn rules(&self, subject: &ProxySubject, shadow: Shadow) -> Rules {
         let matched = self.set.match_dataplane(subject, shadow);
-        let inbound = matched.inbounds.into_iter().map(|(key, policies)| (key, self.inbound_rules(policies))).collect();
+        let of_inbound = |(key, policies)| (key, self.inbound_rules((policies, matched.too_large.clone())));
+        let inbound = matched.inbounds.into_iter().map(of_inbound).collect();
         let Parts { policies, to, proxy } = self.parts(matched.policies);
         Rules { kind: self.set.kind(), policies, inbound: Arc::new(inbound), to, proxy }
     }
@@ -123,12 +127,12 @@ impl MeshRules {
         made
     }
 
-    fn inbound_rules(&self, policies: Vec<u32>) -> Arc<InboundRules> {
+    fn inbound_rules(&self, policies: InboundPolicies) -> Arc<InboundRules> {
         let mut known = self.inbound.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(rules) = known.get(&policies) {
             return Arc::clone(rules);
         }
-        let rules = Arc::new(InboundRules::build(&self.set, &policies));
+        let rules = Arc::new(InboundRules::build(&self.set, &policies.0, &policies.1));
         known.insert(policies, Arc::clone(&rules));
         rules
     }

@@ -8,6 +8,7 @@ use model::labels::HTTP_ROUTE_OWNER;
 use model::producer::Footprint;
 use model::{Key, Resource, producer, registry};
 
+use crate::inbound;
 use crate::policy_spec::{PolicySpec, PolicySpecError};
 use crate::target_ref::rank;
 use model::kri::{Kri, display_name};
@@ -75,6 +76,8 @@ pub struct Policy {
     pub is_confined: bool,
     /// What each item of `to` needs in Envoy. Empty for policies of the operator, which have no limits.
     pub(crate) footprints: Vec<Footprint>,
+    /// What its `rules` need in Envoy for one inbound, in bytes. 0 for policies of the operator.
+    pub(crate) inbound_len: usize,
     /// Whether it is only evaluated and never applied (label `kuma.io/effect: shadow`).
     pub shadow: bool,
 }
@@ -109,6 +112,7 @@ impl Policy {
         let limited = spec.to.iter().filter(|_| is_limited);
         Self {
             footprints: limited.map(|item| Footprint::of(resource.key.kind, &item.conf)).collect(),
+            inbound_len: if is_limited { inbound::expanded_len(&spec.rules) } else { 0 },
             spec,
             kri: Kri::of(resource),
             origin: PolicyOrigin::of(resource),

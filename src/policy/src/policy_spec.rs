@@ -90,7 +90,7 @@ impl PolicySpec {
     pub(crate) fn unreadable(json: &str) -> Self {
         let spec: Value = serde_json::from_str(json).unwrap_or_default();
         let target = spec.get("targetRef").and_then(|target| TargetRef::deserialize(target).ok());
-        let rule = RuleItem { matches: Vec::new(), conf: Value::from("unreadable") };
+        let rule = RuleItem { matches: Vec::new(), conf: Value::from("cannot read the spec") };
         Self { target_ref: target.unwrap_or_else(TargetRef::mesh), to: Vec::new(), rules: vec![rule], default: None }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::{Key, Kind, Resource};
 
+use crate::inbound;
 use crate::policy::{InvalidPolicy, Policy};
 use crate::selection::{InboundKey, ProxySubject, Selection, rules_apply, select};
 
@@ -42,6 +43,8 @@ pub struct Matched {
     pub policies: Vec<u32>,
     /// The policies that select each inbound. An inbound without any is missing.
     pub inbounds: BTreeMap<InboundKey, Vec<u32>>,
+    /// The policies whose `rules` would exceed what their namespace may add to the inbounds.
+    pub too_large: Vec<u32>,
 }
 
 impl PolicySet {
@@ -110,6 +113,7 @@ impl PolicySet {
     /// The policies that select a dataplane, and each of its inbounds.
     pub fn match_dataplane(&self, subject: &ProxySubject, shadow: Shadow) -> Matched {
         let mut matched = Matched::default();
+        let mut used: BTreeMap<_, usize> = BTreeMap::new();
         for (index, policy) in (0_u32..).zip(&self.policies) {
             if policy.shadow && shadow == Shadow::Excluded {
                 continue;
@@ -122,8 +126,18 @@ impl PolicySet {
             if !rules_apply(policy, subject) {
                 continue;
             }
+            let mut len = 0_usize;
             for (key, _) in subject.inbounds().filter(|(_, section)| selection.covers(section)) {
                 matched.inbounds.entry(key.clone()).or_default().push(index);
+                len = len.saturating_add(policy.inbound_len);
+            }
+            if len > 0 {
+                let used = used.entry(policy.author()).or_default();
+                if len <= inbound::LEN_MAX - *used {
+                    *used += len;
+                } else {
+                    matched.too_large.push(index);
+                }
             }
         }
         matched

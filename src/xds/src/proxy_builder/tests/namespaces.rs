@@ -80,3 +80,30 @@ fn a_policy_changes_the_proxies_of_its_namespace_and_no_others() {
         }
     }
 }
+
+#[test]
+fn rules_of_a_namespace_do_not_multiply_by_matches_and_inbounds() {
+    let client = |n| json!({"spiffeID": {"type": "Exact", "value": format!("spiffe://m.east.mesh.local/client-{n}")}});
+    let clients = |count: u32| (0..count).map(client).collect::<Vec<_>>();
+    let format = json!({"type": "Plain", "plain": "a".repeat(10_000)});
+    let log = json!({"backends": [{"type": "File", "file": {"path": "/dev/null", "format": format}}]});
+    for (kind, rule, inbounds, is_applied) in [
+        ("MeshAccessLog", json!({"matches": clients(100), "default": log}), 1, true),
+        ("MeshAccessLog", json!({"matches": clients(500), "default": log}), 1, false),
+        ("MeshAccessLog", json!({"matches": clients(100), "default": log}), 5, false),
+        ("MeshTrafficPermission", json!({"default": {"allow": clients(2000)}}), 2, true),
+        ("MeshTrafficPermission", json!({"default": {"allow": clients(2000)}}), 50, false),
+    ] {
+        let mut web = dataplane("web", "10.0.0.1");
+        web["spec"]["networking"]["inbound"] = (1..=inbounds).map(|port| json!({"port": port})).collect();
+        let labels = json!({"kuma.io/policy-role": "workload-owner", model::labels::NAMESPACE: "own"});
+        web["labels"][model::labels::NAMESPACE] = json!("own");
+        web["labels"]["k8s.kuma.io/service-account"] = json!("web");
+        let policy = json!({"type": kind, "name": "large", "labels": labels, "spec": {"rules": [rule]}});
+        let config = World::new(&[web, identity(), policy]).config("web").unwrap();
+        let listeners = config.of(ResourceType::Listener).iter();
+        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+        let is_reported = config.faults.iter().any(|fault| fault.message.starts_with("spec.rules is not applied"));
+        assert_eq!((text.contains("client-1"), is_reported), (is_applied, !is_applied), "{kind} {inbounds}");
+    }
+}
