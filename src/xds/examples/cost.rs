@@ -87,7 +87,8 @@ fn documents(proxies: usize, services: usize) -> Vec<Value> {
             "selector": {"dataplane": {"matchLabels": {}}}, "provider": {"type": "Bundled", "bundled": {}},
         }}),
         json!({"type": "MeshTrust", "name": "identity", "spec": {
-            "trustDomain": "default.default.mesh.local", "caBundles": [{"type": "Pem", "pem": {"value": "ca"}}],
+            "trustDomain": "default.default.mesh.local",
+            "caBundles": [{"type": "Pem", "pem": {"value": include_str!("ca.pem")}}],
         }}),
         timeout("5s"),
     ];

@@ -13,6 +13,7 @@ mod search;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::kinds::mesh_trust::MeshTrustStatus;
 use model::{Key, Kind, Resource, registry};
 
 use crate::proxy_config::ProxyConfig;
@@ -161,6 +162,8 @@ const HARMLESS: [Kind; 12] = [
 /// Whether a proxy may run without a policy that it rejects. Policies that may deny access are never left out:
 /// permissions, TLS, passthrough, and patches with filters or sockets that authenticate, authorise or run code. The
 /// proxy then keeps its last good version, or runs without the resource.
+///
+/// A MeshTrust only grants access. It may be left out, unless it is that of an identity of this zone.
 pub fn may_be_left_out(resource: &Resource) -> bool {
     /// Parts of the names of filters that may control access.
     const GUARDS: [&str; 11] = [
@@ -179,6 +182,9 @@ pub fn may_be_left_out(resource: &Resource) -> bool {
     if resource.key.kind == registry::MESH_PROXY_PATCH {
         let spec = resource.spec.json().to_ascii_lowercase();
         return !GUARDS.iter().any(|guard| spec.contains(guard));
+    }
+    if resource.key.kind == registry::MESH_TRUST {
+        return resource.status::<MeshTrustStatus>().is_none_or(|status| status.origin.is_none());
     }
     HARMLESS.contains(&resource.key.kind)
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use model::{Change, Document, Key, Resource};
 use policy::Policy;
 
+use crate::excluded_policies::may_be_left_out;
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
 use crate::view::MeshView;
@@ -94,14 +95,17 @@ fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, chang
     found
 }
 
-/// The cause when the changes are unknown: of the policies that affect the rejected resource one that today's
-/// validation would refuse, or else the most recently written one. Older policies affected resources that the
-/// proxy accepted.
+/// The cause when the changes are unknown: of the policies or MeshTrusts that affect the rejected resource one that
+/// today's validation would refuse, or else the most recently written one. Older ones affected resources
+/// that the proxy accepted.
 fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
-    let mut in_force = in_force(view, inputs);
-    in_force.sort_by_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
+    let mut suspects: Vec<_> = match refused.ty {
+        ResourceType::Secret => view.trusts().filter(|trust| may_be_left_out(trust)).cloned().collect(),
+        _ => in_force(view, inputs).iter().map(|policy| Arc::clone(&policy.resource)).collect(),
+    };
+    suspects.sort_by_key(|suspect| (is_valid(suspect), Reverse(suspect.meta.version)));
     let with = version(view, inputs, refused);
-    let mut tried = in_force.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
+    let mut tried = suspects.iter().take(TRIED_LEN_MAX).map(|suspect| &suspect.key);
     tried.find(|key| differs(view, inputs, refused, with, from_ref(key))).cloned()
 }
 

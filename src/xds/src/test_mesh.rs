@@ -67,8 +67,12 @@ pub(crate) fn identity() -> Value {
     })
 }
 
-/// The trust that belongs to it.
-pub(crate) fn trust(pem: &str) -> Value {
+/// The trust that belongs to it. Certificates with different names differ in their signatures, which nobody checks.
+pub(crate) fn trust(name: &str) -> Value {
+    let mut der = pem::parse(include_str!("../examples/ca.pem")).expect("a certificate").into_contents();
+    der.iter_mut().rev().zip(name.bytes()).for_each(|(byte, of_name)| *byte = of_name);
+    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    let pem = pem::encode_config(&pem::Pem::new("CERTIFICATE", der), config);
     json!({
         "type": "MeshTrust", "name": "identity",
         "spec": {"trustDomain": "m.east.mesh.local", "caBundles": [{"type": "Pem", "pem": {"value": pem}}]},

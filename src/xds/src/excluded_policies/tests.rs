@@ -7,7 +7,7 @@ use super::*;
 use crate::nack_cause::{self, RejectedName};
 use crate::proxy_config::ResourceType;
 use crate::session::RevisionRange;
-use crate::test_mesh::{MESH, World, dataplane, resource, service};
+use crate::test_mesh::{MESH, World, dataplane, identity, resource, service, trust};
 
 const CLUSTER: &str = "kri_msvc_m_east__backend_http";
 
@@ -184,4 +184,21 @@ fn policies_of_a_producer_that_are_not_the_cause_stay_or_come_back() {
     let changed = causes(registry::MESH_CIRCUIT_BREAKER, "bad");
     assert_eq!(steps(&[good.clone(), bad.clone()], Some(&changed)), [["good"], ["bad"]]);
     assert_eq!(steps(&[good, of_producer("shop", bad)], Some(&changed)), [["bad"]]);
+}
+
+#[test]
+fn a_trust_that_envoy_refuses_does_not_take_the_others_with_it() {
+    let (mut own, mut foreign) = (trust("own"), trust("foreign"));
+    own["status"] = json!({"origin": {"kri": "kri_mid_m___identity_"}});
+    foreign["name"] = json!("foreign");
+    let (world, inputs) = world(&[identity(), own, foreign]);
+    let mut exclusions = ExcludedPolicies::default();
+    let (ty, name) = (ResourceType::Secret, crate::names::TRUST_BUNDLE);
+    let whole = made(&mut exclusions, &world, &inputs);
+    let rejection =
+        Rejection { ty, name: name.into(), version: whole.get(ty, name).unwrap().version, ..refusal(&whole) };
+    let causes = nack_cause::causes(&world.view, &inputs, RejectedName { ty, name }, None);
+    assert!(exclusions.refused(&rejection, &causes.into()));
+    assert!(made(&mut exclusions, &world, &inputs).get(ty, name).is_some());
+    assert_eq!(excluded(&exclusions), ["foreign"]);
 }

@@ -8,6 +8,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher};
 use super::predicate::{all_of, any_of, extension, not, single, skip_filter_if};
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::TypedExtensionConfig;
+use crate::envoy::core::address::Address;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
@@ -25,6 +26,16 @@ const HANDSHAKE_TIMEOUT_S: i64 = 10;
 const EARLY_DATA_BYTES: u32 = 16 << 10;
 /// Connections of a zone ingress to one service. Envoy's default is 1,024.
 const INGRESS_CONNECTIONS_MAX: u32 = 1 << 20;
+
+/// Only kuma-dp uses Envoy's sockets in its work directory. They would get the mode that the umask leaves.
+pub(crate) fn keep_sockets_private(set: &mut ResourceSet) {
+    for listener in set.listeners.values_mut().filter(|listener| listener.origin != Origin::ProxyTemplateModifications)
+    {
+        if let Some(Address::Pipe(pipe)) = listener.listener.address.as_mut().and_then(|at| at.address.as_mut()) {
+            pipe.mode = 0o600;
+        }
+    }
+}
 
 /// Envoy would connect to a TCP workload for every stranger, and wait for his TLS handshake without end.
 pub(crate) fn wait_for_handshakes(set: &mut ResourceSet) {

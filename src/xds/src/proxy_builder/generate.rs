@@ -10,7 +10,7 @@ use super::inputs::ProxyInputs;
 use super::mesh_cache::{Count, Counters};
 use super::proxy_cache::ProxyCache;
 use crate::names::DYNAMIC_CONFIG;
-use crate::policies::{POLICIES, Part, otel};
+use crate::policies::{POLICIES, Part, guards, otel};
 use crate::proxy_config::{PolicyFault, ProxyConfig, ResourceType};
 use crate::resource_set::ResourceSet;
 use crate::view::MeshView;
@@ -40,7 +40,7 @@ impl ProxyContext<'_> {
         let mut set = self.base_resources(&mut faults);
         self.dns(&mut set);
         set.append(self.inbound_resources());
-        set.append(self.routed(&self.outbounds.list, self.view, &mut faults));
+        set.append(self.routed(&self.outbounds.list, &self.without_loops(), &mut faults));
         self.view.cache.count(Count::Proxy);
         let (mut set, faults) = self.edited(Part::Whole, set, faults);
         self.secrets(&mut set);
@@ -108,7 +108,10 @@ impl ProxyContext<'_> {
         (set, faults)
     }
 
-    pub(super) fn encoded_part(&self, set: ResourceSet, faults: Vec<PolicyFault>) -> EncodedPart {
+    pub(super) fn encoded_part(&self, mut set: ResourceSet, faults: Vec<PolicyFault>) -> EncodedPart {
+        if self.view.settings().hardens_listeners {
+            guards::keep_sockets_private(&mut set);
+        }
         let messages = set.finish();
         let mut resources = Vec::new();
         for message in &messages.clusters {

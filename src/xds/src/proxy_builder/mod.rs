@@ -17,6 +17,7 @@ mod context;
 mod generate;
 mod inbounds;
 mod inputs;
+mod loops;
 mod mesh_cache;
 mod outbounds;
 mod policy_inputs;

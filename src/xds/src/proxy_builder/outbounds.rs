@@ -13,6 +13,7 @@ use prost::Message;
 
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
+use super::loops::WithoutLoops;
 use super::mesh_cache::{Count, InputsHash, digest};
 use crate::encode::encode;
 use crate::envoy::endpoint::ClusterLoadAssignment;
@@ -96,7 +97,7 @@ impl ProxyContext<'_> {
     fn make_outbound_part(&self, traits: InputsHash) -> OutboundPart {
         let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
         let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
-        let of_routes = OnceCell::new();
+        let (of_routes, destinations) = (OnceCell::new(), self.without_loops());
         // Without rules that edit endpoints, all proxies have the same ones.
         let endpoint_traits = self.has_rules_for(Part::Endpoints).then(|| self.proxy_read_for(Part::Endpoints));
         for outbound in self.outbounds.list.iter() {
@@ -116,7 +117,7 @@ impl ProxyContext<'_> {
             for (cluster, destination) in &resources.clusters {
                 clusters.push(entry(cluster));
                 if let Some(destination) = destination {
-                    let resource = self.endpoint_set(&cluster.name, destination, endpoint_traits);
+                    let resource = self.endpoint_set(&destinations, &cluster.name, destination, endpoint_traits);
                     let version = resource.hash.mix(cluster.hash);
                     endpoints.push(VersionedResource { resource, version });
                 }
@@ -223,16 +224,22 @@ impl ProxyContext<'_> {
         })
     }
 
-    fn endpoint_set(&self, cluster: &Arc<str>, destination: &Kri, traits: Option<InputsHash>) -> Arc<EncodedResource> {
+    fn endpoint_set(
+        &self,
+        destinations: &WithoutLoops<'_>,
+        cluster: &Arc<str>,
+        destination: &Kri,
+        traits: Option<InputsHash>,
+    ) -> Arc<EncodedResource> {
         let endpoints = self.view.port(destination).map(|port| port.endpoints.hash);
         let rules = traits.map(|traits| (self.rules_digest(destination), traits));
-        let key = digest((cluster, destination, endpoints, rules));
+        let key = digest((cluster, destination, endpoints, destinations.left_out(destination), rules));
         self.view.cache.endpoints(key, || {
             let mut set = ResourceSet::new();
             set.add_endpoints(EndpointsResource {
                 origin: Origin::Outbound,
                 destination: Some(destination.clone()),
-                endpoints: Destinations::load_assignment(self.view, cluster, destination),
+                endpoints: destinations.load_assignment(cluster, destination),
             });
             // An invalid policy is already reported with the cluster.
             self.edit(Part::Endpoints, &mut set, &mut Vec::new());

@@ -13,7 +13,7 @@ use policy::target_ref::service_kind;
 use super::dataplanes::DataplaneEntry;
 use super::destinations::{Destination, Details};
 use super::endpoints::{DestinationEndpoints, secrets_of};
-use super::identities::{identity_of, trusted_cas, zone_egresses};
+use super::identities::{identity_of, trust_fault, trusted_cas, zone_egresses};
 use super::{MeshView, Touched};
 
 pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
@@ -205,6 +205,7 @@ impl<'a> Fold<'a> {
             Some(after) => self.view.trusts.insert(Arc::clone(&key.name), Arc::clone(after)),
             None => self.view.trusts.remove(&key.name),
         };
+        self.view.faults.extend(after.and_then(|trust| trust_fault(trust)).map(|why| (key.clone(), why)));
         let cas = trusted_cas(&self.view.trusts);
         if cas != *self.view.trusted_cas {
             self.view.trusted_cas = Arc::new(cas);

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::kinds::dataplane::{ListenerState, ListenerType};
 use model::kinds::mesh_identity::{MeshIdentity, best_match};
-use model::kinds::mesh_trust::MeshTrust;
+use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::{Labels, Resource, spiffe};
+use pem::{EncodeConfig, LineEnding, Pem};
 
 use super::dataplanes::DataplaneEntry;
 use super::settings::ViewSettings;
@@ -50,14 +51,39 @@ pub(super) fn spiffe_id(identity: &Resource, dataplane: &DataplaneEntry, setting
     spiffe::spiffe_id(&trust_domain, path, &dataplane.labels).ok().map(|id| id.to_string())
 }
 
-/// The CAs (PEM) of each trust domain, ordered by the names of their MeshTrusts.
+/// The CAs (PEM) of each trust domain, ordered by the names of their MeshTrusts. Envoy gets them in one secret, and would
+/// reject all of them for one that it cannot read. Those are left out.
 pub(super) fn trusted_cas(trusts: &OrdMap<Arc<str>, Arc<Resource>>) -> BTreeMap<String, Vec<String>> {
     let mut cas: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for spec in trusts.values().filter_map(|trust| trust.spec::<MeshTrust>()) {
-        let pems = spec.ca_bundles.iter().filter_map(|bundle| bundle.pem.as_ref()).map(|pem| pem.value.clone());
-        cas.entry(spec.trust_domain.clone()).or_default().extend(pems);
+        for pem in spec.ca_bundles.iter().filter_map(certificates) {
+            cas.entry(spec.trust_domain.clone()).or_default().push(pem);
+        }
     }
     cas
+}
+
+/// Why a bundle of a MeshTrust is left out.
+pub(super) fn trust_fault(trust: &Resource) -> Option<String> {
+    let index = trust.spec::<MeshTrust>()?.ca_bundles.iter().position(|bundle| certificates(bundle).is_none())?;
+    Some(format!("spec.caBundles[{index}] is not trusted: expected only X.509 certificates and revocation lists"))
+}
+
+/// The certificates and revocation lists of a bundle, encoded again; `None` without a certificate, or if it has anything that
+/// is neither.
+fn certificates(bundle: &CaBundle) -> Option<String> {
+    const CERTIFICATE: &str = "CERTIFICATE";
+    let blocks = pem::parse_many(&bundle.pem.as_ref()?.value).ok()?;
+    let encoded = |block: &Pem| {
+        let rest = match block.tag() {
+            CERTIFICATE => x509_parser::parse_x509_certificate(block.contents()).ok()?.0,
+            "X509 CRL" => x509_parser::parse_x509_crl(block.contents()).ok()?.0,
+            _ => return None,
+        };
+        let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+        rest.is_empty().then(|| pem::encode_config(&Pem::new(block.tag(), block.contents()), config))
+    };
+    blocks.iter().any(|block| block.tag() == CERTIFICATE).then(|| blocks.iter().map(encoded).collect())?
 }
 
 /// The ready zone egresses, ordered by dataplane name.

@@ -227,6 +227,11 @@ impl MeshView {
         self.resources.get(&Key::new(registry::SECRET, &self.mesh, name))
     }
 
+    /// The MeshTrusts.
+    pub(crate) fn trusts(&self) -> impl Iterator<Item = &Arc<Resource>> {
+        self.trusts.values()
+    }
+
     /// Invalid resources, with the reason. They are ignored.
     pub fn faults(&self) -> impl Iterator<Item = (&Key, &str)> {
         self.faults.iter().map(|(key, why)| (key, why.as_str()))

@@ -296,3 +296,22 @@ fn a_proxy_has_no_outbound_at_its_own_addresses() {
         assert_eq!(["db", "web"].map(has_outbound), [false, true], "{address}");
     }
 }
+
+#[test]
+fn a_trust_without_certificates_is_left_out() {
+    let good = trust("ca")["spec"]["caBundles"][0]["pem"]["value"].as_str().unwrap().to_owned();
+    let block = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
+    for (text, is_trusted) in [
+        (block("CERTIFICATE"), false),
+        (block("PUBLIC KEY"), false),
+        (format!("{good}{}", block("CERTIFICATE")), false),
+        (format!("{good}{}", block("X509 CRL")), false),
+        (format!("a comment\n{good}-----BEGIN CERTIFICATE-----\n"), true),
+    ] {
+        let spec = json!({"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": text}}]});
+        let world = World::new(&[trust("own"), json!({"type": "MeshTrust", "name": "other", "spec": spec})]);
+        assert_eq!(world.view.trusted_cas().get("other"), is_trusted.then(|| vec![good.clone()]).as_ref(), "{text}");
+        assert_eq!(world.view.faults().count(), usize::from(!is_trusted));
+        assert!(world.view.trusted_cas().contains_key("m.east.mesh.local"));
+    }
+}

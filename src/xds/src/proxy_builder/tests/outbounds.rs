@@ -115,3 +115,37 @@ fn a_new_service_is_not_called_in_plain_text() {
         assert_eq!(String::from_utf8_lossy(&cluster.body).contains("UpstreamTlsContext"), is_encrypted);
     }
 }
+
+#[test]
+fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
+    let caller = |name, address, port| {
+        let mut caller = dataplane(name, "10.0.0.1");
+        let backend = json!({"kind": "MeshService", "name": "api", "port": 80});
+        caller["spec"]["networking"] =
+            json!({"address": "10.0.0.1", "outbound": [{"address": address, "port": port, "backendRef": backend}]});
+        caller
+    };
+    let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {"default": {"appendModifications": [
+        {"cluster": {"operation": "Remove", "match": {"name": "none"}}}]}}});
+    for (listener, endpoint, is_loop) in [
+        ("127.0.0.1", "127.0.0.1", true),
+        ("127.0.0.1", "::ffff:127.0.0.1", true),
+        ("127.0.0.1", "0.0.0.0", true),
+        ("0.0.0.0", "127.0.0.9", true),
+        ("10.0.0.1", "10.0.0.1", true),
+        ("127.0.0.1", "127.0.0.9", false),
+    ] {
+        let callers = [caller("same", listener, 8080), caller("other", listener, 8081)];
+        let mut world =
+            World::new(&[&callers[..], &[dataplane("api", endpoint), service("api", "api", "241.0.0.1")]].concat());
+        for _ in ["in parts", "as a whole"] {
+            let has_endpoint = |proxy| {
+                let config = world.config(proxy).unwrap();
+                let sets = config.of(ResourceType::Endpoint);
+                sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body).contains(endpoint))
+            };
+            assert_eq!(["other", "same"].map(has_endpoint), [true, !is_loop], "{listener} {endpoint}");
+            world.put(&patch);
+        }
+    }
+}
