@@ -46,7 +46,7 @@ impl ProxyContext<'_> {
     }
 
     /// Certificates and trust bundles. Policies cannot edit them.
-    pub(super) fn secrets(&self, set: &mut ResourceSet) {
+    pub(super) fn secrets(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
         let identity = self.inputs.identity.as_deref();
         match identity.map(|identity| (identity, &identity.source)) {
             Some((identity, IdentitySource::Issued { chain_pem, key_pem })) => {
@@ -65,6 +65,8 @@ impl ProxyContext<'_> {
         {
             set.add_secret(Origin::MeshTrust, bundle);
         }
+        let of_trusts = self.view.faults().filter(|(key, _)| key.kind == model::registry::MESH_TRUST);
+        faults.extend(of_trusts.map(|(key, why)| PolicyFault { key: key.clone(), message: why.to_owned() }));
     }
 
     fn fault(&self, message: impl ToString) -> PolicyFault {

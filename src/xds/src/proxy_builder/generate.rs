@@ -42,8 +42,8 @@ impl ProxyContext<'_> {
         set.append(self.inbound_resources());
         set.append(self.routed(&self.outbounds.list, &self.without_loops(), &mut faults));
         self.view.cache.count(Count::Proxy);
-        let (mut set, faults) = self.edited(Part::Whole, set, faults);
-        self.secrets(&mut set);
+        let (mut set, mut faults) = self.edited(Part::Whole, set, faults);
+        self.secrets(&mut set, &mut faults);
         self.encoded_part(set, faults)
     }
 
@@ -79,9 +79,9 @@ impl ProxyContext<'_> {
     }
 
     pub(super) fn secret_part(&self) -> EncodedPart {
-        let mut set = ResourceSet::new();
-        self.secrets(&mut set);
-        self.encoded_part(set, Vec::new())
+        let (mut set, mut faults) = (ResourceSet::new(), Vec::new());
+        self.secrets(&mut set, &mut faults);
+        self.encoded_part(set, faults)
     }
 
     /// Applies policies to a part, checks it, and encodes it.

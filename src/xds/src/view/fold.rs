@@ -201,16 +201,18 @@ impl<'a> Fold<'a> {
     }
 
     fn trust(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
-        match after {
+        let before = match after {
             Some(after) => self.view.trusts.insert(Arc::clone(&key.name), Arc::clone(after)),
             None => self.view.trusts.remove(&key.name),
         };
-        self.view.faults.extend(after.and_then(|trust| trust_fault(trust)).map(|why| (key.clone(), why)));
+        let fault = after.and_then(|trust| trust_fault(trust));
         let cas = trusted_cas(&self.view.trusts);
-        if cas != *self.view.trusted_cas {
+        // Proxies report the fault with their secrets, which they make again when this is another `Arc`.
+        if cas != *self.view.trusted_cas || fault != before.and_then(|trust| trust_fault(&trust)) {
             self.view.trusted_cas = Arc::new(cas);
             self.touched = Touched::All;
         }
+        self.view.faults.extend(fault.map(|why| (key.clone(), why)));
     }
 
     fn zone_address(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {

@@ -309,9 +309,14 @@ fn a_trust_without_certificates_is_left_out() {
         (format!("a comment\n{good}-----BEGIN CERTIFICATE-----\n"), true),
     ] {
         let spec = json!({"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": text}}]});
-        let world = World::new(&[trust("own"), json!({"type": "MeshTrust", "name": "other", "spec": spec})]);
+        let other = json!({"type": "MeshTrust", "name": "other", "spec": spec});
+        let mut world = World::new(&[dataplane("web", "10.0.0.1"), trust("own")]);
+        assert_eq!(world.config("web").unwrap().faults, []);
+        world.put(&other);
         assert_eq!(world.view.trusted_cas().get("other"), is_trusted.then(|| vec![good.clone()]).as_ref(), "{text}");
-        assert_eq!(world.view.faults().count(), usize::from(!is_trusted));
+        assert_eq!(world.config("web").unwrap().faults.len(), usize::from(!is_trusted));
         assert!(world.view.trusted_cas().contains_key("m.east.mesh.local"));
+        world.delete(&other);
+        assert_eq!(world.config("web").unwrap().faults, []);
     }
 }

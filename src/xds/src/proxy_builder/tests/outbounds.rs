@@ -149,3 +149,12 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
         }
     }
 }
+
+#[test]
+fn the_socket_for_names_is_private() {
+    let mut world = World::new(&[dataplane("web", "10.0.0.2"), service("api", "api", "241.0.0.1")]);
+    let config = world.config("web").unwrap();
+    let encoded = &config.get(ResourceType::Listener, crate::names::DYNAMIC_CONFIG).unwrap().resource;
+    let listener: crate::envoy::listener::Listener = prost::Message::decode(&encoded.body[..]).unwrap();
+    assert_eq!(crate::json::to_json(&listener).unwrap()["address"]["pipe"]["mode"], 0o600);
+}
