@@ -102,6 +102,19 @@ impl Maker<'_> {
         }
     }
 
+    /// Leaves packets for loopback addresses to the kernel, which drops those from other machines. A redirection would come
+    /// first, and Envoy would connect to a program that listens only on this machine.
+    fn keep_loopback_closed(&self, mut add: impl FnMut(&str, &str)) {
+        // A connection to the unspecified address, or to a mapped IPv4 address, can end at loopback as well.
+        let networks = match self.family {
+            Family::V4 => ["127.0.0.0/8", "0.0.0.0/32"],
+            Family::V6 => ["::/96", "::ffff:0:0/96"],
+        };
+        for network in networks.iter().filter(|_| !self.config.accept_routed_traffic) {
+            add(&format!("-d {network} -p tcp -j RETURN"), "do not redirect traffic of others for loopback addresses");
+        }
+    }
+
     /// Whether DNS queries are redirected in this address family.
     fn redirects_dns(&self) -> bool {
         let dns = &self.config.redirect.dns;
@@ -173,6 +186,9 @@ impl Maker<'_> {
             chain.append(&format!("-j LOG --log-prefix PREROUTING: --log-level {}", self.config.log.level), "log");
         }
         let networks = virtual_networks(self.config, self.family)?;
+        if !networks.is_empty() {
+            self.keep_loopback_closed(|rule, comment| chain.insert(rule, comment));
+        }
         for network in &networks {
             let (interface, cidr) = (&network.interface, &network.cidr);
             if redirect.dns.enabled {
@@ -265,6 +281,7 @@ impl Maker<'_> {
             chain.append("-p tcp -j RETURN", "inbound traffic is not redirected");
             return Ok(());
         }
+        self.keep_loopback_closed(|rule, comment| chain.append(rule, comment));
         for ip in excluded_ips(inbound, self.family)? {
             chain.append(&format!("-s {ip} -j RETURN"), "skip further processing for configured IP address");
         }

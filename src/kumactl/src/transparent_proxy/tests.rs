@@ -94,6 +94,19 @@ fn a_neighbour_does_not_reach_outbounds_by_a_route() {
 }
 
 #[test]
+fn neighbours_and_containers_do_not_reach_loopback() {
+    let flags = "--disable-comments --vnet docker0:172.17.0.0/16 --vnet docker0:fd00::/64";
+    let config = settled(flags, &[], &[]).unwrap();
+    for (family, network) in [(Family::V4, "127.0.0.0/8"), (Family::V6, "::/96")] {
+        let text = rules(&config, &machine(&[]), family).unwrap();
+        for place in ["-A KUMA_MESH_INBOUND ", "-I PREROUTING 1 "] {
+            let first = text.lines().find_map(|line| line.strip_prefix(place));
+            assert_eq!(first, Some(&*format!("-d {network} -p tcp -j RETURN")), "{text}");
+        }
+    }
+}
+
+#[test]
 fn the_machine_is_read() {
     let users = "root:x:0:0::/:/bin/sh\nkuma-dp:x:5678:5678::/:/bin/false\n";
     assert_eq!(find_user(users, "kuma-dp").as_deref(), Some("5678"));
