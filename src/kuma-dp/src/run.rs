@@ -38,6 +38,7 @@ const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Whatever keeps the proxy from running; the message says what to do.
 pub(crate) async fn run(flags: RunFlags, log_level: &str) -> Result<()> {
     let mut signals = Signals::listen()?;
+    limits::raise_open_files();
     let proxy = tokio::select! {
         prepared = prepare(flags, log_level) => prepared?,
         () = signals.stop() => anyhow::bail!("stopped while fetching the bootstrap configuration"),

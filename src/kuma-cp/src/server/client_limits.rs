@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use limits::{Gate, GateLimits};
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use crate::settings::ClientLimits;
 
@@ -13,27 +12,11 @@ const DESCRIPTORS_MIN: u64 = 4096;
 
 /// Raises the soft limit of file descriptors to the hard limit, and returns it.
 pub(crate) fn raise_descriptors() -> u64 {
-    let limit = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {
-        if soft < hard {
-            setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
-        }
-        Ok(hard)
-    });
-    match limit {
-        Ok(limit) if limit < DESCRIPTORS_MIN => {
-            tracing::warn!(
-                limit,
-                wanted = DESCRIPTORS_MIN,
-                "few file descriptors: each proxy takes one, raise ulimit -n"
-            );
-            limit
-        }
-        Ok(limit) => limit,
-        Err(error) => {
-            tracing::warn!(%error, "could not raise the limit of file descriptors");
-            DESCRIPTORS_MIN
-        }
+    let limit = limits::raise_open_files().unwrap_or(DESCRIPTORS_MIN);
+    if limit < DESCRIPTORS_MIN {
+        tracing::warn!(limit, wanted = DESCRIPTORS_MIN, "few file descriptors: each proxy takes one, raise ulimit -n");
     }
+    limit
 }
 
 /// A server, or several servers that share their limits.

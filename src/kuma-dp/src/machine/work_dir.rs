@@ -10,8 +10,8 @@ use tempfile::TempDir;
 
 /// Others may pass, because Envoy's sockets and files have rights of their own.
 const MODE: u32 = 0o711;
-/// Maximum length of the path, in bytes. Paths of sockets are cut to 98 bytes, and must stay in the directory and differ.
-const LEN_MAX: usize = 88;
+/// Maximum length of the path, in bytes. Paths of sockets are cut to 98 bytes, and the longest fixed name has 23.
+const LEN_MAX: usize = 74;
 const GROUP_WRITES: u32 = 0o020;
 const OTHERS_WRITE: u32 = 0o002;
 /// In a directory such as `/tmp`, users can replace only their own files.
@@ -52,8 +52,16 @@ impl WorkDir {
     /// Makes the configured directory unless it exists, or a temporary one if none is configured.
     ///
     /// # Errors
-    /// If other users could replace files in it.
+    /// If other users could replace files in it, or if its path is too long.
     pub(crate) fn open(configured: &str) -> Result<Self, WorkDirError> {
+        let opened = Self::make(configured)?;
+        if opened.path.as_os_str().len() > LEN_MAX {
+            return Err(WorkDirError::TooLong(opened.path));
+        }
+        Ok(opened)
+    }
+
+    fn make(configured: &str) -> Result<Self, WorkDirError> {
         if configured.is_empty() {
             let permissions = std::fs::Permissions::from_mode(MODE);
             let made = tempfile::Builder::new().prefix("kuma-dp-").permissions(permissions).tempdir();
@@ -68,9 +76,6 @@ impl WorkDir {
             .and_then(|()| configured.canonicalize())
             .map_err(|error| WorkDirError::Io(configured.to_owned(), error))?;
         check(&path, geteuid().as_raw(), getegid().as_raw())?;
-        if path.as_os_str().len() > LEN_MAX {
-            return Err(WorkDirError::TooLong(path));
-        }
         Ok(Self { path, _temporary: None })
     }
 
