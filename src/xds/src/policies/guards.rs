@@ -6,16 +6,18 @@ use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher};
 
 use super::predicate::{all_of, any_of, extension, not, single, skip_filter_if};
+use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::core::address::Address;
+use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
 use crate::envoy::{UInt32Value, pack, seconds};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
 use crate::generators::tls::MESH_ALPN;
-use crate::resource_set::{ListenerResource, Origin, ResourceSet};
+use crate::resource_set::{ListenerResource, Origin, ResourceSet, route_config_mut};
 
 const COUNTED_STATUS: &str = "[0-9]{1,3}";
 /// Matches every header that is present, also one that is not UTF-8.
@@ -24,8 +26,47 @@ const ANY_BYTES: &str = r"\C+";
 const HANDSHAKE_TIMEOUT_S: i64 = 10;
 /// What a client may send while the workload is being connected to. Then it has to wait.
 const EARLY_DATA_BYTES: u32 = 16 << 10;
+/// How long a connection for readiness or metrics may be idle, and how many Envoy opens to pass such requests on.
+const OPEN_IDLE_TIMEOUT_S: i64 = 75;
+const OPEN_CONNECTIONS_MAX: u32 = 32;
+/// The other spellings of `x-forwarded-client-cert`.
+const FORGED_IDENTITY_HEADERS: [&str; 7] = [
+    "x_forwarded_client_cert",
+    "x_forwarded_client-cert",
+    "x_forwarded-client_cert",
+    "x_forwarded-client-cert",
+    "x-forwarded_client_cert",
+    "x-forwarded_client-cert",
+    "x-forwarded-client_cert",
+];
 /// Connections of a zone ingress to one service. Envoy's default is 1,024.
 const INGRESS_CONNECTIONS_MAX: u32 = 1 << 20;
+
+/// Everybody can ask for readiness and metrics. Envoy would keep each connection for an hour, and open as many to kuma-dp.
+pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
+    let is_open = |origin| matches!(origin, Origin::Admin | Origin::Prometheus);
+    for hcm in set.listeners.values_mut().filter(|open| is_open(open.origin)).flat_map(ListenerResource::hcms_mut) {
+        hcm.request_headers_timeout.get_or_insert(seconds(HANDSHAKE_TIMEOUT_S));
+        hcm.common_http_protocol_options
+            .get_or_insert_default()
+            .idle_timeout
+            .get_or_insert(seconds(OPEN_IDLE_TIMEOUT_S));
+    }
+    for resource in set.clusters.values_mut().filter(|cluster| is_open(cluster.origin)) {
+        for Thresholds { max_connections, .. } in thresholds(&mut resource.cluster) {
+            max_connections.get_or_insert(UInt32Value { value: OPEN_CONNECTIONS_MAX });
+        }
+    }
+}
+
+/// Envoy replaces the header that names the caller. Servers in the style of CGI read `_` as `-`, and would take a forged one.
+pub(crate) fn remove_forged_identities(set: &mut ResourceSet) {
+    let sets_identity = |hcm: &&mut HttpConnectionManager| hcm.set_current_client_cert_details.is_some();
+    let hcms = set.listeners.values_mut().flat_map(ListenerResource::hcms_mut);
+    for routes in hcms.filter(sets_identity).filter_map(route_config_mut) {
+        routes.request_headers_to_remove.extend(FORGED_IDENTITY_HEADERS.map(str::to_owned));
+    }
+}
 
 /// Only kuma-dp uses Envoy's sockets in its work directory. They would get the mode that the umask leaves.
 pub(crate) fn keep_sockets_private(set: &mut ResourceSet) {
@@ -60,14 +101,20 @@ pub(crate) fn protect_ingress(set: &mut ResourceSet) {
         matched.application_protocols.push(MESH_ALPN.to_owned());
     }
     for resource in set.clusters.values_mut().filter(|cluster| cluster.origin == Origin::Ingress) {
-        let thresholds = &mut resource.cluster.circuit_breakers.get_or_insert_default().thresholds;
-        thresholds.resize_with(thresholds.len().max(1), Thresholds::default);
-        for Thresholds { max_connections, max_pending_requests, max_requests, .. } in thresholds {
+        for Thresholds { max_connections, max_pending_requests, max_requests, .. } in thresholds(&mut resource.cluster)
+        {
             for most in [max_connections, max_pending_requests, max_requests] {
                 most.get_or_insert(UInt32Value { value: INGRESS_CONNECTIONS_MAX });
             }
         }
     }
+}
+
+/// The limits of a cluster: at least one set.
+fn thresholds(cluster: &mut Cluster) -> &mut [Thresholds] {
+    let thresholds = &mut cluster.circuit_breakers.get_or_insert_default().thresholds;
+    thresholds.resize_with(thresholds.len().max(1), Thresholds::default);
+    thresholds
 }
 
 /// Envoy keeps a counter for each `grpc-status` that a server sends, and never frees it. So odd ones are not counted.

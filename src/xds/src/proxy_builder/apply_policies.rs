@@ -17,6 +17,8 @@ impl ProxyContext<'_> {
         if self.view.settings().hardens_listeners {
             guards::wait_for_handshakes(set);
             guards::protect_ingress(set);
+            guards::limit_open_ports(set);
+            guards::remove_forged_identities(set);
         }
         guards::limit_grpc_statistics(set);
         if self.inputs.metadata.has_unsafe_upgrades() {

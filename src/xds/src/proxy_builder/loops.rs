@@ -13,7 +13,7 @@ use model::kinds::target_ref::BackendRef;
 use super::context::ProxyContext;
 use crate::envoy::canonical_ip;
 use crate::envoy::endpoint::ClusterLoadAssignment;
-use crate::generators::outbound::{self, DestinationPort, Endpoint};
+use crate::generators::outbound::{self, DestinationPort, Endpoint, OutboundListener};
 use crate::policies::destinations::Destinations;
 use crate::view::MeshView;
 
@@ -25,11 +25,28 @@ pub(super) struct WithoutLoops<'a> {
 }
 
 impl ProxyContext<'_> {
+    /// The known addresses of the proxy's machine if an outbound listens at all of them; otherwise none.
+    pub(super) fn addresses_with_outbounds(&self) -> Vec<IpAddr> {
+        if !self.bound_outbounds().any(|listener| is_unspecified(&listener.address)) {
+            return Vec::new();
+        }
+        self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect()
+    }
+
+    /// The listeners of a transparent proxy have no sockets.
+    fn bound_outbounds(&self) -> impl Iterator<Item = &OutboundListener> {
+        self.outbound_traits.bind_to_port.then(|| self.outbounds.list.iter()).into_iter().flatten()
+    }
+
     pub(super) fn without_loops(&self) -> WithoutLoops<'_> {
         let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        // The listeners of a transparent proxy have no sockets.
-        for listener in self.outbounds.list.iter().filter(|_| self.outbound_traits.bind_to_port) {
-            listeners.entry(listener.port).or_default().extend(canonical_ip(&listener.address));
+        let own = self.addresses_with_outbounds();
+        for listener in self.bound_outbounds() {
+            let addresses = listeners.entry(listener.port).or_default();
+            addresses.extend(canonical_ip(&listener.address));
+            if is_unspecified(&listener.address) {
+                addresses.extend(&own);
+            }
         }
         listeners.values_mut().for_each(|addresses| addresses.sort_unstable());
         WithoutLoops { view: self.view, listeners }
@@ -76,4 +93,8 @@ impl Destinations for WithoutLoops<'_> {
         let others = self.endpoints(destination).iter().filter(|endpoint| !self.is_loop(endpoint));
         Arc::new(outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>()))
     }
+}
+
+fn is_unspecified(address: &str) -> bool {
+    canonical_ip(address).is_some_and(|address| address.is_unspecified())
 }

@@ -2,6 +2,7 @@
 
 mod cost;
 mod egress;
+mod guards;
 mod namespaces;
 mod outbounds;
 mod policies;

@@ -46,6 +46,11 @@ impl Application {
         self.port
     }
 
+    /// The first line and the headers of the last request.
+    pub(crate) fn last_request(&self) -> String {
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner).last().cloned().unwrap_or_default()
+    }
+
     /// How many requests began with this method and path.
     pub(crate) fn count(&self, begin: &str) -> usize {
         let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
@@ -66,7 +71,7 @@ async fn serve(
 ) -> std::io::Result<()> {
     let head = read_head(&mut stream).await?;
     let first_line = head.lines().next().unwrap_or_default().to_owned();
-    requests.lock().unwrap_or_else(PoisonError::into_inner).push(first_line.clone());
+    requests.lock().unwrap_or_else(PoisonError::into_inner).push(head.clone());
     if let Some(protocol) = head.lines().find_map(|line| line.strip_prefix("upgrade: ")) {
         let answer = format!("HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: {protocol}\r\n\r\n");
         stream.write_all(answer.as_bytes()).await?;

@@ -27,6 +27,20 @@ async fn headers_of_a_caller_repeat_no_request_and_name_no_statistics() -> Resul
 }
 
 #[tokio::test]
+async fn a_caller_names_no_other_identity_in_any_spelling() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    let header = |spelling: usize| {
+        let [a, b, c] = [1, 2, 4].map(|bit| if spelling & bit == 0 { '-' } else { '_' });
+        format!("X{a}forwarded{b}client{c}cert: URI=spiffe://forged\r\n")
+    };
+    mesh.ask("GET", "/", &((0..8).map(header).collect::<String>() + "own_header: kept\r\n")).await?;
+    let seen = application.last_request();
+    assert!(seen.contains("/workload/client") && seen.contains("own_header") && !seen.contains("forged"), "{seen}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_server_names_few_statistics_of_its_callers() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;

@@ -133,6 +133,8 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
         ("127.0.0.1", "0.0.0.0", true),
         ("0.0.0.0", "127.0.0.9", true),
         ("10.0.0.1", "10.0.0.1", true),
+        ("0.0.0.0", "10.0.0.1", true),
+        ("0.0.0.0", "10.0.0.2", false),
         ("127.0.0.1", "127.0.0.9", false),
     ] {
         let callers = [caller("same", listener, 8080), caller("other", listener, 8081)];
@@ -148,13 +150,4 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
             world.put(&patch);
         }
     }
-}
-
-#[test]
-fn the_socket_for_names_is_private() {
-    let mut world = World::new(&[dataplane("web", "10.0.0.2"), service("api", "api", "241.0.0.1")]);
-    let config = world.config("web").unwrap();
-    let encoded = &config.get(ResourceType::Listener, crate::names::DYNAMIC_CONFIG).unwrap().resource;
-    let listener: crate::envoy::listener::Listener = prost::Message::decode(&encoded.body[..]).unwrap();
-    assert_eq!(crate::json::to_json(&listener).unwrap()["address"]["pipe"]["mode"], 0o600);
 }
