@@ -164,3 +164,10 @@ fn the_address_of_the_global_control_plane_is_complete() {
         assert!(error.contains("expected grpcs://host:port"), "{error}");
     }
 }
+
+#[test]
+fn pods_take_discovery_responses_of_any_size() {
+    let settings = load(None, &|_| None).unwrap().settings;
+    let most = settings.tree.number("bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes");
+    assert_eq!(i32::try_from(most), Ok(i32::MAX), "the most that gRPC takes");
+}

@@ -12,7 +12,8 @@ pub(super) const KEYS: &[Entry] = &[
     text("bootstrapServer.params.xdsHost", "BOOTSTRAP_SERVER_PARAMS_XDS_HOST", ""),
     number("bootstrapServer.params.xdsPort", "BOOTSTRAP_SERVER_PARAMS_XDS_PORT", 0),
     time("bootstrapServer.params.xdsConnectTimeout", "BOOTSTRAP_SERVER_PARAMS_XDS_CONNECT_TIMEOUT", "1s"),
-    number("bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes", "BOOTSTRAP_SERVER_PARAMS_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES", 4194304),
+    // No limit, as for proxies without a reloadable token. With Kuma's 4 MiB, one large service cuts all Pods off.
+    number("bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes", "BOOTSTRAP_SERVER_PARAMS_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES", 2_147_483_647),
     time("xdsServer.dataplaneConfigurationRefreshInterval", "XDS_SERVER_DATAPLANE_CONFIGURATION_REFRESH_INTERVAL", "1s"),
     time("xdsServer.dataplaneStatusFlushInterval", "XDS_SERVER_DATAPLANE_STATUS_FLUSH_INTERVAL", "10s"),
     number("xdsServer.policyMatchingCacheSize", "XDS_SERVER_POLICY_MATCHING_CACHE_SIZE", 10000),
