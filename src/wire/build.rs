@@ -20,6 +20,7 @@ fn kds() -> Result<(), Box<dyn Error>> {
     let mut compiler = Compiler::new(["proto"])?;
     compiler.include_imports(true).open_file("kds.proto")?;
     tonic_prost_build::configure()
+        .codec_path("crate::bounded::BoundedCodec")
         .compile_well_known_types(true)
         .extern_path(".google.protobuf", "::envoy_types::pb::google::protobuf")
         .btree_map(".kuma")

@@ -151,7 +151,7 @@ fn check_texts(value: &Value, path: &str, faults: &mut Violations) {
         Value::Object(fields) => {
             fields.keys().for_each(|name| check(name));
             for (name, field) in fields {
-                check_texts(field, &format!("{path}.{name}"), faults);
+                check_texts(field, &format!("{path}.{name:.100}"), faults);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}

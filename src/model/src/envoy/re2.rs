@@ -30,12 +30,18 @@ pub enum Re2Error {
     /// Compiled, it needs more memory than RE2 takes.
     #[error("it is too large")]
     TooLarge,
+    /// Its text is too long.
+    #[error("it is longer than {LEN_MAX} bytes")]
+    TooLong,
 }
 
 /// Greatest number of repetitions, also of nested ones taken together.
 const REPEAT_MAX: u32 = 1000;
 /// Instructions that fit into the 8 MiB that RE2 takes for an expression.
 const SIZE_MAX: u64 = 690_000;
+
+/// Maximum length of an expression, in bytes. RE2 itself needs quadratic time for some.
+const LEN_MAX: usize = 16 << 10;
 
 /// What can be repeated.
 #[derive(Clone, Copy, Debug, Default)]
@@ -80,6 +86,9 @@ impl Group {
 /// # Errors
 /// Why it does not.
 pub fn check(expression: &str) -> Result<(), Re2Error> {
+    if expression.len() > LEN_MAX {
+        return Err(Re2Error::TooLong);
+    }
     instructions(expression)?;
     if !expression.is_ascii() {
         instructions(&expression.bytes().map(char::from).collect::<String>())?;

@@ -57,7 +57,7 @@ fn posix(rest: &mut Cursor<'_>) -> Result<Option<u64>, Re2Error> {
     if !ahead.skip_text("[:") {
         return Ok(None);
     }
-    let Some((name, _)) = ahead.text().split_once(":]") else { return Ok(None) };
+    let Some(name) = ahead.before_posix_end() else { return Ok(None) };
     if !POSIX.contains(&name.strip_prefix('^').unwrap_or(name)) {
         return Err(syntax("invalid character class range", &rest.text()[..name.len() + 4]));
     }

@@ -4,11 +4,19 @@
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cursor<'a> {
     rest: &'a str,
+    /// How many bytes are left at the last `:]` of the expression.
+    last_posix_end: Option<usize>,
 }
 
 impl<'a> Cursor<'a> {
     pub(super) fn new(rest: &'a str) -> Self {
-        Self { rest }
+        Self { rest, last_posix_end: rest.rfind(":]").map(|at| rest.len() - at) }
+    }
+
+    /// What stands before the next `:]`. Without one nothing is searched, or each `[:` would read all the rest.
+    pub(super) fn before_posix_end(self) -> Option<&'a str> {
+        self.last_posix_end.filter(|left| *left <= self.rest.len())?;
+        Some(self.rest.split_once(":]")?.0)
     }
 
     /// All that is left.

@@ -65,3 +65,11 @@ fn what_re2_refuses_is_refused_in_its_words() {
         assert_eq!(check(expression).map_err(|error| error.to_string()), Err(expected.to_owned()), "{expression}");
     }
 }
+
+#[test]
+fn a_long_class_is_read_in_one_pass() {
+    let class = format!("[[:alpha:]{}]", "[:a".repeat(300_000));
+    assert_eq!(super::instructions(&class), Err(super::Re2Error::TooLarge));
+    assert_eq!(check(&class), Err(super::Re2Error::TooLong));
+    assert_eq!(check("[[:alpha:][:a[:a]"), Ok(()));
+}
