@@ -265,6 +265,7 @@ impl Planner<'_> {
     }
 }
 
-fn is_managed(resource: &Resource) -> bool {
+/// Whether it has the label of the controllers for Services and Workloads.
+pub(crate) fn is_managed(resource: &Resource) -> bool {
     resource.label(MANAGED_BY) == Some("k8s-controller")
 }

@@ -10,13 +10,13 @@ use kubernetes_api::{Backoff, Collection, KubernetesApi, Sight, Watcher};
 use kubernetes_store::KubernetesStore;
 use model::labels::{SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
-use model::{Change as StoredChange, Resource};
+use model::{Change as StoredChange, Kind, Resource};
 use store::{Event, KindFilter, Store};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
-use crate::plan::Planner;
+use crate::plan::{Planner, is_managed};
 use crate::sidecars::Sidecars;
 use crate::task::{Outcome, Task, TaskContext};
 use crate::view::ClusterView;
@@ -70,6 +70,9 @@ pub async fn run(
     );
 }
 
+/// The kinds that are made of Pods and Services.
+const GENERATED: [Kind; 4] = [DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD];
+
 struct Runner<'a> {
     context: TaskContext,
     store: &'a KubernetesStore,
@@ -90,7 +93,7 @@ impl Runner<'_> {
         let (sender, mut news) = mpsc::channel(NEWS_MAX);
         let watches = watches(self.context.api.clone(), sender);
         tokio::pin!(watches);
-        let kinds = vec![MESH, DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD];
+        let kinds = GENERATED.into_iter().chain([MESH]).collect();
         let mut stored = self.store.watch(None, KindFilter::Only(kinds));
         let mut tasks = FuturesUnordered::new();
         // Nothing is decided before everything is known: what is not there yet would be deleted.
@@ -176,7 +179,13 @@ impl Runner<'_> {
 
     fn take_stored(&mut self, event: &Event) {
         match event {
-            Event::Snapshot(_) => self.view.everything(&mut self.work),
+            Event::Snapshot(state) => {
+                self.view.everything(&mut self.work);
+                // Their Services may have been deleted while nobody led, and Kubernetes keeps them if it is asked to.
+                // Dataplanes stay: without an owner they cannot be told from those that somebody wrote.
+                let stored = GENERATED.into_iter().flat_map(|kind| state.of_kind(kind));
+                self.work.extend(stored.filter(|stored| is_managed(stored)).filter_map(|stored| source_of(stored)));
+            }
             Event::Batch(batch) => batch.changes.iter().for_each(|change| self.take_change(change)),
         }
     }
@@ -190,7 +199,7 @@ impl Runner<'_> {
             }
             return;
         }
-        let Some((name, namespace)) = change.key.name.rsplit_once('.') else { return };
+        let Some((_, namespace)) = change.key.name.rsplit_once('.') else { return };
         let workload = |name: &str| Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() };
         if change.key.kind == DATAPLANE {
             let name_of = |resource: &Resource| resource.label(WORKLOAD_LABEL).map(str::to_owned);
@@ -200,13 +209,18 @@ impl Runner<'_> {
             }
         }
         // Somebody deleted what may still be needed.
-        let Some(gone) = before.filter(|_| after.is_none()) else { return };
-        self.work.insert(match change.key.kind {
-            kind if kind == DATAPLANE => Work::pod(namespace, name),
-            kind if kind == WORKLOAD => workload(name),
-            _ => Work::service(namespace, gone.label(SERVICE_NAME).unwrap_or(name)),
-        });
+        self.work.extend(before.filter(|_| after.is_none()).and_then(source_of));
     }
+}
+
+/// The work that creates or deletes a resource.
+fn source_of(resource: &Resource) -> Option<Work> {
+    let (name, namespace) = resource.key.name.rsplit_once('.')?;
+    Some(match resource.key.kind {
+        kind if kind == DATAPLANE => Work::pod(namespace, name),
+        kind if kind == WORKLOAD => Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() },
+        _ => Work::service(namespace, resource.label(SERVICE_NAME).unwrap_or(name)),
+    })
 }
 
 /// Waits for a time; for ever without one.

@@ -52,6 +52,29 @@ async fn pods_and_services_become_resources_and_take_them_along() {
 }
 
 #[tokio::test]
+async fn what_was_left_behind_while_nobody_led_is_deleted() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let of_service = json!({"kuma.io/managed-by": "k8s-controller", "k8s.kuma.io/service-name": "gone"});
+    let dataplane = json!({"networking": {"address": "10.0.0.1"}});
+    for (kind, name, labels, spec) in [
+        ("Dataplane", "by-hand", json!({}), dataplane),
+        ("MeshService", "by-hand", json!({}), json!({"ports": [{"port": 80}]})),
+        ("MeshService", "gone", of_service, json!({"ports": [{"port": 80}]})),
+    ] {
+        let metadata = json!({"name": name, "labels": labels});
+        let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec});
+        request(&cluster, Method::POST, &format!("{KUMA}/{}s", kind.to_lowercase()), object).await;
+    }
+    let (store, _) = start(&cluster).await;
+    until(&cluster, &format!("{KUMA}/meshservices/gone"), "/metadata", Value::Null).await;
+    for kind in ["dataplanes", "meshservices"] {
+        until(&cluster, &format!("{KUMA}/{kind}/by-hand"), "/metadata/name", json!("by-hand")).await;
+    }
+    store.close().await;
+}
+
+#[tokio::test]
 async fn the_sidecar_of_a_finished_job_is_asked_to_end_until_it_answers() {
     let Some(cluster) = cluster().await else { return };
     create_mesh(&cluster).await;
