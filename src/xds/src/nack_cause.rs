@@ -10,6 +10,7 @@ use model::{Change, Document, Key, Resource};
 use policy::Policy;
 
 use crate::excluded_policies::may_be_left_out;
+use crate::names::TRUST_BUNDLE;
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
 use crate::view::MeshView;
@@ -29,6 +30,10 @@ pub struct RejectedName<'a> {
 /// Two equal policies hide each other from a search that removes one at a time. Thus the owner of a service could have the
 /// operator's policies blamed. So all policies of a producer who affects the resource count, unless one is the clear cause.
 pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, changed: Option<&[Key]>) -> Vec<Key> {
+    if (refused.ty, refused.name) == (ResourceType::Secret, TRUST_BUNDLE) {
+        // Envoy does not say which one it cannot read. Leaving out one trust domain after the other shows it.
+        return view.trusts().filter(|trust| may_be_left_out(trust)).map(|trust| trust.key.clone()).collect();
+    }
     let mut found = match changed {
         Some(changed) => among(view, inputs, refused, changed),
         None => latest(view, inputs, refused).into_iter().collect(),
@@ -95,17 +100,14 @@ fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, chang
     found
 }
 
-/// The cause when the changes are unknown: of the policies or MeshTrusts that affect the rejected resource one that
-/// today's validation would refuse, or else the most recently written one. Older ones affected resources
-/// that the proxy accepted.
+/// The cause when the changes are unknown: of the policies that affect the rejected resource one that today's
+/// validation would refuse, or else the most recently written one. Older policies affected resources that the
+/// proxy accepted.
 fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
-    let mut suspects: Vec<_> = match refused.ty {
-        ResourceType::Secret => view.trusts().filter(|trust| may_be_left_out(trust)).cloned().collect(),
-        _ => in_force(view, inputs).iter().map(|policy| Arc::clone(&policy.resource)).collect(),
-    };
-    suspects.sort_by_key(|suspect| (is_valid(suspect), Reverse(suspect.meta.version)));
+    let mut in_force = in_force(view, inputs);
+    in_force.sort_by_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
     let with = version(view, inputs, refused);
-    let mut tried = suspects.iter().take(TRIED_LEN_MAX).map(|suspect| &suspect.key);
+    let mut tried = in_force.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
     tried.find(|key| differs(view, inputs, refused, with, from_ref(key))).cloned()
 }
 

@@ -1,9 +1,11 @@
 //! Finds the smallest set of policies to leave out, so that no rejected resource is sent again.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::Key;
+use model::kinds::mesh_trust::MeshTrust;
+use model::{Key, registry};
 
 use super::{BlamedRejection, may_be_left_out};
 use crate::nack_cause::by_producer;
@@ -13,6 +15,9 @@ use crate::{ProxyCache, ProxyInputs, generate};
 
 /// Maximum number of rounds in which policies are added to the set.
 const STEPS_MAX: usize = 8;
+
+/// So many trust domains are left out in turn. The proxy has to reject each try, and remembers few rejections.
+const TRUST_DOMAINS_MAX: usize = 32;
 
 /// A resource of the proxy.
 type Name<'a> = (ResourceType, &'a str);
@@ -32,7 +37,7 @@ pub(super) fn excluded(
         // A resource that is rejected without these policies as well has another cause.
         let still: Vec<_> = search.refused_in(&config).map(|r| (r.rejection.ty, &*r.rejection.name)).collect();
         if still.is_empty() {
-            return search.fewest(excluded);
+            return search.fewest(search.one_trust_domain(excluded));
         }
         search.hopeless.extend(still);
     }
@@ -77,17 +82,41 @@ impl<'a> Search<'a> {
         (excluded, config)
     }
 
+    /// Puts back the MeshTrusts of all trust domains but one, if there is one without which the proxy has not rejected them
+    /// yet. The domain that changed last is tried first.
+    fn one_trust_domain(&self, excluded: BTreeSet<Key>) -> BTreeSet<Key> {
+        let (mut policies, mut domains) = (BTreeSet::new(), BTreeMap::<_, (u64, BTreeSet<Key>)>::new());
+        for resource in excluded.iter().filter_map(|key| self.view.resource(key)) {
+            let Some(trust) = resource.spec::<MeshTrust>() else {
+                policies.insert(resource.key.clone());
+                continue;
+            };
+            let (newest, keys) = domains.entry(&trust.trust_domain).or_default();
+            *newest = resource.meta.version.max(*newest);
+            keys.insert(resource.key.clone());
+        }
+        let mut domains: Vec<_> = domains.into_values().collect();
+        domains.sort_by_key(|(newest, _)| Reverse(*newest));
+        let mut tries = domains.iter().take(TRUST_DOMAINS_MAX).map(|(_, trusts)| &policies | trusts);
+        tries.find(|fewer| self.is_enough(fewer)).unwrap_or(excluded)
+    }
+
+    /// Whether the configuration without these resources has nothing that was rejected.
+    fn is_enough(&self, excluded: &BTreeSet<Key>) -> bool {
+        self.without(excluded).is_some_and(|config| self.refused_in(&config).next().is_none())
+    }
+
     /// Puts policies back whose absence is not necessary. Those of one producer come back together, and last: one by one,
     /// each could make the proxy reject another version.
     fn fewest(&self, mut fewest: BTreeSet<Key>) -> BTreeSet<Key> {
         let mut groups: BTreeMap<_, BTreeSet<Key>> = BTreeMap::new();
-        for (index, key) in fewest.iter().enumerate() {
+        for (index, key) in fewest.iter().filter(|key| key.kind != registry::MESH_TRUST).enumerate() {
             let producer = self.producers.get(key);
             groups.entry((producer.is_some(), *producer.unwrap_or(&index))).or_default().insert(key.clone());
         }
         for group in groups.values().filter(|_| groups.len() > 1) {
             let fewer = &fewest - group;
-            if self.without(&fewer).is_some_and(|config| self.refused_in(&config).next().is_none()) {
+            if self.is_enough(&fewer) {
                 fewest = fewer;
             }
         }

@@ -188,17 +188,31 @@ fn policies_of_a_producer_that_are_not_the_cause_stay_or_come_back() {
 
 #[test]
 fn a_trust_that_envoy_refuses_does_not_take_the_others_with_it() {
-    let (mut own, mut foreign) = (trust("own"), trust("foreign"));
+    let of_domain = |domain: &str, n: usize| {
+        let mut trust = trust(&format!("{domain}{n}"));
+        (trust["name"], trust["spec"]["trustDomain"]) = (json!(format!("{domain}-{n}")), json!(domain));
+        trust
+    };
+    let mut own = trust("own");
     own["status"] = json!({"origin": {"kri": "kri_mid_m___identity_"}});
-    foreign["name"] = json!("foreign");
-    let (world, inputs) = world(&[identity(), own, foreign]);
-    let mut exclusions = ExcludedPolicies::default();
+    let mut documents = vec![identity(), own];
+    documents.extend((0..12).map(|n| of_domain(&format!("a{n}"), 0)).chain((0..40).map(|n| of_domain("broken", n))));
+    documents.push(of_domain("corrupt", 0));
     let (ty, name) = (ResourceType::Secret, crate::names::TRUST_BUNDLE);
-    let whole = made(&mut exclusions, &world, &inputs);
-    let rejection =
-        Rejection { ty, name: name.into(), version: whole.get(ty, name).unwrap().version, ..refusal(&whole) };
-    let causes = nack_cause::causes(&world.view, &inputs, RejectedName { ty, name }, None);
-    assert!(exclusions.refused(&rejection, &causes.into()));
-    assert!(made(&mut exclusions, &world, &inputs).get(ty, name).is_some());
-    assert_eq!(excluded(&exclusions), ["foreign"]);
+    for (bad, left_out) in [(&["broken"][..], 40), (&["corrupt"], 1), (&["broken", "corrupt"], 53)] {
+        let (world, inputs) = world(&documents);
+        let mut exclusions = ExcludedPolicies::default();
+        // Envoy rejects the secret as long as it has a bad domain.
+        let is_accepted = (0..20).any(|_| {
+            let config = made(&mut exclusions, &world, &inputs);
+            let secret = config.get(ty, name).expect("the own trust stays");
+            if !bad.iter().any(|domain| String::from_utf8_lossy(&secret.resource.body).contains(domain)) {
+                return true;
+            }
+            let rejection = Rejection { ty, name: name.into(), version: secret.version, ..refusal(&config) };
+            let view = world.view.without(exclusions.excluded());
+            !exclusions.refused(&rejection, &nack_cause::causes(&view, &inputs, RejectedName { ty, name }, None).into())
+        });
+        assert_eq!((is_accepted, exclusions.excluded().len()), (true, left_out), "{bad:?}");
+    }
 }
