@@ -13,7 +13,7 @@ use crate::set::PolicySet;
 
 /// What the policies of one kind and one namespace may add to all inbounds of a proxy, in bytes.
 pub(crate) const LEN_MAX: usize = 4 << 20;
-/// The bytes of a rule in Envoy without its content.
+/// The bytes of a rule, a fault or a logger in Envoy without its content.
 const RULE_LEN: usize = 512;
 
 /// Stands for the rules of a policy that would exceed [`LEN_MAX`].
@@ -28,12 +28,15 @@ static TOO_LARGE: LazyLock<RuleItem> = LazyLock::new(|| {
 }
 });
 
-/// What these rules need in Envoy for one inbound, in bytes. A configuration is copied for each of its matches.
+/// What these rules need in Envoy for one inbound, in bytes. A configuration is copied for each of its matches, and a match for
+/// each fault or logger.
 pub(crate) fn expanded_len(rules: &[RuleItem]) -> usize {
     let of_rule = |rule: &RuleItem| {
         let matches = serde_json::to_vec(&rule.matches).map_or(0, |text| text.len());
-        let copy = size::expanded_len(&rule.conf).saturating_add(RULE_LEN);
-        copy.saturating_mul(rule.matches.len().max(1)).saturating_add(matches)
+        let copies = rule.matches.len().max(1);
+        let filters = ["http", "backends"].into_iter().filter_map(|list| rule.conf[list].as_array()).map(Vec::len);
+        let of_filters = (copies * RULE_LEN + matches).saturating_mul(filters.sum::<usize>().max(1));
+        size::expanded_len(&rule.conf).saturating_mul(copies).saturating_add(of_filters)
     };
     rules.iter().map(of_rule).fold(0, usize::saturating_add)
 }

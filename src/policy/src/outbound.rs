@@ -115,6 +115,8 @@ enum Resolved {
     Mesh,
     /// These destinations, or of each the port with this section name.
     Destinations(Vec<Arc<PolicyTarget>>, Arc<str>),
+    /// Nothing, because its author has too many.
+    LeftOut(Key, TooLarge),
 }
 
 /// All `to` items of a policy set with their destinations, lowest precedence first. Computed once for all
@@ -124,12 +126,20 @@ pub(crate) struct ResolvedSet(Vec<(ToEntry, Resolved)>);
 
 impl ResolvedSet {
     pub(crate) fn new(set: &PolicySet, destinations: &PolicyTargets) -> Self {
-        let entries = set.to_entries().iter().filter_map(|entry| {
+        let mut unnamed = authors::UnnamedItems::default();
+        // Those with the highest precedence stay.
+        let entries = set.to_entries().iter().rev().filter_map(|entry| {
             let policy = set.policies().get(entry.policy as usize)?;
             let target = &policy.spec.to.get(entry.item as usize)?.target_ref;
-            Some((*entry, resolve(policy, target, destinations)))
+            let resolved = match unnamed.add(policy, target) {
+                Ok(()) => resolve(policy, target, destinations),
+                Err(why) => Resolved::LeftOut(policy.resource.key.clone(), why),
+            };
+            Some((*entry, resolved))
         });
-        Self(entries.collect())
+        let mut entries: Vec<_> = entries.collect();
+        entries.reverse();
+        Self(entries)
     }
 
     /// The rules from the policies that select a dataplane.
@@ -141,7 +151,7 @@ impl ResolvedSet {
             }
             named.add(*entry, resolved);
         }
-        let mut made = ResourceRules::default();
+        let mut made = ResourceRules { left_out: std::mem::take(&mut named.left_out), ..ResourceRules::default() };
         let items = |entries: &mut dyn Iterator<Item = (Rank, ToEntry)>| -> Vec<_> {
             let item = |(rank, entry): (Rank, ToEntry)| {
                 let policy = Arc::clone(set.policies().get(entry.policy as usize)?);
@@ -185,6 +195,7 @@ type Rank = usize;
 struct Named<'a> {
     count: Rank,
     mesh: Vec<(Rank, ToEntry)>,
+    left_out: BTreeMap<Key, TooLarge>,
     destinations: BTreeMap<&'a Kri, (&'a Arc<PolicyTarget>, Vec<SectionEntry>)>,
 }
 
@@ -197,6 +208,7 @@ impl<'a> Named<'a> {
         self.count += 1;
         match resolved {
             Resolved::Mesh => self.mesh.push((rank, entry)),
+            Resolved::LeftOut(key, why) => drop(self.left_out.insert(key.clone(), *why)),
             Resolved::Destinations(found, section) => {
                 for destination in found {
                     let (_, entries) = self.destinations.entry(&destination.kri).or_insert((destination, Vec::new()));

@@ -110,8 +110,9 @@ impl Policy {
         let role = PolicyRole::of(resource);
         let is_limited = role != PolicyRole::System || resource.label(HTTP_ROUTE_OWNER).is_some();
         let limited = spec.to.iter().filter(|_| is_limited);
+        let footprint = if role == PolicyRole::Producer { Footprint::for_others } else { Footprint::of };
         Self {
-            footprints: limited.map(|item| Footprint::of(resource.key.kind, &item.conf)).collect(),
+            footprints: limited.map(|item| footprint(resource.key.kind, &item.conf)).collect(),
             inbound_len: if is_limited { inbound::expanded_len(&spec.rules) } else { 0 },
             spec,
             kri: Kri::of(resource),

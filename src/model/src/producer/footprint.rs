@@ -14,6 +14,10 @@ const ROUTES_MAX: usize = 1024;
 const BYTES_MAX: usize = 1 << 20;
 /// For one configuration that is copied into each route.
 const BYTES_IN_ROUTE_MAX: usize = 4096;
+/// What an item counts at least: it is kept for each port even if it is empty.
+const ITEM_BYTES_MIN: usize = 64;
+/// Hash tables of load balancers for one service. Each can take a megabyte in every client.
+const TABLES_MAX: usize = 32;
 /// A port with redirects to `https` needs a Lua VM in each thread of Envoy. It counts as so many routes.
 const SCRIPT_ROUTES: usize = 64;
 
@@ -23,6 +27,7 @@ pub struct Footprint {
     routes: usize,
     bytes: usize,
     bytes_in_route: usize,
+    tables: usize,
 }
 
 /// The limit that was reached.
@@ -40,13 +45,19 @@ pub enum TooLarge {
     /// That for what is copied into each route.
     #[error("it is copied into each route, so it must not be larger than {BYTES_IN_ROUTE_MAX} bytes: {COUNTED}")]
     InRoute,
+    /// That for hash tables.
+    #[error("the owner of a service may set RingHash, Maglev or affinity tags for {TABLES_MAX} of its ports")]
+    Tables,
+    /// That for items that name no service.
+    #[error("a namespace may have {0} items of one kind that name no service")]
+    Unnamed(usize),
 }
 
 impl Footprint {
     /// That of an item for one port. `conf` is its `default`, or an object with its `rules`.
     pub fn of(kind: Kind, conf: &Value) -> Self {
         let count = |list: &Value| list.as_array().map_or(1, |items| items.len().max(1));
-        let (mut routes, mut bytes) = (0, expanded_len(conf));
+        let (mut routes, mut bytes) = (0, expanded_len(conf).max(ITEM_BYTES_MIN));
         for rule in list(&conf["rules"]) {
             // Sticky sessions need a copy of the route for each backend.
             let (matches, backends) = (count(&rule["matches"]), count(&rule["default"]["backendRefs"]));
@@ -59,7 +70,21 @@ impl Footprint {
             routes += SCRIPT_ROUTES;
         }
         let is_in_routes = [MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY].contains(&kind);
-        Self { routes, bytes, bytes_in_route: if is_in_routes { bytes } else { 0 } }
+        Self { routes, bytes, bytes_in_route: if is_in_routes { bytes } else { 0 }, tables: 0 }
+    }
+
+    /// The same for an item that applies to the proxies of others.
+    pub fn for_others(kind: Kind, conf: &Value) -> Self {
+        let balancer = &conf["loadBalancer"];
+        let makes_table = ["RingHash", "Maglev"].iter().any(|hashing| balancer["type"] == *hashing);
+        let sizes = [&balancer["ringHash"], &balancer["maglev"], &conf["localityAwareness"]["localZone"]];
+        Self { tables: usize::from(makes_table || sizes.iter().any(|size| !size.is_null())), ..Self::of(kind, conf) }
+    }
+
+    /// The same with so many times the bytes.
+    #[must_use]
+    pub fn with_copies(self, copies: usize) -> Self {
+        Self { bytes: self.bytes.saturating_mul(copies), ..self }
     }
 
     /// Adds an item for so many ports.
@@ -69,14 +94,17 @@ impl Footprint {
     pub fn add(&mut self, item: Self, ports: usize) -> Result<(), TooLarge> {
         let routes = self.routes.saturating_add(item.routes.saturating_mul(ports));
         let bytes = self.bytes.saturating_add(item.bytes.saturating_mul(ports));
+        let tables = self.tables + item.tables * ports;
         if routes > ROUTES_MAX {
             Err(TooLarge::Routes)
         } else if bytes > BYTES_MAX {
             Err(TooLarge::Bytes)
         } else if item.bytes_in_route > BYTES_IN_ROUTE_MAX {
             Err(TooLarge::InRoute)
+        } else if tables > TABLES_MAX {
+            Err(TooLarge::Tables)
         } else {
-            (self.routes, self.bytes) = (routes, bytes);
+            (self.routes, self.bytes, self.tables) = (routes, bytes, tables);
             Ok(())
         }
     }

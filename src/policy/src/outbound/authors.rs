@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use model::kinds::target_ref::TargetRef;
 use model::labels::{DISPLAY_NAME, NAMESPACE};
 use model::producer::{Footprint, TooLarge};
 use model::{Key, registry};
@@ -15,6 +16,27 @@ use crate::policy::{Policy, PolicyOrigin};
 
 /// An item that names no service is copied for an unknown number of ports. It counts for at least so many.
 const UNKNOWN_PORTS: usize = 16;
+/// Its bytes count so many times more, so that they stay near what each port of the mesh costs a proxy anyway.
+const UNKNOWN_SERVICES: usize = 4;
+/// How many such items an author may have. All destinations are searched for each.
+const UNNAMED_MAX: usize = 64;
+
+/// Counts the items of each author that name no service.
+#[derive(Default)]
+pub(super) struct UnnamedItems<'a>(BTreeMap<(&'a str, &'a str), usize>);
+
+impl<'a> UnnamedItems<'a> {
+    /// Counts an item.
+    ///
+    /// # Errors
+    /// If it is one too many.
+    pub(super) fn add(&mut self, policy: &'a Policy, target: &TargetRef) -> Result<(), TooLarge> {
+        let Some(author) = policy.author().filter(|_| target.label(DISPLAY_NAME).is_none()) else { return Ok(()) };
+        let count = self.0.entry(author).or_default();
+        *count += 1;
+        if *count > UNNAMED_MAX { Err(TooLarge::Unnamed(UNNAMED_MAX)) } else { Ok(()) }
+    }
+}
 
 /// Removes the items with which their author exceeds his limits for a destination with so many ports. Those with the
 /// highest precedence stay.
@@ -26,8 +48,8 @@ pub(super) fn limit(items: &mut Vec<(Rank, RuleOrigin)>, ports: usize, left_out:
             let target = &policy.spec.to[*rule_index].target_ref;
             let is_named = ports > 0 && target.label(DISPLAY_NAME).is_some();
             let ports = if target.section().is_some() { 1 } else { ports };
-            let ports = if is_named { ports } else { ports.max(UNKNOWN_PORTS) };
-            used.entry(policy.author()).or_default().add(*footprint, ports)
+            let (copies, ports) = if is_named { (1, ports) } else { (UNKNOWN_SERVICES, ports.max(UNKNOWN_PORTS)) };
+            used.entry(policy.author()).or_default().add(footprint.with_copies(copies), ports)
         });
         left_out.extend(added.err().map(|why| (policy.resource.key.clone(), why)));
         fits.push(added.is_ok());

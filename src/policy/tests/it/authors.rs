@@ -95,3 +95,24 @@ fn a_port_has_one_spelling() {
         assert_eq!(rules(&[route], &[service("api", &["ns=shop"])], &web(&[])).to.iter().count(), count, "{section}");
     }
 }
+
+#[test]
+fn a_namespace_has_few_and_small_items_that_name_no_service() {
+    let left_out = |author, items: usize, len: usize| {
+        let format = json!({"type": "Plain", "plain": "a".repeat(len)});
+        let conf = json!({"backends": [{"type": "File", "file": {"path": "/a", "format": format}}]});
+        let to = vec![json!({"targetRef": {"kind": "Mesh"}, "default": conf}); items];
+        !merged(&[resource(MESH_ACCESS_LOG, "all", author, json!({"to": to}))]).1.is_empty()
+    };
+    assert_eq!([left_out(CONSUMER, 64, 1), left_out(CONSUMER, 65, 1), left_out(OPERATOR, 65, 1)], [false, true, false]);
+    assert_eq!([left_out(CONSUMER, 1, 16_000), left_out(CONSUMER, 1, 17_000)], [false, true]);
+}
+
+#[test]
+fn a_producer_gives_its_clients_few_hash_tables() {
+    let item = json!({"default": {"loadBalancer": {"type": "Maglev"}}});
+    for (author, policies, left_out) in [(PRODUCER, 16, 0), (PRODUCER, 17, 1), (CONSUMER, 17, 0)] {
+        let of = |n: usize| policy(MESH_LOAD_BALANCING_STRATEGY, &n.to_string(), author, item.clone());
+        assert_eq!(merged(&(0..policies).map(of).collect::<Vec<_>>()).1.len(), left_out, "for two ports each");
+    }
+}

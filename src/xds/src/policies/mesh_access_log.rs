@@ -11,6 +11,7 @@ use model::kinds::matches::Match;
 use model::kinds::mesh_access_log::AccessLogConf;
 use model::registry;
 use policy::InboundRules;
+use prost::Message;
 
 use super::{Edit, Part, PolicyFaults, PolicyPlugin, ProxyTraits, Reads};
 use crate::envoy::accesslog::AccessLog;
@@ -32,6 +33,9 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 };
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
+
+/// Maximum size of the loggers of a passthrough, in bytes. Each of its filter chains gets a copy.
+const PASSTHROUGH_LEN_MAX: usize = 16 << 20;
 
 fn edit(edit: &mut Edit<'_>) {
     let mut clusters = inbounds(edit);
@@ -133,7 +137,8 @@ fn outbounds(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
 fn passthrough(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
     let proxy = edit.proxy;
     let mesh = model::Kri::mesh(proxy.mesh);
-    let Some(conf) = edit.faults.to::<AccessLogConf>(edit.rules.to.get(&mesh)) else { return Vec::new() };
+    let rule = edit.rules.to.get(&mesh);
+    let Some(conf) = edit.faults.to::<AccessLogConf>(rule) else { return Vec::new() };
     let source = proxy.workload().unwrap_or(UNKNOWN);
     let mut clusters = Vec::new();
     let outbound = [names::passthrough_outbound(4), names::passthrough_outbound(6)];
@@ -145,6 +150,14 @@ fn passthrough(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
         };
         let operators = Operators::new(proxy, Direction::Outbound, source, &destination, false);
         let made = Loggers::of(&conf, &operators, proxy);
+        if made.loggers.iter().map(Message::encoded_len).sum::<usize>() * listener.chains.len() > PASSTHROUGH_LEN_MAX {
+            let message = format!(
+                "calls outside of the mesh are not logged: the backends for all matches of the MeshPassthrough would have \
+                 more than {PASSTHROUGH_LEN_MAX} bytes"
+            );
+            edit.faults.blame(rule.and_then(|rule| rule.origin.last()).map(|item| &item.policy), &message);
+            continue;
+        }
         listener.chains.iter_mut().for_each(|chain| log_chain(chain, &made.loggers));
         clusters.extend(made.clusters);
     }

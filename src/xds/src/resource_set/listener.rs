@@ -206,7 +206,7 @@ pub fn add_http_filter_first(hcm: &mut HttpConnectionManager, name: &str, config
 /// Adds an HTTP filter after all others, but before the router, which must be last.
 pub fn add_http_filter_last(hcm: &mut HttpConnectionManager, name: &str, config: Any) {
     let filters = &mut hcm.http_filters;
-    let end = filters.iter().position(|filter| filter.name == "envoy.filters.http.router").unwrap_or(filters.len());
+    let end = filters.iter().rposition(|filter| filter.name == "envoy.filters.http.router").unwrap_or(filters.len());
     filters.insert(end, http_filter_of(name, config));
 }
 

@@ -140,3 +140,15 @@ fn a_session_stays_with_one_of_several_backends() {
     assert_eq!(chosen_by(json!({"hashPolicies": [{"type": "Header", "header": {"name": "x-user"}}]})), true);
     assert_eq!(chosen_by(json!({"loadBalancer": {"type": "Random"}})), Value::Null);
 }
+
+#[test]
+fn weights_of_affinity_make_no_large_ring() {
+    let affinity = json!({"localZone": {"affinityTags": [{"key": "app", "weight": 10_000}]}});
+    for (ring, most) in
+        [(json!({}), "16384"), (json!({"minRingSize": 20_000}), "20000"), (json!({"maxRingSize": 99_999}), "99999")]
+    {
+        let set =
+            for_api(json!({"loadBalancer": {"type": "RingHash", "ringHash": ring}, "localityAwareness": affinity}));
+        assert_eq!(cluster(&set, &kri_of("api"))["ringHashLbConfig"]["maximumRingSize"], most);
+    }
+}

@@ -91,11 +91,13 @@ fn rules_of_a_namespace_do_not_multiply_by_matches_and_inbounds() {
         ("MeshAccessLog", json!({"matches": clients(100), "default": log}), 1, true),
         ("MeshAccessLog", json!({"matches": clients(500), "default": log}), 1, false),
         ("MeshAccessLog", json!({"matches": clients(100), "default": log}), 5, false),
+        ("MeshFaultInjection", json!({"matches": clients(100), "default": {"http": vec![json!({}); 100]}}), 1, false),
         ("MeshTrafficPermission", json!({"default": {"allow": clients(2000)}}), 2, true),
         ("MeshTrafficPermission", json!({"default": {"allow": clients(2000)}}), 50, false),
     ] {
         let mut web = dataplane("web", "10.0.0.1");
-        web["spec"]["networking"]["inbound"] = (1..=inbounds).map(|port| json!({"port": port})).collect();
+        web["spec"]["networking"]["inbound"] =
+            (1..=inbounds).map(|port| json!({"port": port, "protocol": "http"})).collect();
         let labels = json!({"kuma.io/policy-role": "workload-owner", model::labels::NAMESPACE: "own"});
         web["labels"][model::labels::NAMESPACE] = json!("own");
         web["labels"]["k8s.kuma.io/service-account"] = json!("web");
@@ -105,5 +107,21 @@ fn rules_of_a_namespace_do_not_multiply_by_matches_and_inbounds() {
         let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
         let is_reported = config.faults.iter().any(|fault| fault.message.starts_with("spec.rules is not applied"));
         assert_eq!((text.contains("client-1"), is_reported), (is_applied, !is_applied), "{kind} {inbounds}");
+    }
+}
+
+#[test]
+fn loggers_do_not_multiply_by_the_matches_of_a_passthrough() {
+    let domain = |n| json!({"type": "Domain", "value": format!("a{n}.test"), "protocol": "tls"});
+    let file = json!({"type": "File", "file": {"path": format!("/{}", "a".repeat(100_000))}});
+    let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"backends": [file]}}]);
+    for (domains, is_logged) in [(10, true), (200, false)] {
+        let matches: Vec<_> = (0..domains).map(domain).collect();
+        let passthrough =
+            json!({"type": "MeshPassthrough", "name": "p", "spec": {"default": {"appendMatch": matches}}});
+        let log = json!({"type": "MeshAccessLog", "name": "log", "spec": {"to": to}});
+        let config = World::new(&[dataplane("web", "10.0.0.1"), passthrough, log]).config("web").unwrap();
+        let len: usize = config.of(ResourceType::Listener).iter().map(|listener| listener.resource.body.len()).sum();
+        assert_eq!((len > 1_000_000, config.faults.is_empty()), (is_logged, is_logged), "{len}");
     }
 }
