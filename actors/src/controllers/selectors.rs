@@ -3,16 +3,11 @@
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_service::MeshService;
-use model::labels::{ORIGIN, WORKLOAD};
+use model::labels::WORKLOAD;
 use model::names::dns_1035_label;
 use model::registry::DATAPLANE_INSIGHT;
 use model::{Key, Resource};
 use store::State;
-
-/// Whether the resource belongs to this zone: its origin is absent or `zone`.
-pub fn is_local(resource: &Resource) -> bool {
-    resource.label(ORIGIN).is_none_or(|origin| origin == "zone")
-}
 
 /// The workload of a dataplane; `None` when it is not a valid service name (RFC 1035).
 pub fn workload(dataplane: &Resource) -> Option<&str> {

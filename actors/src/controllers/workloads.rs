@@ -12,7 +12,7 @@ use model::kri::display_name;
 use model::labels::{ENV, MANAGED_BY, MESH as MESH_LABEL, WORKLOAD as WORKLOAD_LABEL, ZONE};
 
 use super::pass::Pass;
-use super::selectors::{is_local, is_online};
+use super::selectors::is_online;
 use super::settings::ControllerSettings;
 
 const GENERATOR: &str = "workload-generator";
@@ -22,7 +22,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
     for (mesh, name) in pass.work_set().workloads.clone() {
         let is_named = dns_1035_label(&name).is_empty() && !named(pass, &mesh, &name).is_empty();
         let key = Key { kind: WORKLOAD, mesh, name: name.as_str().into() };
-        match pass.state().get(&key).map(|existing| is_local(existing)) {
+        match pass.state().get(&key).map(|existing| existing.is_local()) {
             Some(true) if !is_named => pass.delete(&key),
             None if is_named => create(pass, key, settings),
             Some(_) | None => {}
@@ -54,7 +54,7 @@ fn named(pass: &Pass, mesh: &Arc<str>, workload: &str) -> Vec<Arc<Resource>> {
 /// Updates the number of dataplanes in the status of local Workloads.
 pub fn reconcile_status(pass: &mut Pass) {
     for key in pass.work_set().counts.clone() {
-        let Some(workload) = pass.state().get(&key).filter(|w| is_local(w)).cloned() else { continue };
+        let Some(workload) = pass.state().get(&key).filter(|w| w.is_local()).cloned() else { continue };
         let mut counts = WorkloadProxies::default();
         for dataplane in &named(pass, &key.mesh, display_name(&workload)) {
             let ready = dataplane.spec::<Dataplane>().is_some_and(|d| d.inbounds().iter().any(|i| i.is_ready()));

@@ -128,7 +128,9 @@ impl Pass<'_> {
                 write(self.api, &change).await?;
             }
         }
-        for stored in state.of_kind(MESH_HTTP_ROUTE).filter(|stored| stored.label(&label) == Some(&value)) {
+        for stored in
+            state.of_kind(MESH_HTTP_ROUTE).filter(|stored| stored.is_local() && stored.label(&label) == Some(&value))
+        {
             if !names.contains(&stored.key.name) {
                 write(self.api, &Change::Delete(stored.key.clone())).await?;
             }
@@ -145,7 +147,7 @@ impl Pass<'_> {
     async fn delete_orphans(&self, routes: &BTreeMap<(String, String), HttpRouteView>) -> Result<(), WriteFault> {
         let owners: Vec<_> = routes.keys().map(|(namespace, name)| owner_label(namespace, name).1).collect();
         let (label, _) = owner_label("", "");
-        for stored in self.store.snapshot().of_kind(MESH_HTTP_ROUTE) {
+        for stored in self.store.snapshot().of_kind(MESH_HTTP_ROUTE).filter(|stored| stored.is_local()) {
             if stored.label(&label).is_some_and(|owner| !owners.iter().any(|own| own == owner)) {
                 write(self.api, &Change::Delete(stored.key.clone())).await?;
             }

@@ -265,7 +265,7 @@ impl Planner<'_> {
     }
 }
 
-/// Whether it has the label of the controllers for Services and Workloads.
+/// Whether the controllers of this cluster made it of a Service or a workload. Copies from other zones have the same label.
 pub(crate) fn is_managed(resource: &Resource) -> bool {
-    resource.label(MANAGED_BY) == Some("k8s-controller")
+    resource.label(MANAGED_BY) == Some("k8s-controller") && resource.is_local()
 }

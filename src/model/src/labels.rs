@@ -8,7 +8,7 @@ use crate::identifiers::names::{dns_1035_label, dns_1123_subdomain};
 use crate::kinds::dataplane::{Dataplane, ListenerType};
 use crate::kinds::target_ref::{RefKind, TargetRef};
 use crate::meta::Labels;
-use crate::resource::Spec;
+use crate::resource::{Resource, Spec};
 use crate::violation::Violations;
 
 /// Original name of a resource.
@@ -407,6 +407,13 @@ pub fn value_faults(value: &str) -> Vec<String> {
         messages.push(VALUE_CHARACTERS.to_owned());
     }
     messages
+}
+
+impl Resource {
+    /// Whether it belongs to this zone, and is no copy from the global control plane: its origin is absent or `zone`.
+    pub fn is_local(&self) -> bool {
+        self.label(ORIGIN).is_none_or(|origin| origin == ORIGIN_ZONE)
+    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use model::labels::{
 };
 
 use super::super::pass::Pass;
-use super::super::selectors::{is_local, workload};
+use super::super::selectors::workload;
 use super::super::settings::ControllerSettings;
 
 const GENERATOR: &str = "meshservice-generator";
@@ -29,7 +29,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         let dataplanes = dataplanes(pass, &key.mesh, &name);
         match pass.state().get(&key).cloned() {
             // A service of this name that was not generated is left alone.
-            Some(existing) if !is_local(&existing) || existing.label(MANAGED_BY) != Some(GENERATOR) => {}
+            Some(existing) if !existing.is_local() || existing.label(MANAGED_BY) != Some(GENERATOR) => {}
             Some(existing) if dataplanes.is_empty() => retire(pass, &existing, settings),
             Some(existing) => update(pass, &existing, &dataplanes, settings),
             None => create(pass, key, &name, &dataplanes, settings),

@@ -16,7 +16,7 @@ use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
 use model::{Key, Labels, Resource, Spec};
 
 use super::super::pass::Pass;
-use super::super::selectors::{is_local, is_online, selects, serves_all_ports};
+use super::super::selectors::{is_online, selects, serves_all_ports};
 use super::super::settings::ControllerSettings;
 use crate::identities::mesh_ca;
 
@@ -24,7 +24,7 @@ use crate::identities::mesh_ca;
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
     let mut by_mesh: BTreeMap<Arc<str>, MeshIdentities<'_>> = BTreeMap::new();
     for key in pass.work_set().services.clone() {
-        let Some(service) = pass.state().get(&key).filter(|s| is_local(s)).cloned() else { continue };
+        let Some(service) = pass.state().get(&key).filter(|s| s.is_local()).cloned() else { continue };
         let Some(spec) = service.spec::<MeshService>() else { continue };
         let mesh_identities =
             by_mesh.entry(Arc::clone(&key.mesh)).or_insert_with(|| MeshIdentities::of(pass, &key.mesh, settings));

@@ -56,10 +56,13 @@ async fn what_was_left_behind_while_nobody_led_is_deleted() {
     let Some(cluster) = cluster().await else { return };
     create_mesh(&cluster).await;
     let of_service = json!({"kuma.io/managed-by": "k8s-controller", "k8s.kuma.io/service-name": "gone"});
+    let mut of_other_zone = of_service.clone();
+    of_other_zone["kuma.io/origin"] = json!("global");
     let dataplane = json!({"networking": {"address": "10.0.0.1"}});
     for (kind, name, labels, spec) in [
         ("Dataplane", "by-hand", json!({}), dataplane),
         ("MeshService", "by-hand", json!({}), json!({"ports": [{"port": 80}]})),
+        ("MeshService", "copy", of_other_zone, json!({"ports": [{"port": 80}]})),
         ("MeshService", "gone", of_service, json!({"ports": [{"port": 80}]})),
     ] {
         let metadata = json!({"name": name, "labels": labels});
@@ -68,8 +71,9 @@ async fn what_was_left_behind_while_nobody_led_is_deleted() {
     }
     let (store, _) = start(&cluster).await;
     until(&cluster, &format!("{KUMA}/meshservices/gone"), "/metadata", Value::Null).await;
-    for kind in ["dataplanes", "meshservices"] {
-        until(&cluster, &format!("{KUMA}/{kind}/by-hand"), "/metadata/name", json!("by-hand")).await;
+    // A copy with the same labels would have been deleted first.
+    for (kind, name) in [("dataplanes", "by-hand"), ("meshservices", "by-hand"), ("meshservices", "copy")] {
+        until(&cluster, &format!("{KUMA}/{kind}/{name}"), "/metadata/name", json!(name)).await;
     }
     store.close().await;
 }
