@@ -102,8 +102,8 @@ impl Maker<'_> {
         }
     }
 
-    /// Leaves packets for loopback addresses to the kernel, which drops those from other machines. A redirection would come
-    /// first, and Envoy would connect to a program that listens only on this machine.
+    /// Refuses connections of others to loopback addresses. The kernel drops them only after a redirection, and not at all with
+    /// `route_localnet`. They would reach programs that listen only on this machine.
     fn keep_loopback_closed(&self, mut add: impl FnMut(&str, &str)) {
         // A connection to the unspecified address, or to a mapped IPv4 address, can end at loopback as well.
         let networks = match self.family {
@@ -111,7 +111,8 @@ impl Maker<'_> {
             Family::V6 => ["::/96", "::ffff:0:0/96"],
         };
         for network in networks.iter().filter(|_| !self.config.accept_routed_traffic) {
-            add(&format!("-d {network} -p tcp -j RETURN"), "do not redirect traffic of others for loopback addresses");
+            let rule = format!("-d {network} -p tcp -j REDIRECT --to-ports {CLOSED_PORT}");
+            add(&rule, "refuse traffic of others for loopback addresses");
         }
     }
 

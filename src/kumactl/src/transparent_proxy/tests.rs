@@ -101,7 +101,7 @@ fn neighbours_and_containers_do_not_reach_loopback() {
         let text = rules(&config, &machine(&[]), family).unwrap();
         for place in ["-A KUMA_MESH_INBOUND ", "-I PREROUTING 1 "] {
             let first = text.lines().find_map(|line| line.strip_prefix(place));
-            assert_eq!(first, Some(&*format!("-d {network} -p tcp -j RETURN")), "{text}");
+            assert_eq!(first, Some(&*format!("-d {network} -p tcp -j REDIRECT --to-ports 1")), "{text}");
         }
     }
 }
