@@ -135,8 +135,7 @@ pub fn tcp_filter(name: &str) -> NetworkFilter {
     NetworkFilter::TcpProxy(Box::new(proxy))
 }
 
-/// Leads connections or requests to the workload of the inbound `name`.
-pub fn filter(name: &str, protocol: Protocol, internal: &InternalAddresses) -> NetworkFilter {
+fn filter(name: &str, protocol: Protocol, internal: &InternalAddresses) -> NetworkFilter {
     if !protocol.is_http() {
         return tcp_filter(name);
     }

@@ -79,6 +79,7 @@ pub fn generate(inputs: &TransparentProxyInputs) -> ResourceSet {
 /// Has each passthrough listener close connections whose destination is its own port. It would connect to itself for them,
 /// again and again. This comes after the policies, which replace filter chains.
 pub fn prevent_loops(inputs: &TransparentProxyInputs, set: &mut ResourceSet) {
+    let port_of = |chain: &Chain| Some(chain.chain.filter_chain_match.as_ref()?.destination_port?.value);
     let outbound = [4, 6].map(|version| (passthrough_outbound(version), inputs.redirect_port_outbound));
     let inbound = [4, 6].map(|version| (passthrough_inbound(version), inputs.redirect_port_inbound));
     for (name, port) in outbound.into_iter().chain(inbound).filter(|(_, port)| *port > 0) {
@@ -88,16 +89,6 @@ pub fn prevent_loops(inputs: &TransparentProxyInputs, set: &mut ResourceSet) {
             chains.push(chain_for_port(port, Vec::new()));
         }
     }
-}
-
-/// Gives a port of an inbound passthrough this filter.
-pub fn replace_port(listener: &mut ListenerResource, port: u16, filter: NetworkFilter) {
-    listener.chains.retain(|chain| port_of(chain) != Some(port.into()));
-    listener.chains.push(chain_for_port(port, vec![filter]));
-}
-
-fn port_of(chain: &Chain) -> Option<u32> {
-    Some(chain.chain.filter_chain_match.as_ref()?.destination_port?.value)
 }
 
 fn chain_for_port(port: u16, filters: Vec<NetworkFilter>) -> Chain {

@@ -1,6 +1,11 @@
 //! Protects listeners from callers and servers. It follows the policies, so that patches find Kuma's filters.
 
+use std::sync::LazyLock;
+
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
+use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher};
@@ -10,14 +15,13 @@ use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::core::address::Address;
-use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
-use crate::envoy::{UInt32Value, pack, seconds};
+use crate::envoy::{UInt32Value, matcher, pack, seconds};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
 use crate::generators::tls::MESH_ALPN;
-use crate::resource_set::{ListenerResource, Origin, ResourceSet, route_config_mut};
+use crate::resource_set::{ListenerResource, Origin, ResourceSet};
 
 const COUNTED_STATUS: &str = "[0-9]{1,3}";
 /// Matches every header that is present, also one that is not UTF-8.
@@ -26,19 +30,15 @@ const ANY_BYTES: &str = r"\C+";
 const HANDSHAKE_TIMEOUT_S: i64 = 10;
 /// What a client may send while the workload is being connected to. Then it has to wait.
 const EARLY_DATA_BYTES: u32 = 16 << 10;
-/// How long a connection for readiness or metrics may be idle, and how many Envoy opens to pass such requests on.
+/// How long a connection for readiness or metrics may be idle, and how many Envoy opens to ask for readiness.
 const OPEN_IDLE_TIMEOUT_S: i64 = 75;
 const OPEN_CONNECTIONS_MAX: u32 = 32;
-/// The other spellings of `x-forwarded-client-cert`.
-const FORGED_IDENTITY_HEADERS: [&str; 7] = [
-    "x_forwarded_client_cert",
-    "x_forwarded_client-cert",
-    "x_forwarded-client_cert",
-    "x_forwarded-client-cert",
-    "x-forwarded_client_cert",
-    "x-forwarded_client-cert",
-    "x-forwarded-client_cert",
-];
+/// `x-forwarded-client-cert` with other punctuation in the first, the second or the third place.
+const FORGED_IDENTITY_HEADERS: &str = concat!(
+    "x(?:[^a-z0-9-]forwarded[^a-z0-9]client[^a-z0-9]",
+    "|-forwarded[^a-z0-9-]client[^a-z0-9]",
+    "|-forwarded-client[^a-z0-9-])cert",
+);
 /// Connections of a zone ingress to one service. Envoy's default is 1,024.
 const INGRESS_CONNECTIONS_MAX: u32 = 1 << 20;
 
@@ -52,19 +52,28 @@ pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
             .idle_timeout
             .get_or_insert(seconds(OPEN_IDLE_TIMEOUT_S));
     }
-    for resource in set.clusters.values_mut().filter(|cluster| is_open(cluster.origin)) {
+    // Not for metrics: those answers are long, so a few clients that do not read them would take all connections.
+    for resource in set.clusters.values_mut().filter(|cluster| cluster.origin == Origin::Admin) {
         for Thresholds { max_connections, .. } in thresholds(&mut resource.cluster) {
             max_connections.get_or_insert(UInt32Value { value: OPEN_CONNECTIONS_MAX });
         }
     }
 }
 
-/// Envoy replaces the header that names the caller. Servers in the style of CGI read `_` as `-`, and would take a forged one.
+/// Envoy replaces the header that names the caller. Servers in the style of CGI read `_` and `.` as `-`, and would take a
+/// forged one.
 pub(crate) fn remove_forged_identities(set: &mut ResourceSet) {
-    let sets_identity = |hcm: &&mut HttpConnectionManager| hcm.set_current_client_cert_details.is_some();
+    static REMOVAL: LazyLock<TypedExtensionConfig> = LazyLock::new(|| {
+        let regex = matcher::RegexMatcher { regex: FORGED_IDENTITY_HEADERS.to_owned(), ..Default::default() };
+        let match_pattern = Some(matcher::string_matcher::MatchPattern::SafeRegex(regex));
+        let key_matcher = Some(matcher::StringMatcher { match_pattern, ..Default::default() });
+        let mutations = vec![HeaderMutation { action: Some(Action::RemoveOnMatch(RemoveOnMatch { key_matcher })) }];
+        let typed_config = Some(pack(&EarlyMutation { mutations }));
+        TypedExtensionConfig { name: "envoy.http.early_header_mutation.header_mutation".to_owned(), typed_config }
+    });
     let hcms = set.listeners.values_mut().flat_map(ListenerResource::hcms_mut);
-    for routes in hcms.filter(sets_identity).filter_map(route_config_mut) {
-        routes.request_headers_to_remove.extend(FORGED_IDENTITY_HEADERS.map(str::to_owned));
+    for hcm in hcms.filter(|hcm| hcm.set_current_client_cert_details.is_some()) {
+        hcm.early_header_mutation_extensions.push(REMOVAL.clone());
     }
 }
 

@@ -18,7 +18,6 @@ use crate::envoy::tls::{TlsParameters, UpstreamTlsContext};
 use crate::envoy::{pack, unpack};
 use crate::generators::envoy_builders::tls_inspector;
 use crate::generators::inbound::{self, InboundListener};
-use crate::generators::internal_addresses::InternalAddresses;
 use crate::generators::tls::{MESH_ALPN, TlsIdentity, protocol_version, transport_socket, version_params};
 use crate::generators::transparent_proxy::{self, IpFamily};
 use crate::names;
@@ -105,22 +104,13 @@ fn matching(mut chain: Chain, transport: &str, alpn: &[&str]) -> Chain {
 
 /// All inbounds share one passthrough. If one of them is strict, it is open only for the ports of the permissive ones.
 /// The port of an inbound arrives there at every other address of the machine, and would skip mTLS and permissions.
-/// Requests for a permissive HTTP inbound are read there too, or their sender could name any identity in a header.
 fn restrict_passthrough(edit: &mut Edit<'_>, strict_ports: &BTreeSet<u16>) {
     let Some(inputs) = edit.proxy.passthrough else { return };
     let strict = edit.proxy.strict_inbound_ports && !strict_ports.is_empty();
     let ports = strict.then(|| edit.proxy.inbounds.iter().map(|inbound| inbound.port).collect());
     let inputs = transparent_proxy::TransparentProxyInputs { strict_inbound_ports: ports, ..inputs.clone() };
-    let is_read = |inbound: &&InboundListener| {
-        edit.proxy.hardens_listeners && inbound.protocol.is_http() && !strict_ports.contains(&inbound.port)
-    };
     for family in [IpFamily::V4, IpFamily::V6] {
-        let mut listener = transparent_proxy::inbound_listener(family, &inputs, strict_ports);
-        for permissive in edit.proxy.inbounds.iter().filter(is_read) {
-            let name = names::inbound(&permissive.section);
-            let filter = inbound::filter(&name, permissive.protocol, &InternalAddresses::none());
-            transparent_proxy::replace_port(&mut listener, permissive.port, filter);
-        }
+        let listener = transparent_proxy::inbound_listener(family, &inputs, strict_ports);
         if edit.set.listeners.contains_key(listener.name()) {
             edit.set.add_listener(listener);
         }

@@ -31,10 +31,10 @@ async fn a_caller_names_no_other_identity_in_any_spelling() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;
     let header = |spelling: usize| {
-        let [a, b, c] = [1, 2, 4].map(|bit| if spelling & bit == 0 { '-' } else { '_' });
+        let [a, b, c] = [1, 4, 16].map(|place| ['-', '_', '.', '~'][spelling / place % 4]);
         format!("X{a}forwarded{b}client{c}cert: URI=spiffe://forged\r\n")
     };
-    mesh.ask("GET", "/", &((0..8).map(header).collect::<String>() + "own_header: kept\r\n")).await?;
+    mesh.ask("GET", "/", &((0..64).map(header).collect::<String>() + "own_header: kept\r\n")).await?;
     let seen = application.last_request();
     assert!(seen.contains("/workload/client") && seen.contains("own_header") && !seen.contains("forged"), "{seen}");
     Ok(())

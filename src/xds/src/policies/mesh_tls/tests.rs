@@ -83,17 +83,6 @@ fn one_strict_inbound_keeps_the_passthrough_closed() {
 }
 
 #[test]
-fn a_permissive_inbound_takes_no_forged_identity_at_another_address() {
-    let (set, _) = World::new().policy(POLICY.kind, rules(json!({"mode": "Permissive"}))).edited_by(POLICY);
-    let passthrough = listener(&set, "self_transparentproxy_passthrough_inbound_ipv4");
-    let chains = passthrough["filterChains"].as_array().expect("chains");
-    let http = chains.iter().find(|chain| chain["filterChainMatch"]["destinationPort"] == 80).expect("a chain");
-    let hcm = &http["filters"][0]["typedConfig"];
-    assert_eq!(hcm["forwardClientCertDetails"], "SANITIZE_SET");
-    assert_eq!(hcm["routeConfig"]["virtualHosts"][0]["routes"][0]["route"]["cluster"], "self_inbound_dp_80");
-}
-
-#[test]
 fn versions_and_ciphers_reach_both_sides() {
     let conf = json!({"tlsVersion": {"min": "TLS12", "max": "TLS13"}, "tlsCiphers": ["ECDHE-RSA-AES128-GCM-SHA256"]});
     let (set, _) = World::new().policy(POLICY.kind, rules(conf)).edited_by(POLICY);

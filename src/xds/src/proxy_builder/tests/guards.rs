@@ -28,11 +28,13 @@ fn the_socket_for_names_is_private() {
 
 #[test]
 fn requests_for_readiness_and_metrics_keep_few_files_open() {
-    for (listener, cluster) in [(ENVOY_ADMIN, PROBE_READINESS), (PROMETHEUS, PROMETHEUS)] {
+    for (listener, cluster, connections) in
+        [(ENVOY_ADMIN, PROBE_READINESS, json!(32)), (PROMETHEUS, PROMETHEUS, Value::Null)]
+    {
         let listener = resource::<Listener>(ResourceType::Listener, listener);
         let hcm = &listener["filterChains"][0]["filters"][0]["typedConfig"];
         assert_eq!([&hcm["requestHeadersTimeout"], &hcm["commonHttpProtocolOptions"]["idleTimeout"]], ["10s", "75s"]);
         let cluster = resource::<Cluster>(ResourceType::Cluster, cluster);
-        assert_eq!(cluster["circuitBreakers"]["thresholds"][0]["maxConnections"], 32);
+        assert_eq!(cluster["circuitBreakers"]["thresholds"][0]["maxConnections"], connections);
     }
 }
