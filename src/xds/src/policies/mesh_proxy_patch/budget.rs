@@ -16,6 +16,10 @@ const ADDED_LEN_MAX_BY_RESOURCE: usize = 64 << 10;
 /// The messages that patches change may be so many times larger together. Each is converted to JSON and back.
 const CONVERTED_FACTOR: usize = 16;
 
+/// So many modifications may change messages of any size. The owners of services make these large with their routes, and
+/// must not switch off the patches of the operator that way.
+const FREE_PATCHES: usize = 16;
+
 /// How much one `copy` may add.
 const COPIED_LEN_MAX: usize = 256 << 10;
 
@@ -23,33 +27,48 @@ const COPIED_LEN_MAX: usize = 256 << 10;
 const VALUE_LEN: usize = 32;
 const OBJECT_LEN: usize = 512;
 
+const ADD_TOO_MUCH: &str = "add too much: this modification and all later ones are left out";
+const CHANGE_TOO_MUCH: &str =
+    "change too much: this modification and all later ones with the operation Patch are left out";
+
 /// What patches may still do for one proxy, in bytes.
 #[derive(Debug)]
 pub(super) struct Budget {
     to_add: Cell<usize>,
     to_convert: Cell<usize>,
+    /// How many modifications with the operation `Patch` have begun.
+    patches: Cell<usize>,
 }
 
 impl Budget {
     /// The budget of a proxy with so many clusters and listeners.
     pub(super) fn of(resources: usize) -> Self {
         let to_add = ADDED_LEN_MAX + resources * ADDED_LEN_MAX_BY_RESOURCE;
-        Self { to_add: Cell::new(to_add), to_convert: Cell::new(CONVERTED_FACTOR * to_add) }
+        Self { to_add: Cell::new(to_add), to_convert: Cell::new(CONVERTED_FACTOR * to_add), patches: Cell::new(0) }
     }
 
     /// Whether no further modification is applied.
     pub(super) fn is_spent(&self) -> bool {
-        self.to_add.get() == 0 || self.to_convert.get() == 0
+        self.to_add.get() == 0
+    }
+
+    /// Counts a modification that changes messages; `false` if no further one is applied.
+    pub(super) fn begin_patch(&self) -> bool {
+        self.patches.set(self.patches.get() + 1);
+        self.to_convert.get() > 0
     }
 
     /// Counts a message that is changed.
     pub(super) fn convert(&self, message: &Value) -> Result<(), String> {
-        spend(&self.to_convert, len(message), "change")
+        if self.patches.get() <= FREE_PATCHES {
+            return Ok(());
+        }
+        spend(&self.to_convert, len(message), CHANGE_TOO_MUCH)
     }
 
     /// Counts a text that is parsed. That is done again for each message that it changes.
     pub(super) fn parse(&self, text: &str) -> Result<(), String> {
-        spend(&self.to_add, text.len(), "add")
+        spend(&self.to_add, text.len(), ADD_TOO_MUCH)
     }
 
     /// Counts a value that is put at a JSON pointer.
@@ -57,7 +76,7 @@ impl Budget {
         if levels(path) + depth(value) > DEPTH_MAX {
             return Err(format!("the result must not have more than {DEPTH_MAX} levels"));
         }
-        spend(&self.to_add, levels(path) * OBJECT_LEN + path.len() + len(value), "add")
+        spend(&self.to_add, levels(path) * OBJECT_LEN + path.len() + len(value), ADD_TOO_MUCH)
     }
 
     /// The same for a copy of a part of the message.
@@ -69,12 +88,10 @@ impl Budget {
     }
 }
 
-fn spend(left: &Cell<usize>, len: usize, verb: &str) -> Result<(), String> {
+fn spend(left: &Cell<usize>, len: usize, excess: &str) -> Result<(), String> {
     left.set(left.get().saturating_sub(len));
     match left.get() {
-        0 => {
-            Err(format!("the patches of this proxy {verb} too much: this modification and all later ones are left out"))
-        }
+        0 => Err(format!("the patches of this proxy {excess}")),
         _ => Ok(()),
     }
 }

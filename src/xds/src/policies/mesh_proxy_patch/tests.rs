@@ -133,9 +133,10 @@ fn many_modifications_take_no_long_time() {
     let large =
         json!({"cluster": {"operation": "Add", "value": format!("{{name: a, altStatName: {}}}", "a".repeat(1 << 20))}});
     let patch = |name| json!({"cluster": {"operation": "Patch", "match": {"name": name}, "value": "{}"}});
-    for (name, text) in [("a", "change too much"), ("none", "only the first 1000")] {
+    for (name, texts) in [("a", &["change too much", "only the first 1000"][..]), ("none", &["only the first 1000"])] {
         let (_, faults) = patched(json!([vec![large.clone()], vec![patch(name); 2000]].concat()));
-        assert!(matches!(&faults.0[..], [only] if only.message.contains(text)), "{faults:?}");
+        assert_eq!(faults.0.len(), texts.len(), "{faults:?}");
+        assert!(faults.0.iter().zip(texts).all(|(fault, text)| fault.message.contains(text)), "{faults:?}");
     }
 }
 
@@ -145,4 +146,11 @@ fn comments_count_each_time_that_they_are_parsed() {
     let patch = json!({"cluster": {"operation": "Patch", "value": value}});
     let (_, faults) = patched(json!([patch, patch]));
     assert!(matches!(&faults.0[..], [only] if only.message.contains("add too much")), "{faults:?}");
+}
+
+#[test]
+fn large_messages_of_others_switch_off_neither_the_first_patches_nor_additions() {
+    let (budget, large) = (super::Budget::of(0), json!("a".repeat(100 << 20)));
+    let applied = (0..20).take_while(|_| budget.begin_patch() && budget.convert(&large).is_ok());
+    assert_eq!((applied.count(), budget.begin_patch(), budget.is_spent()), (16, false, false));
 }
