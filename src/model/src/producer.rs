@@ -15,7 +15,7 @@ use crate::descriptor::Kind;
 use crate::envoy::format::operator_beyond_call;
 use crate::envoy::size::{COUNTED, expanded_len};
 use crate::labels::NAMESPACE;
-use crate::registry::MESH_HEALTH_CHECK;
+use crate::registry::{MESH_ACCESS_LOG, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE};
 use crate::resource::{Resource, Spec};
 use crate::violation::Violations;
 
@@ -36,6 +36,9 @@ pub enum Confinement {
     /// It logs calls to files or addresses that its author chooses.
     #[error("calls can be logged only to backends of type OpenTelemetry")]
     Logs,
+    /// Clients would need a Lua VM for each port, and loggers for each item of the route.
+    #[error("only the operator can have them log single routes")]
+    LogsOfRoutes,
     /// It leads or mirrors calls elsewhere. They would have the identity of the client, and a path and headers that the
     /// author chooses.
     #[error("all backends must be MeshServices of this namespace")]
@@ -82,6 +85,9 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
         return Some(Confinement::Large);
     }
     spec["to"].as_array()?.iter().find_map(|item| {
+        if kind == MESH_ACCESS_LOG && item["targetRef"]["kind"] == MESH_HTTP_ROUTE.name {
+            return Some(Confinement::LogsOfRoutes);
+        }
         let mut confs = item["rules"].as_array().into_iter().flatten().chain([item]).map(|rule| &rule["default"]);
         confs.find_map(|conf| fields::check(kind, conf, namespace).or_else(|| costly_call(conf)))
     })
@@ -187,5 +193,23 @@ mod tests {
             };
             assert_eq!([most, most + 1].map(is_confined), [false, true], "{filter}");
         }
+    }
+
+    #[test]
+    fn a_producer_gives_its_clients_few_loggers() {
+        let collector = json!({"kind": "MeshOpenTelemetryBackend", "labels": {DISPLAY_NAME: "all"}});
+        let backend = json!({"type": "OpenTelemetry", "openTelemetry": {"backendRef": collector}});
+        let spec = |target: &str, backends| {
+            let target = json!({"kind": target, "labels": {DISPLAY_NAME: "api"}});
+            let to = json!([{"targetRef": target, "default": {"backends": vec![&backend; backends]}}]);
+            MESH_ACCESS_LOG.codec.admit(json!({"to": to})).unwrap()
+        };
+        let confined = |target, backends| confinement(MESH_ACCESS_LOG, &spec(target, backends), "shop");
+        assert_eq!(confined("MeshService", 2), None);
+        assert_eq!(confined("MeshService", 3), Some(Confinement::Above("the length of backends".to_owned(), 2)));
+        assert_eq!(confined("MeshHTTPRoute", 1), Some(Confinement::LogsOfRoutes));
+        let document =
+            crate::Document { mesh: "m", name: "a", labels: &crate::Labels::new(), spec: &spec("MeshService", 17) };
+        assert!((MESH_ACCESS_LOG.codec.validate)(&document).to_string().contains("must have at most 16 items"));
     }
 }

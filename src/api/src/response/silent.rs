@@ -29,7 +29,7 @@ impl Silent {
     pub(crate) fn in_zone(self, of: &str) -> Self {
         match self {
             Self::Replica { id, address, why, .. } => Self::Replica { zone: of.to_owned(), id, address, why },
-            Self::Zone { .. } => self,
+            Self::Zone { why, .. } => Self::Zone { zone: of.to_owned(), why },
         }
     }
 }

@@ -29,8 +29,8 @@ enum Limit {
     Interval,
     /// A list of at most this length. The fields of its items have their own rows.
     Items(u64),
-    /// A list of backends for logs that belong to the operator. Their fields have their own rows.
-    Collector,
+    /// A list of at most so many backends for logs that belong to the operator. Their fields have their own rows.
+    Collector(u64),
     /// A service of the producer, or a collector.
     OwnBackend,
 }
@@ -49,7 +49,7 @@ const KINDS: [(Kind, &[Row]); 7] = [
 ];
 
 const ACCESS_LOG: &[Row] = &[
-    ("", &["backends"], Collector),
+    ("", &["backends"], Collector(2)),
     ("backends.", &["type"], Any),
     ("backends.", &["file", "tcp"], Absent),
     // Envoy can crash if it refuses one of these, and an older Envoy knows fewer operators.
@@ -172,11 +172,11 @@ fn check_field(rows: &[Row], path: String, given: &Value, namespace: &str) -> Op
             interval.is_none_or(|interval| interval.to_std() < INTERVAL_MIN).then_some(Confinement::Often(path))
         }
         Some(OwnBackend) => items.iter().any(|item| is_foreign(item, namespace)).then_some(Confinement::Backends),
-        Some(Items(most)) if items.len() as u64 > most => {
+        Some(Collector(_)) if items.iter().any(|item| item["type"] != "OpenTelemetry") => Some(Confinement::Logs),
+        Some(Items(most) | Collector(most)) if items.len() as u64 > most => {
             Some(Confinement::Above(format!("the length of {path}"), most))
         }
-        Some(Collector) if items.iter().any(|item| item["type"] != "OpenTelemetry") => Some(Confinement::Logs),
-        Some(Items(_) | Collector) | None => check_parts(rows, &path, given, namespace),
+        Some(Items(_) | Collector(_)) | None => check_parts(rows, &path, given, namespace),
     }
 }
 
@@ -239,7 +239,7 @@ mod tests {
                     Items(most) => {
                         (Some((0..most).map(|_| json!({})).collect()), (0..=most).map(|_| json!({})).collect())
                     }
-                    Collector => (Some(json!([{"type": "OpenTelemetry"}])), json!([{"type": "File"}])),
+                    Collector(_) => (Some(json!([{"type": "OpenTelemetry"}])), json!([{"type": "File"}])),
                     OwnBackend => (Some(service("shop")), json!([service("shop"), service("bank")])),
                 };
                 let is_confined = |given| {

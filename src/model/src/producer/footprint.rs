@@ -49,7 +49,7 @@ pub enum TooLarge {
     #[error("the owner of a service may set RingHash, Maglev or affinity tags for {TABLES_MAX} of its ports")]
     Tables,
     /// That for items that name no service.
-    #[error("a namespace may have {0} items of one kind that name no service")]
+    #[error("a namespace may have {0} items of one kind that select services without their name")]
     Unnamed(usize),
 }
 

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use model::kinds::target_ref::TargetRef;
+use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::{DISPLAY_NAME, NAMESPACE};
 use model::producer::{Footprint, TooLarge};
 use model::{Key, registry};
@@ -18,10 +18,10 @@ use crate::policy::{Policy, PolicyOrigin};
 const UNKNOWN_PORTS: usize = 16;
 /// Its bytes count so many times more, so that they stay near what each port of the mesh costs a proxy anyway.
 const UNKNOWN_SERVICES: usize = 4;
-/// How many such items an author may have. All destinations are searched for each.
+/// How many items of an author may select by other labels than the name. All destinations are searched for each.
 const UNNAMED_MAX: usize = 64;
 
-/// Counts the items of each author that name no service.
+/// Counts these items of each author.
 #[derive(Default)]
 pub(super) struct UnnamedItems<'a>(BTreeMap<(&'a str, &'a str), usize>);
 
@@ -31,7 +31,8 @@ impl<'a> UnnamedItems<'a> {
     /// # Errors
     /// If it is one too many.
     pub(super) fn add(&mut self, policy: &'a Policy, target: &TargetRef) -> Result<(), TooLarge> {
-        let Some(author) = policy.author().filter(|_| target.label(DISPLAY_NAME).is_none()) else { return Ok(()) };
+        let searches = target.kind != RefKind::Mesh && target.label(DISPLAY_NAME).is_none();
+        let Some(author) = policy.author().filter(|_| searches) else { return Ok(()) };
         let count = self.0.entry(author).or_default();
         *count += 1;
         if *count > UNNAMED_MAX { Err(TooLarge::Unnamed(UNNAMED_MAX)) } else { Ok(()) }

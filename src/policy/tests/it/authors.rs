@@ -98,14 +98,23 @@ fn a_port_has_one_spelling() {
 
 #[test]
 fn a_namespace_has_few_and_small_items_that_name_no_service() {
-    let left_out = |author, items: usize, len: usize| {
+    let (mesh, all) = (json!({"kind": "Mesh"}), json!({"kind": "MeshService", "labels": {}}));
+    let left_out = |author, target: &Value, items: usize, len: usize| {
         let format = json!({"type": "Plain", "plain": "a".repeat(len)});
         let conf = json!({"backends": [{"type": "File", "file": {"path": "/a", "format": format}}]});
-        let to = vec![json!({"targetRef": {"kind": "Mesh"}, "default": conf}); items];
+        let to = vec![json!({"targetRef": target, "default": conf}); items];
         !merged(&[resource(MESH_ACCESS_LOG, "all", author, json!({"to": to}))]).1.is_empty()
     };
-    assert_eq!([left_out(CONSUMER, 64, 1), left_out(CONSUMER, 65, 1), left_out(OPERATOR, 65, 1)], [false, true, false]);
-    assert_eq!([left_out(CONSUMER, 1, 16_000), left_out(CONSUMER, 1, 17_000)], [false, true]);
+    for (author, target, items, len, is_left_out) in [
+        (CONSUMER, &all, 64, 1, false),
+        (CONSUMER, &all, 65, 1, true),
+        (OPERATOR, &all, 65, 1, false),
+        (CONSUMER, &mesh, 100, 1, false),
+        (CONSUMER, &mesh, 1, 16_000, false),
+        (CONSUMER, &mesh, 1, 17_000, true),
+    ] {
+        assert_eq!(left_out(author, target, items, len), is_left_out, "{author:?} {target} {items} {len}");
+    }
 }
 
 #[test]

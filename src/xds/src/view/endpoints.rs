@@ -31,6 +31,11 @@ const PROTOCOL: &str = "kuma.io/protocol";
 const INBOUNDS_OF_PORT_MAX: usize = 4;
 const ZONE_ADDRESSES_MAX: usize = 64;
 
+/// The labels of one Dataplane are tags of its endpoint for each port of a service, in every client. Beyond so many bytes for
+/// all ports, only those are left that load balancing and retries usually read.
+const TAGS_LEN_MAX: usize = 64 << 10;
+const MAIN_TAGS: [&str; 4] = [ZONE, model::labels::WORKLOAD, model::labels::NAMESPACE, PROTOCOL];
+
 /// The endpoints of a destination port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointSet {
@@ -60,6 +65,19 @@ fn endpoint_of(entry: &DataplaneEntry, inbound: &Inbound) -> Option<HashedEndpoi
     let endpoint = Endpoint { address: address.to_owned(), port, weight: 1, tags: Arc::new(tags), locality };
     let hash = digest(&endpoint);
     Some((endpoint, hash))
+}
+
+/// The endpoint for a service with so many ports.
+fn for_ports(known: &HashedEndpoint, ports: usize) -> HashedEndpoint {
+    let tags = &known.0.tags;
+    // Labels have at most 8 KiB, so few services need to count.
+    if ports <= 4 || ports * tags.iter().map(|(tag, value)| tag.len() + value.len()).sum::<usize>() <= TAGS_LEN_MAX {
+        return known.clone();
+    }
+    let main = MAIN_TAGS.iter().filter_map(|tag| Some(((*tag).to_owned(), tags.get(*tag)?.clone())));
+    let endpoint = Endpoint { tags: Arc::new(main.collect()), ..known.0.clone() };
+    let hash = digest(&endpoint);
+    (endpoint, hash)
 }
 
 fn client_hash(port: &DestinationPort) -> InputsHash {
@@ -101,7 +119,7 @@ impl MeshView {
             let (spiffe_ids, endpoints, local) = match &destination.details {
                 Details::Service { selector, tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
-                    let endpoints = self.local_endpoints(selector, port);
+                    let endpoints = self.local_endpoints(selector, port, destination.ports.len());
                     (ids, Arc::clone(&endpoints), endpoints)
                 }
                 Details::Service { spiffe_ids, .. } => {
@@ -124,14 +142,15 @@ impl MeshView {
     }
 
     /// Ready inbounds of the dataplanes that a service selects.
-    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port) -> Arc<EndpointSet> {
+    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port, ports: usize) -> Arc<EndpointSet> {
         let Some(target) = &port.target else { return EndpointSet::new(Vec::new()) };
         let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
             let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints);
             let ready = inbounds.filter(|(inbound, _)| inbound.is_ready() && inbound.is_target_port(target));
             ready
                 .take(INBOUNDS_OF_PORT_MAX)
-                .filter_map(|(inbound, known)| known.get_or_init(|| endpoint_of(entry, inbound)).clone())
+                .filter_map(|(inbound, known)| known.get_or_init(|| endpoint_of(entry, inbound)).as_ref())
+                .map(|known| for_ports(known, ports))
         });
         let (endpoints, hashes): (Vec<_>, Vec<_>) = found.unzip();
         Arc::new(EndpointSet { endpoints, hash: digest(hashes) })

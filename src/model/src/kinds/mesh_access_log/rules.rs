@@ -76,11 +76,17 @@ fn backend_schema() -> Schema {
     .required(&["type"])
 }
 
+/// Each becomes a logger for every port and route that the policy applies to.
+const BACKENDS_MAX: usize = 16;
+
 impl AccessLogConf {
     fn faults(&self) -> Violations {
         let mut faults = Violations::new();
         match &self.backends {
             None => faults.add("backends", MUST_BE_DEFINED),
+            Some(backends) if backends.len() > BACKENDS_MAX => {
+                faults.add("backends", format!("must have at most {BACKENDS_MAX} items"));
+            }
             Some(backends) => {
                 for (k, backend) in backends.iter().enumerate() {
                     faults.nest(&format!("backends[{k}]"), backend.faults());

@@ -151,3 +151,16 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
         }
     }
 }
+
+#[test]
+fn labels_do_not_multiply_by_the_ports_of_a_service() {
+    for (ports, has_all_labels) in [(8, true), (16, false)] {
+        let (mut instance, mut api) = (dataplane("api", "10.0.0.2"), service("api", "api", "241.0.0.1"));
+        instance["labels"]["long"] = json!("a".repeat(7000));
+        api["spec"]["ports"] = (1..=ports).map(|port| json!({"port": port, "targetPort": 8080})).collect();
+        let config = World::new(&[dataplane("web", "10.0.0.1"), instance, api]).config("web").unwrap();
+        let text = String::from_utf8_lossy(&config.of(ResourceType::Endpoint).iter().next().unwrap().resource.body)
+            .into_owned();
+        assert_eq!((text.contains("long"), text.contains("kuma.io/workload")), (has_all_labels, true));
+    }
+}
