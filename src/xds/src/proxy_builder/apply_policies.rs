@@ -18,7 +18,10 @@ impl ProxyContext<'_> {
             guards::wait_for_handshakes(set);
             guards::protect_ingress(set);
             guards::limit_open_ports(set);
-            guards::remove_forged_identities(set);
+            if !self.inputs.metadata.has_unsafe_upgrades() {
+                // Older Envoys may reject the listener for it.
+                guards::remove_forged_identities(set);
+            }
         }
         guards::limit_grpc_statistics(set);
         if self.inputs.metadata.has_unsafe_upgrades() {

@@ -73,17 +73,21 @@ pub(super) fn trust_fault(trust: &Resource) -> Option<String> {
 /// is neither.
 fn certificates(bundle: &CaBundle) -> Option<String> {
     const CERTIFICATE: &str = "CERTIFICATE";
-    let blocks = pem::parse_many(&bundle.pem.as_ref()?.value).ok()?;
+    // The parser takes an empty line for the end of headers.
+    let lines: Vec<_> = bundle.pem.as_ref()?.value.lines().filter(|line| !line.trim().is_empty()).collect();
+    let blocks = pem::parse_many(lines.join("\n")).ok()?;
     let encoded = |block: &Pem| {
         let rest = match block.tag() {
-            CERTIFICATE => x509_parser::parse_x509_certificate(block.contents()).ok()?.0,
+            CERTIFICATE | "X509 CERTIFICATE" => x509_parser::parse_x509_certificate(block.contents()).ok()?.0,
+            // OpenSSL's settings for the certificate follow it.
+            "TRUSTED CERTIFICATE" => x509_parser::parse_x509_certificate(block.contents()).ok().map(|_| &[][..])?,
             "X509 CRL" => x509_parser::parse_x509_crl(block.contents()).ok()?.0,
             _ => return None,
         };
         let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
         rest.is_empty().then(|| pem::encode_config(&Pem::new(block.tag(), block.contents()), config))
     };
-    blocks.iter().any(|block| block.tag() == CERTIFICATE).then(|| blocks.iter().map(encoded).collect())?
+    blocks.iter().any(|block| block.tag().ends_with(CERTIFICATE)).then(|| blocks.iter().map(encoded).collect())?
 }
 
 /// The ready zone egresses, ordered by dataplane name.

@@ -306,6 +306,7 @@ fn a_trust_without_certificates_is_left_out() {
         (block("PUBLIC KEY"), false),
         (format!("{good}{}", block("CERTIFICATE")), false),
         (format!("{good}{}", block("X509 CRL")), false),
+        (good.replace("-----END", "\n-----END"), true),
         (format!("a comment\n{good}-----BEGIN CERTIFICATE-----\n"), true),
     ] {
         let spec = json!({"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": text}}]});
@@ -318,5 +319,14 @@ fn a_trust_without_certificates_is_left_out() {
         assert!(world.view.trusted_cas().contains_key("m.east.mesh.local"));
         world.delete(&other);
         assert_eq!(world.config("web").unwrap().faults, []);
+    }
+}
+
+#[test]
+fn certificates_are_trusted_under_their_older_labels() {
+    for label in ["X509 CERTIFICATE", "TRUSTED CERTIFICATE"] {
+        let old = trust("ca").to_string().replace("CERTIFICATE", label);
+        let world = World::new(&[serde_json::from_str(&old).unwrap()]);
+        assert!(world.view.trusted_cas()["m.east.mesh.local"][0].contains(label));
     }
 }
