@@ -239,16 +239,20 @@ impl From<ApiError> for WriteError {
 }
 
 /// The changes in the order of their operations, but owners before what they own. What goes with its owner comes last.
+/// Resources of one name in two meshes are one object, so the former one is deleted before the new one is created.
 fn in_order<'a>(plan: &'a ChangeBatch, txn: &Txn) -> Vec<&'a Change> {
     let by_key: BTreeMap<&Key, &Change> = plan.changes.iter().map(|change| (&change.key, change)).collect();
     let mut left: BTreeSet<&Key> = by_key.keys().copied().collect();
+    let deletions = plan.changes.iter().filter(|change| change.after.is_none());
+    let deleted: BTreeMap<_, _> = deletions.map(|change| ((change.key.kind, &change.key.name), &change.key)).collect();
     let mut ordered = Vec::new();
     for key in txn.ops.iter().map(key_of).chain(plan.changes.iter().map(|change| &change.key)) {
         let owner = |key: &Key| by_key.get(key)?.after.as_ref()?.meta.owner.as_ref();
         let with_owners = std::iter::successors(Some(key), |key| owner(key).filter(|owner| left.contains(owner)));
         // An owner of itself, over others, was refused; the limit is for what others wrote.
         let chain: Vec<_> = with_owners.take(by_key.len()).collect();
-        ordered.extend(chain.into_iter().rev().filter(|key| left.remove(key)).filter_map(|key| by_key.get(key)));
+        let chain = chain.into_iter().rev().flat_map(|key| [deleted.get(&(key.kind, &key.name)).copied(), Some(key)]);
+        ordered.extend(chain.flatten().filter(|key| left.remove(key)).filter_map(|key| by_key.get(key)));
     }
     ordered
 }

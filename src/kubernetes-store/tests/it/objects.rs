@@ -156,3 +156,14 @@ async fn what_kubernetes_cannot_store_is_refused_with_the_reason() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_name_moves_to_another_mesh_in_one_transaction() {
+    let Some(turn) = turn().await else { return };
+    let store = turn.open("test").await;
+    let key = |mesh| Key::new(MESH_TIMEOUT, mesh, "t.kuma-system");
+    let put = |mesh| Txn::new().put(key(mesh), Labels::new(), spec(MESH_TIMEOUT, json!({})));
+    store.commit(put("b")).await.unwrap();
+    store.commit(put("a").delete(key("b"))).await.unwrap();
+    assert_eq!(["a", "b"].map(|mesh| store.snapshot().get(&key(mesh)).is_some()), [true, false]);
+}
