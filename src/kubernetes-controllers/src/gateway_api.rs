@@ -106,7 +106,8 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// Writes the MeshHTTPRoutes of a route, and its status.
+    /// Writes the MeshHTTPRoutes of a route, and its status. One that cannot be written keeps no other back: its author could
+    /// hold on to a backend whose ReferenceGrant is gone.
     async fn keep(&self, route: &HttpRouteView, namespace: &BTreeMap<String, String>) -> Result<(), WriteFault> {
         let state = self.store.snapshot();
         let mesh_services: Vec<_> = state.of_kind(MESH_SERVICE).filter_map(|service| view(service)).collect();
@@ -114,7 +115,7 @@ impl Pass<'_> {
         let (own, now) = (&self.settings.dataplane, Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string());
         let HttpRouteOutcome { routes, parents } = http_route(route, namespace, &own.system_namespace, &facts, &now);
         let (label, value) = owner_label(&route.metadata.namespace, &route.metadata.name);
-        let mut names = Vec::new();
+        let (mut names, mut written) = (Vec::new(), Ok(()));
         for object in routes {
             let wanted = match Wanted::new(object, own) {
                 Ok(wanted) => wanted,
@@ -125,16 +126,17 @@ impl Pass<'_> {
             };
             names.push(wanted.key.name.clone());
             if let Some(change) = Change::to(wanted, &state) {
-                write(self.api, &change).await?;
+                written = written.and(write(self.api, &change).await.map(drop));
             }
         }
         for stored in
             state.of_kind(MESH_HTTP_ROUTE).filter(|stored| stored.is_local() && stored.label(&label) == Some(&value))
         {
             if !names.contains(&stored.key.name) {
-                write(self.api, &Change::Delete(stored.key.clone())).await?;
+                written = written.and(write(self.api, &Change::Delete(stored.key.clone())).await.map(drop));
             }
         }
+        written?;
         if parents != route.status.parents {
             let ObjectMeta { namespace, name, .. } = &route.metadata;
             let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
