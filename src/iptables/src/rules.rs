@@ -209,6 +209,14 @@ impl Maker<'_> {
                 ),
             );
         }
+        if !networks.is_empty() && redirect.dns.enabled && !self.config.accept_routed_traffic {
+            // For virtual networks kuma-dp listens on all interfaces.
+            for protocol in ["udp", "tcp"] {
+                let to_dns = format!("-p {protocol} --dport {} -m addrtype --dst-type LOCAL", redirect.dns.port);
+                let rule = format!("{to_dns} -j REDIRECT --to-ports {CLOSED_PORT}");
+                chain.insert(&rule, "refuse DNS requests of others to the kuma-dp DNS proxy");
+            }
+        }
         let rule = format!("-p tcp -j {INBOUND}");
         if !networks.is_empty() {
             chain.insert(&rule, "redirect remaining TCP traffic to our custom chain for processing");

@@ -107,6 +107,18 @@ fn neighbours_and_containers_do_not_reach_loopback() {
 }
 
 #[test]
+fn only_virtual_networks_reach_the_dns_server() {
+    let config = settled("--disable-comments --redirect-dns --vnet docker0:172.17.0.0/16", &[], &[]).unwrap();
+    let text = rules(&config, &machine(&[]), Family::V4).unwrap();
+    let place = |rule: &str| text.find(rule).unwrap_or_else(|| panic!("{rule}: {text}"));
+    for protocol in ["udp", "tcp"] {
+        let closing =
+            place(&format!("-p {protocol} --dport 15053 -m addrtype --dst-type LOCAL -j REDIRECT --to-ports 1"));
+        assert!(closing < place("-p tcp -j KUMA_MESH_INBOUND\n"), "{text}");
+    }
+}
+
+#[test]
 fn the_machine_is_read() {
     let users = "root:x:0:0::/:/bin/sh\nkuma-dp:x:5678:5678::/:/bin/false\n";
     assert_eq!(find_user(users, "kuma-dp").as_deref(), Some("5678"));
