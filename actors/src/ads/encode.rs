@@ -35,8 +35,9 @@ pub(crate) fn encode(response: &DeltaResponse, control_plane: &str) -> VecDeque<
         + response.removals.iter().map(|name| field_len(name.len())).sum::<usize>()
         + field_len(field_len(control_plane.len()));
 
-    let mut pieces =
-        Pieces { done: VecDeque::new(), buffer: BytesMut::with_capacity(len.min(SHARE_LEN_MIN) + PREFIX_LEN) };
+    let bodies = response.upserts.iter().map(|entry| entry.resource.body.len());
+    let shared_len: usize = bodies.filter(|len| *len >= SHARE_LEN_MIN).sum();
+    let mut pieces = Pieces { done: VecDeque::new(), buffer: BytesMut::with_capacity(PREFIX_LEN + len - shared_len) };
     pieces.buffer.put_u8(0);
     pieces.buffer.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
     pieces.text(1, &version);

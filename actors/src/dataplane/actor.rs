@@ -328,9 +328,12 @@ impl StreamHandler<Offered> for DataplaneActor {
     fn handle(&mut self, offered: Offered, ctx: &mut Self::Context) {
         let Offered(Some(published)) = offered else { return };
         let is_ready = self.is_ready_for(&published);
-        self.newest = Some(published);
+        let epoch = published.identity_epoch;
+        let former = self.newest.replace(published);
         if is_ready {
             self.offer_newest(ctx);
+        } else if former.is_some_and(|former| former.identity_epoch == epoch) {
+            self.continue_certificates(ctx);
         } else {
             self.update_certificates(ctx);
         }

@@ -55,6 +55,11 @@ impl CertificateState {
         self.complete
     }
 
+    /// Whether a certificate is being issued, and is still needed.
+    pub(crate) fn waits_for_issuer(&self) -> bool {
+        self.issuing && !self.complete
+    }
+
     /// Compares the current certificate with the needed one.
     pub(crate) fn step(&mut self, need: IdentityNeed, now: Timestamp) -> CertificateAction {
         self.spire.take_if(|spire| match &need {

@@ -66,7 +66,7 @@ impl DataplaneActor {
                 let making = async move { issued.certificate_issuer.issue(&id, *wanted).await };
                 ctx.spawn(making.into_actor(self).map(|result, actor, ctx| {
                     actor.identity.issued(result);
-                    actor.update_certificates(ctx);
+                    actor.continue_certificates(ctx);
                 }));
             }
             CertificateAction::Waiting => {}
@@ -80,7 +80,7 @@ impl DataplaneActor {
         let making = async move { shared.certificate_issuer.issue_admin(wanted).await };
         ctx.spawn(making.into_actor(self).map(|certificate, actor, ctx| {
             actor.inputs.admin = actor.admin.issued(certificate);
-            actor.update_certificates(ctx);
+            actor.continue_certificates(ctx);
         }));
     }
 
@@ -97,6 +97,19 @@ impl DataplaneActor {
         let published = self.newest.as_ref().filter(|_| self.identity.is_complete() && self.admin.is_settled())?;
         let entry = published.view.dataplane(&self.slot.id.name)?;
         Some((published.identity_epoch, Arc::clone(entry)))
+    }
+
+    /// The same as [`Self::update_certificates`], unless the first configuration still waits for a certificate or a permit.
+    /// All is checked when that arrives.
+    pub(super) fn continue_certificates(&mut self, ctx: &mut Context<Self>) {
+        let is_waiting = match self.readiness {
+            Readiness::Uncertified => self.identity.waits_for_issuer() || !self.admin.is_settled(),
+            Readiness::AwaitsPermit => true,
+            Readiness::Ready(_) => false,
+        };
+        if !is_waiting {
+            self.update_certificates(ctx);
+        }
     }
 
     /// Checks the certificates, then generates a configuration if all of them are there.

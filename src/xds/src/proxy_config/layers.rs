@@ -124,15 +124,20 @@ impl TypeConfig {
 
     /// Names whose version differs, or that only one of both has, in order.
     pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a Arc<str>> {
+        let mut names = self.listed_differently(other);
+        let version = |config: &Self, name: &str| config.get(name).map(|entry| entry.version);
+        names.retain(|name| version(self, name) != version(other, name));
+        names
+    }
+
+    /// The [`Self::differences`], and the names of resources that are equal but moved to another layer.
+    pub(crate) fn listed_differently<'a>(&'a self, other: &'a Self) -> Vec<&'a Arc<str>> {
         let mut names = Vec::new();
         for (ours, theirs) in self.0.iter().zip(&other.0) {
             ours.compare(theirs, |name| names.push(name));
         }
         names.sort();
         names.dedup();
-        let version = |config: &Self, name: &str| config.get(name).map(|entry| entry.version);
-        // A resource can move to another layer.
-        names.retain(|name| version(self, name) != version(other, name));
         names
     }
 }

@@ -59,13 +59,18 @@ impl KnownVersions {
 
     /// Stores the same content as differences from `config`.
     pub(super) fn compare_with(&mut self, config: &TypeConfig) {
-        let names = config.differences(&self.base).into_iter().chain(self.except.keys());
-        let differs = |name: &Arc<str>| {
+        if config.is_same(&self.base) {
+            return;
+        }
+        for name in config.listed_differently(&self.base) {
             let has = self.get(name);
-            (has != wanted(config, name)).then(|| (Arc::clone(name), has))
-        };
-        let except = names.filter_map(differs).collect();
-        *self = Self { base: config.clone(), except };
+            if has == wanted(config, name) {
+                self.except.remove(name);
+            } else {
+                self.except.insert(Arc::clone(name), has);
+            }
+        }
+        self.base = config.clone();
     }
 
     /// The differences from the configuration of the last [`Self::compare_with`]: names in order, and what the proxy
