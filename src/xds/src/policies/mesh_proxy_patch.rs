@@ -45,7 +45,7 @@ fn edit(edit: &mut Edit<'_>) {
             edit.faults.blame(rules.origin.last(), &format!("only the first {i} modifications of a proxy are applied"));
             break;
         }
-        if is_patch(modification) && !budget.begin_patch() {
+        if modification.is_patch() && !budget.begin_patch() {
             continue;
         }
         if let Err(why) = modify(modification, edit.set, &budget) {
@@ -62,18 +62,6 @@ fn keep_last_upgrades(hcm: &mut HttpConnectionManager) {
     hcm.upgrade_configs.reverse();
     hcm.upgrade_configs.retain(|upgrade| seen.insert(upgrade.upgrade_type.to_ascii_lowercase()));
     hcm.upgrade_configs.reverse();
-}
-
-fn is_patch(modification: &Modification) -> bool {
-    let Modification { cluster, listener, network_filter, http_filter, virtual_host } = modification;
-    let operations = [
-        cluster.as_ref().map(|one| &one.operation),
-        listener.as_ref().map(|one| &one.operation),
-        network_filter.as_ref().map(|one| &one.operation),
-        http_filter.as_ref().map(|one| &one.operation),
-        virtual_host.as_ref().map(|one| &one.operation),
-    ];
-    operations.contains(&Some(&ModOperation::Patch))
 }
 
 fn modify(modification: &Modification, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {

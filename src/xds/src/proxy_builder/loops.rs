@@ -90,6 +90,9 @@ impl Destinations for WithoutLoops<'_> {
     }
 
     fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment> {
+        if self.left_out(destination).is_empty() {
+            return Destinations::load_assignment(self.view, cluster, destination);
+        }
         let others = self.endpoints(destination).iter().filter(|endpoint| !self.is_loop(endpoint));
         Arc::new(outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>()))
     }

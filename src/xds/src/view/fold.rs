@@ -13,7 +13,7 @@ use policy::target_ref::service_kind;
 use super::dataplanes::DataplaneEntry;
 use super::destinations::{Destination, Details};
 use super::endpoints::{DestinationEndpoints, secrets_of};
-use super::identities::{identity_of, trust_fault, trusted_cas, zone_egresses};
+use super::identities::{Trust, identity_of, trusted_cas, zone_egresses};
 use super::{MeshView, Touched};
 
 pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
@@ -201,14 +201,15 @@ impl<'a> Fold<'a> {
     }
 
     fn trust(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
+        let after = after.map(Trust::read);
+        let fault = after.as_ref().and_then(|trust| trust.fault.clone());
         let before = match after {
-            Some(after) => self.view.trusts.insert(Arc::clone(&key.name), Arc::clone(after)),
+            Some(after) => self.view.trusts.insert(Arc::clone(&key.name), Arc::new(after)),
             None => self.view.trusts.remove(&key.name),
         };
-        let fault = after.and_then(|trust| trust_fault(trust));
         let cas = trusted_cas(&self.view.trusts);
         // Proxies report the fault with their secrets, which they make again when this is another `Arc`.
-        if cas != *self.view.trusted_cas || fault != before.and_then(|trust| trust_fault(&trust)) {
+        if cas != *self.view.trusted_cas || fault != before.and_then(|trust| trust.fault.clone()) {
             self.view.trusted_cas = Arc::new(cas);
             self.touched = Touched::All;
         }

@@ -13,11 +13,6 @@ use pem::{EncodeConfig, LineEnding, Pem};
 use super::dataplanes::DataplaneEntry;
 use super::settings::ViewSettings;
 
-/// Default path of SPIFFE IDs on Kubernetes.
-const PATH_ON_KUBERNETES: &str = "/ns/{{ .Namespace }}/sa/{{ .ServiceAccount }}";
-/// Default path of SPIFFE IDs on Universal.
-const PATH_ON_UNIVERSAL: &str = "/workload/{{ .Workload }}";
-
 /// A zone egress for external services.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneEgress {
@@ -46,27 +41,42 @@ pub(super) fn spiffe_id(identity: &Resource, dataplane: &DataplaneEntry, setting
     )
     .ok()?;
     let is_pod = dataplane.labels.contains_key("k8s.kuma.io/namespace");
-    let default = if is_pod { PATH_ON_KUBERNETES } else { PATH_ON_UNIVERSAL };
+    let default = if is_pod { spiffe::DEFAULT_PATH_KUBERNETES } else { spiffe::DEFAULT_PATH_UNIVERSAL };
     let path = templates.and_then(|t| t.path.as_deref()).unwrap_or(default);
     spiffe::spiffe_id(&trust_domain, path, &dataplane.labels).ok().map(|id| id.to_string())
 }
 
-/// The CAs (PEM) of each trust domain, ordered by the names of their MeshTrusts. Envoy gets them in one secret, and would
-/// reject all of them for one that it cannot read. Those are left out.
-pub(super) fn trusted_cas(trusts: &OrdMap<Arc<str>, Arc<Resource>>) -> BTreeMap<String, Vec<String>> {
+/// A MeshTrust whose bundles were read. Envoy gets all CAs in one secret, and would reject all of them for one that it cannot
+/// read. Those are left out.
+#[derive(Debug)]
+pub(super) struct Trust {
+    pub(super) resource: Arc<Resource>,
+    /// The valid bundles (PEM).
+    cas: Vec<String>,
+    /// Why a bundle is left out.
+    pub(super) fault: Option<String>,
+}
+
+impl Trust {
+    pub(super) fn read(resource: &Arc<Resource>) -> Self {
+        let bundles = resource.spec::<MeshTrust>().into_iter().flat_map(|spec| &spec.ca_bundles);
+        let read: Vec<_> = bundles.map(certificates).collect();
+        let fault = read.iter().position(Option::is_none).map(|index| {
+            format!("spec.caBundles[{index}] is not trusted: expected only X.509 certificates and revocation lists")
+        });
+        Self { resource: Arc::clone(resource), cas: read.into_iter().flatten().collect(), fault }
+    }
+}
+
+/// The CAs (PEM) of each trust domain, ordered by the names of their MeshTrusts.
+pub(super) fn trusted_cas(trusts: &OrdMap<Arc<str>, Arc<Trust>>) -> BTreeMap<String, Vec<String>> {
     let mut cas: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for spec in trusts.values().filter_map(|trust| trust.spec::<MeshTrust>()) {
-        for pem in spec.ca_bundles.iter().filter_map(certificates) {
-            cas.entry(spec.trust_domain.clone()).or_default().push(pem);
+    for trust in trusts.values().filter(|trust| !trust.cas.is_empty()) {
+        if let Some(spec) = trust.resource.spec::<MeshTrust>() {
+            cas.entry(spec.trust_domain.clone()).or_default().extend_from_slice(&trust.cas);
         }
     }
     cas
-}
-
-/// Why a bundle of a MeshTrust is left out.
-pub(super) fn trust_fault(trust: &Resource) -> Option<String> {
-    let index = trust.spec::<MeshTrust>()?.ca_bundles.iter().position(|bundle| certificates(bundle).is_none())?;
-    Some(format!("spec.caBundles[{index}] is not trusted: expected only X.509 certificates and revocation lists"))
 }
 
 /// The certificates and revocation lists of a bundle, encoded again; `None` without a certificate, or if it has anything that

@@ -14,7 +14,7 @@ use super::destinations::Destinations;
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, vips};
 use crate::redact::Redactor;
-use identities::Identities;
+use identities::{Identities, Trust};
 
 /// The kinds of destinations, in the order in which proxies list them.
 pub(crate) const DESTINATION_KINDS: [Kind; 3] =
@@ -31,7 +31,7 @@ pub struct MeshView {
     pub(super) destinations: Destinations,
     pub(super) destination_endpoints: OrdMap<Key, DestinationEndpoints>,
     pub(super) identities: Identities,
-    pub(super) trusts: OrdMap<Arc<str>, Arc<Resource>>,
+    pub(super) trusts: OrdMap<Arc<str>, Arc<Trust>>,
     pub(super) trusted_cas: Arc<BTreeMap<String, Vec<String>>>,
     /// MeshZoneAddresses by zone and name.
     pub(super) zone_addresses: OrdMap<Arc<str>, OrdMap<Arc<str>, Arc<Resource>>>,
@@ -229,7 +229,7 @@ impl MeshView {
 
     /// The MeshTrusts.
     pub(crate) fn trusts(&self) -> impl Iterator<Item = &Arc<Resource>> {
-        self.trusts.values()
+        self.trusts.values().map(|trust| &trust.resource)
     }
 
     /// Invalid resources, with the reason. They are ignored.

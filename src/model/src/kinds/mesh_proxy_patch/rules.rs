@@ -80,29 +80,32 @@ fn mod_schema(operations: &[&str], names: &[&'static str], tags: Option<(&'stati
 }
 
 impl Modification {
-    fn values(&self) -> impl Iterator<Item = &String> {
+    /// Operation and value of each part that is set.
+    fn parts(&self) -> impl Iterator<Item = (&ModOperation, &Option<String>)> {
         let Self { cluster, listener, network_filter, http_filter, virtual_host } = self;
-        let values = [
-            cluster.as_ref().map(|one| &one.value),
-            listener.as_ref().map(|one| &one.value),
-            network_filter.as_ref().map(|one| &one.value),
-            http_filter.as_ref().map(|one| &one.value),
-            virtual_host.as_ref().map(|one| &one.value),
+        let parts = [
+            cluster.as_ref().map(|one| (&one.operation, &one.value)),
+            listener.as_ref().map(|one| (&one.operation, &one.value)),
+            network_filter.as_ref().map(|one| (&one.operation, &one.value)),
+            http_filter.as_ref().map(|one| (&one.operation, &one.value)),
+            virtual_host.as_ref().map(|one| (&one.operation, &one.value)),
         ];
-        values.into_iter().flatten().flatten()
+        parts.into_iter().flatten()
+    }
+
+    fn values(&self) -> impl Iterator<Item = &String> {
+        self.parts().flat_map(|(_, value)| value)
+    }
+
+    /// Whether it has the operation `Patch`.
+    pub fn is_patch(&self) -> bool {
+        self.parts().any(|(operation, _)| *operation == ModOperation::Patch)
     }
 
     fn faults(&self) -> Violations {
         let mut faults = Violations::new();
         let Self { cluster, listener, network_filter, http_filter, virtual_host } = self;
-        let defined = [
-            cluster.is_some(),
-            listener.is_some(),
-            network_filter.is_some(),
-            http_filter.is_some(),
-            virtual_host.is_some(),
-        ];
-        let count = defined.iter().filter(|defined| **defined).count();
+        let count = self.parts().count();
         if count != 1 {
             let message = format!(
                 "exactly one modification can be defined at a time. Currently, {count} modifications are defined"
