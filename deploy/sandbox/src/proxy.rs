@@ -88,6 +88,7 @@ struct Agent {
     token: String,
     inbound_port: u16,
     outbound_ports: Vec<u16>,
+    variables: Vec<(&'static str, String)>,
 }
 
 /// A running dataplane.
@@ -130,7 +131,8 @@ impl Proxy {
         let outbound_ports = settings.outbounds.iter().map(|_| free_port()).collect::<Result<Vec<_>>>()?;
         let resource = dataplane(settings, inbound_port, &outbound_ports);
         let token = control_plane.dataplane_token(&settings.mesh, &settings.name, &settings.workload).await?;
-        let agent = Agent { name: settings.name.clone(), resource, token, inbound_port, outbound_ports };
+        let agent =
+            Agent { name: settings.name.clone(), resource, token, inbound_port, outbound_ports, variables: Vec::new() };
         Self::run(sandbox, control_plane, agent, readiness_port)
     }
 
@@ -144,6 +146,7 @@ impl Proxy {
         mesh: &str,
         name: &str,
         listener: ZoneProxyKind,
+        variables: Vec<(&'static str, String)>,
     ) -> Result<Self> {
         let [inbound_port, readiness_port] = free_ports()?;
         let (kind, label) = match listener {
@@ -164,12 +167,13 @@ impl Proxy {
             "mesh": mesh, "name": name, "workload": name, "tags": {label: ["enabled"]}, "validFor": "24h",
         });
         let token = control_plane.token("dataplane", &wanted).await?;
-        let agent = Agent { name: name.to_owned(), resource, token, inbound_port, outbound_ports: Vec::new() };
+        let agent =
+            Agent { name: name.to_owned(), resource, token, inbound_port, outbound_ports: Vec::new(), variables };
         Self::run(sandbox, control_plane, agent, readiness_port)
     }
 
     fn run(sandbox: &Sandbox, control_plane: &ControlPlaneProcess, agent: Agent, readiness_port: u16) -> Result<Self> {
-        let Agent { name, resource, token, inbound_port, outbound_ports } = agent;
+        let Agent { name, resource, token, inbound_port, outbound_ports, mut variables } = agent;
         let work_dir = sandbox.dir().join(&name);
         std::fs::create_dir_all(&work_dir).context("could not make a work directory")?;
         let resource_file = work_dir.join("dataplane.json");
@@ -188,10 +192,10 @@ impl Proxy {
             "--dns-enabled=false".to_owned(),
             "--drain-time=1s".to_owned(),
         ];
-        let variables = [
+        variables.extend([
             ("KUMA_READINESS_PORT", readiness_port.to_string()),
             ("KUMA_CONTROL_PLANE_RETRY_BACKOFF", "200ms".to_owned()),
-        ];
+        ]);
         let log = sandbox.dir().join(format!("{name}.log"));
         let process = Process::start(&name, &sandbox.bin("kuma-dp"), &arguments, &variables, log)?;
         let http = reqwest::Client::builder()

@@ -66,7 +66,7 @@ impl SandboxZone {
         let proxy = |kind: &str, listener| {
             let name = format!("{name}-{kind}");
             let control_plane = &control_plane;
-            async move { Proxy::launch_zone_proxy(sandbox, control_plane, mesh, &name, listener).await }
+            async move { Proxy::launch_zone_proxy(sandbox, control_plane, mesh, &name, listener, Vec::new()).await }
         };
         let ingress = proxy("ingress", ZoneProxyKind::Ingress).await?;
         let egress = proxy("egress", ZoneProxyKind::Egress).await?;

@@ -62,7 +62,7 @@ pub(crate) struct Request {
     pub(crate) spire_resources: Value,
 }
 
-/// The features that kuma-dp announces, in Kuma's order.
+/// The features that kuma-dp announces, in Kuma's order. The last one is not Kuma's.
 pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
     let runtime = &settings.dataplane_runtime;
     [
@@ -73,6 +73,7 @@ pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
         ("feature-spire", runtime.spire_supported),
         ("feature-strict-inbound-ports", runtime.strict_inbound_ports_enabled),
         ("feature-reuse-port", runtime.reuse_port_enabled),
+        ("feature-connection-limit", settings.connection_limit().is_some()),
     ]
     .into_iter()
     .filter_map(|(feature, announced)| announced.then_some(feature))

@@ -13,8 +13,8 @@ use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
 use crate::dynamic_config::{Fetcher, Handler};
 use crate::envoy::admin::{AdminAddress, AdminClient};
-use crate::envoy::binary;
 use crate::envoy::process::Invocation;
+use crate::envoy::{binary, connection_limit};
 use crate::health::probes::{self, Probes};
 use crate::health::readiness::{self, Readiness};
 use crate::lifecycle::{Components, Drain, Signals};
@@ -38,7 +38,6 @@ const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Whatever keeps the proxy from running; the message says what to do.
 pub(crate) async fn run(flags: RunFlags, log_level: &str) -> Result<()> {
     let mut signals = Signals::listen()?;
-    limits::raise_open_files();
     let proxy = tokio::select! {
         prepared = prepare(flags, log_level) => prepared?,
         () = signals.stop() => anyhow::bail!("stopped while fetching the bootstrap configuration"),
@@ -47,7 +46,7 @@ pub(crate) async fn run(flags: RunFlags, log_level: &str) -> Result<()> {
 }
 
 /// The settings in force.
-fn settle(flags: RunFlags, log_level: &str) -> Result<Settings> {
+fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<Settings> {
     let lookup = |name: &str| std::env::var(name).ok();
     let mut settings = Settings::default();
     let (transparent, files) = (flags.transparent_proxy, flags.transparent_proxy_config.clone());
@@ -68,6 +67,9 @@ fn settle(flags: RunFlags, log_level: &str) -> Result<Settings> {
     }
     if settings.dataplane_runtime.system_ca_path.is_empty() {
         settings.dataplane_runtime.system_ca_path = machine::system_ca_path();
+    }
+    if settings.dataplane_runtime.max_connections.is_none() {
+        settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, machine::memory_bytes());
     }
     let control_plane = &mut settings.control_plane;
     if control_plane.ca_cert.is_empty() && !control_plane.ca_cert_file.is_empty() {
@@ -97,7 +99,7 @@ struct Proxy {
 }
 
 async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
-    let mut settings = settle(flags, log_level)?;
+    let mut settings = settle(flags, log_level, limits::raise_open_files())?;
     tracing::info!(settings = %serde_json::to_string(&settings)?, "effective configuration");
     let resource = dataplane::load(&settings)?;
     if let Some(resource) = &resource {
@@ -116,10 +118,13 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
     let own_metrics = OwnMetrics::install()?;
     // Ports are bound before the control plane is asked, so that a clash is told at once.
     let dns = if settings.dns.enabled { Some(bind_dns(&settings)?) } else { None };
-    let bootstrap = bootstrap::fetch(&settings, async || {
+    let mut bootstrap = bootstrap::fetch(&settings, async || {
         request(&settings, resource.as_ref(), token.as_ref(), work_dir.path(), &envoy).await
     })
     .await?;
+    if let Some(limit) = settings.connection_limit() {
+        connection_limit::apply(&mut bootstrap.value, limit);
+    }
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
     private_files::write(&work_dir.path().join("bootstrap.yaml"), text.as_bytes())?;

@@ -81,6 +81,8 @@ pub(crate) struct Runtime {
     pub(crate) envoy_variables: String,
     /// Heap limit told to the control plane; 0 takes the cgroup's.
     pub(crate) max_memory_bytes: u64,
+    /// Connections that Envoy accepts at the same time; 0 is no limit. Unset, it follows from the limits of files and memory.
+    pub(crate) max_connections: Option<u64>,
     pub(crate) metrics_cert_path: String,
     pub(crate) metrics_key_path: String,
     #[serde(serialize_with = "span")]
@@ -130,6 +132,7 @@ impl Default for Settings {
                 envoy_component_log_level: String::new(),
                 envoy_variables: String::new(),
                 max_memory_bytes: 0,
+                max_connections: None,
                 metrics_cert_path: String::new(),
                 metrics_key_path: String::new(),
                 dynamic_configuration_refresh_interval: Duration::from_secs(1),
@@ -154,6 +157,11 @@ impl Settings {
     /// Whether the operator gave a Dataplane to register.
     pub(crate) fn has_resource(&self) -> bool {
         !self.dataplane_runtime.resource.is_empty() || !self.dataplane_runtime.resource_path.is_empty()
+    }
+
+    /// How many connections Envoy accepts at the same time, if there is a limit.
+    pub(crate) fn connection_limit(&self) -> Option<u64> {
+        self.dataplane_runtime.max_connections.filter(|limit| *limit > 0)
     }
 
     /// On Kubernetes an unusable name becomes `<pod>.<namespace>`.

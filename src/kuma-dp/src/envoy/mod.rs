@@ -2,5 +2,6 @@
 
 pub(crate) mod admin;
 pub(crate) mod binary;
+pub(crate) mod connection_limit;
 mod environment;
 pub(crate) mod process;

@@ -29,6 +29,12 @@ pub(crate) fn memory_limit_bytes() -> u64 {
     limit.and_then(|text| text.trim().parse().ok()).unwrap_or(0)
 }
 
+/// The memory that this process can have, in bytes: that of the machine, or less in a control group.
+pub(crate) fn memory_bytes() -> Option<u64> {
+    let of_machine = nix::sys::sysinfo::sysinfo().ok().map(|facts| facts.ram_total());
+    of_machine.into_iter().chain(Some(memory_limit_bytes()).filter(|limit| *limit > 0)).min()
+}
+
 /// Whether any interface but loopback has an IPv6 address.
 pub(crate) fn has_ipv6() -> bool {
     let Ok(addresses) = nix::ifaddrs::getifaddrs() else { return false };

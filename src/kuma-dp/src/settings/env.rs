@@ -47,6 +47,7 @@ const VARIABLES: &[(&str, Target)] = &[
     ("KUMA_DATAPLANE_RUNTIME_ENVOY_COMPONENT_LOG_LEVEL", Text(|s| &mut s.dataplane_runtime.envoy_component_log_level)),
     ("KUMA_DATAPLANE_RUNTIME_ENVOY_VARIABLES", Text(|s| &mut s.dataplane_runtime.envoy_variables)),
     ("KUMA_DATAPLANE_RESOURCES_MAX_MEMORY_BYTES", Size(|s| &mut s.dataplane_runtime.max_memory_bytes)),
+    ("KUMA_DATAPLANE_RUNTIME_MAX_CONNECTIONS", Size(|s| s.dataplane_runtime.max_connections.insert(0))),
     ("KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH", Text(|s| &mut s.dataplane_runtime.metrics_cert_path)),
     ("KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH", Text(|s| &mut s.dataplane_runtime.metrics_key_path)),
     (

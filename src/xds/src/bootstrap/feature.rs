@@ -19,6 +19,8 @@ pub enum Feature {
     ReusePort,
     /// Readiness is reported over a Unix socket (only older `kuma-dp`).
     ReadinessUnixSocket,
+    /// Envoy runs on Linux, and limits the connections that it accepts (not with Kuma's `kuma-dp`).
+    ConnectionLimit,
 }
 
 impl Feature {
@@ -32,6 +34,7 @@ impl Feature {
             Self::StrictInboundPorts => "feature-strict-inbound-ports",
             Self::ReusePort => "feature-reuse-port",
             Self::ReadinessUnixSocket => "feature-readiness-unix-socket",
+            Self::ConnectionLimit => "feature-connection-limit",
         }
     }
 }

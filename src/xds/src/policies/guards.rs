@@ -13,8 +13,9 @@ use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher};
 use super::predicate::{all_of, any_of, extension, not, single, skip_filter_if};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
-use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::core::address::Address;
+use crate::envoy::core::socket_option::{self, SocketState};
+use crate::envoy::core::{SocketOption, TypedExtensionConfig};
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
@@ -41,6 +42,9 @@ const FORGED_IDENTITY_HEADERS: &str = concat!(
 );
 /// Connections of a zone ingress to one service. Envoy's default is 1,024.
 const INGRESS_CONNECTIONS_MAX: u32 = 1 << 20;
+/// Numbers of Linux, from `netinet/in.h` and `netinet/tcp.h`.
+const IPPROTO_TCP: i64 = 6;
+const TCP_DEFER_ACCEPT: i64 = 9;
 
 /// Everybody can ask for readiness and metrics. Envoy would keep each connection for an hour, and open as many to kuma-dp.
 pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
@@ -116,6 +120,22 @@ pub(crate) fn protect_ingress(set: &mut ResourceSet) {
                 most.get_or_insert(UInt32Value { value: INGRESS_CONNECTIONS_MAX });
             }
         }
+    }
+}
+
+/// A proxy can name an address that leads back to a zone ingress, which then connects to itself until its limit of
+/// connections is reached. If the refused connection has unread data, it is reset, and the reset ends all others of the loop.
+/// Otherwise they would stay half closed. So the kernel hands over connections only with their first data.
+pub(crate) fn end_ingress_loops(set: &mut ResourceSet) {
+    for ingress in set.listeners.values_mut().filter(|listener| listener.origin == Origin::Ingress) {
+        ingress.listener.socket_options.push(SocketOption {
+            description: "TCP_DEFER_ACCEPT".to_owned(),
+            level: IPPROTO_TCP,
+            name: TCP_DEFER_ACCEPT,
+            state: SocketState::StateListening.into(),
+            value: Some(socket_option::Value::IntValue(HANDSHAKE_TIMEOUT_S)),
+            ..Default::default()
+        });
     }
 }
 

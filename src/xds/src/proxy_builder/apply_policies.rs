@@ -1,6 +1,7 @@
 //! Applies policies, and removes invalid resources before encoding.
 
 use super::context::ProxyContext;
+use crate::bootstrap::Feature;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
 use crate::generators::{admin, direct_access, transparent_proxy};
@@ -18,7 +19,7 @@ impl ProxyContext<'_> {
             guards::wait_for_handshakes(set);
             guards::protect_ingress(set);
             guards::limit_open_ports(set);
-            if !self.inputs.metadata.has_unsafe_upgrades() {
+            if !self.inputs.metadata.has_envoy_before([1, 39, 1]) {
                 // Older Envoys may reject the listener for it.
                 guards::remove_forged_identities(set);
             }
@@ -35,8 +36,12 @@ impl ProxyContext<'_> {
     /// Protects the listeners that strangers reach. Policies add some of them, and replace filter chains.
     fn protect(&self, set: &mut ResourceSet) {
         admin::limit_open_listeners(set);
+        if self.has(Feature::ConnectionLimit) {
+            guards::end_ingress_loops(set);
+        }
         direct_access::prevent_loops(set);
         if let Some(inputs) = &self.passthrough {
+            direct_access::refuse_inbound(inputs.redirect_port_outbound, set);
             transparent_proxy::prevent_loops(inputs, set);
         }
     }

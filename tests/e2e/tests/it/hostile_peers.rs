@@ -1,10 +1,15 @@
 //! What callers and servers can make the Envoy of somebody else do.
 
+use std::sync::Arc;
+
 use anyhow::Result;
+use rustls::{ClientConfig, RootCertStore};
+use sandbox::{Proxy, ZoneProxyKind};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
 use crate::application::Application;
 use crate::services::{Services, service};
@@ -94,4 +99,43 @@ async fn only_permitted_clients_are_connected_to_a_tcp_workload() -> Result<()> 
         assert_eq!(timeout(SOON, received).await??, len);
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn an_address_that_leads_back_to_a_zone_ingress_keeps_no_connections() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    let (kind, limit) = (ZoneProxyKind::Ingress, vec![("KUMA_DATAPLANE_RUNTIME_MAX_CONNECTIONS", "100".to_owned())]);
+    let mut ingress =
+        Proxy::launch_zone_proxy(&mesh.sandbox, &mesh.control_plane, "default", "in", kind, limit).await?;
+    ingress.ready().await?;
+    // The control plane leaves out the addresses that it knows. A patch stands for one behind NAT.
+    let address = json!({"socketAddress": {"address": "127.0.0.1", "portValue": ingress.inbound_port()}});
+    let endpoints =
+        json!({"clusterName": "loop", "endpoints": [{"lbEndpoints": [{"endpoint": {"address": address}}]}]});
+    let patches = json!([
+        {"op": "replace", "path": "/type", "value": "STATIC"},
+        {"op": "remove", "path": "/edsClusterConfig"},
+        {"op": "add", "path": "/loadAssignment", "value": endpoints},
+    ]);
+    let patch = json!({"cluster": {"operation": "Patch", "match": {"origin": "ingress"}, "jsonPatches": patches}});
+    mesh.apply("MeshProxyPatch", "loop", json!({"default": {"appendModifications": [patch]}})).await?;
+
+    let mut tls = ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+    tls.alpn_protocols = vec![b"kuma".to_vec()];
+    let mut caller = TcpStream::connect(("127.0.0.1", ingress.inbound_port())).await?;
+    let server_name = "sni.msvc.default.default.app.main".try_into()?;
+    assert!(timeout(SOON, TlsConnector::from(Arc::new(tls)).connect(server_name, &mut caller)).await?.is_err());
+    // The caller has not closed its connection.
+    let counters = ingress.admin("/stats?filter=^listener.self_zoneingress").await?;
+    assert!(counters.contains("global_cx_overflow: 1\n"), "{counters}");
+    let is_idle = async {
+        while !ingress
+            .admin("/stats?filter=^listener.self_zoneingress[^.]*.downstream_cx_active")
+            .await?
+            .ends_with(": 0\n")
+        {}
+        anyhow::Ok(())
+    };
+    timeout(SOON, is_idle).await?
 }

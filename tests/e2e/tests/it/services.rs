@@ -13,8 +13,8 @@ use crate::world::{SOON, allow_all, identity};
 pub(crate) struct Services {
     pub(crate) client: Proxy,
     pub(crate) proxies: Vec<Proxy>,
-    control_plane: ControlPlaneProcess,
-    _sandbox: Sandbox,
+    pub(crate) control_plane: ControlPlaneProcess,
+    pub(crate) sandbox: Sandbox,
 }
 
 /// A reference to a service by its name.
@@ -54,7 +54,7 @@ impl Services {
             control_plane.until(&path, SOON, is_ready).await.context("no mTLS")?;
         }
         client.call_until(SOON, |status, _| status == 200).await?;
-        Ok(Self { client, proxies, control_plane, _sandbox: sandbox })
+        Ok(Self { client, proxies, control_plane, sandbox })
     }
 
     /// Writes a resource of the mesh and waits until every proxy works by it and by nothing older.

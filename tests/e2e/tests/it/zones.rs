@@ -167,7 +167,8 @@ async fn an_ingress_moves(zones: &mut TwoZones, sandbox: &Sandbox) -> Result<()>
     let mut orders = calls(&zones.clients[0], TwoZones::ORDERS)?;
     let control_plane = &zones.west.control_plane;
     let name = "west-ingress-2";
-    let mut next = Proxy::launch_zone_proxy(sandbox, control_plane, "default", name, ZoneProxyKind::Ingress).await?;
+    let mut next =
+        Proxy::launch_zone_proxy(sandbox, control_plane, "default", name, ZoneProxyKind::Ingress, Vec::new()).await?;
     next.ready().await?;
     let mut address = control_plane.get("/meshes/default/meshzoneaddresses/ingress").await?;
     address["spec"]["port"] = next.inbound_port().into();

@@ -38,3 +38,16 @@ fn requests_for_readiness_and_metrics_keep_few_files_open() {
         assert_eq!(cluster["circuitBreakers"]["thresholds"][0]["maxConnections"], connections);
     }
 }
+
+#[test]
+fn direct_access_is_only_for_outbound_connections() {
+    let mut web = dataplane("web", "10.0.0.1");
+    web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
+    let config = World::new(&[web, dataplane("other", "10.0.0.2")]).config("web").unwrap();
+    let encoded = &config.get(ResourceType::Listener, "direct_access_10.0.0.2:8080").unwrap().resource;
+    let listener = crate::json::to_json(&Listener::decode(&encoded.body[..]).unwrap()).unwrap();
+    let [noted, allowed] = [0, 1].map(|place| &listener["filterChains"][0]["filters"][place]["typedConfig"]);
+    let key = &noted["onNewConnection"][0]["objectKey"];
+    let principals = json!([{"filterState": {"key": key, "stringMatch": {"exact": "15001"}}}]);
+    assert_eq!(allowed["rules"]["policies"]["outbound"]["principals"], principals);
+}

@@ -1,0 +1,60 @@
+//! Limits the connections that Envoy accepts. Without a limit it crashes when it runs out of files or memory.
+
+use serde_json::{Value, json};
+
+/// The memory that is planned for an accepted connection and the one that it is passed on to. Idle, they need about half.
+const CONNECTION_BYTES: u64 = 32 << 10;
+
+/// How many connections fit into the limits of this process; `None` if these are not known.
+///
+/// An accepted connection needs a second file to pass it on. A fifth of the files is left for everything else.
+pub(crate) fn fitting(open_files: Option<u64>, memory_bytes: Option<u64>) -> Option<u64> {
+    let limits = [open_files.map(|files| files / 5 * 2), memory_bytes.map(|bytes| bytes / CONNECTION_BYTES)];
+    limits.into_iter().flatten().min()
+}
+
+/// Writes the limit into Envoy's bootstrap, unless the control plane says something about overload. The admin interface
+/// stays reachable, so that readiness is reported and the proxy can be drained.
+pub(crate) fn apply(bootstrap: &mut Value, connections_max: u64) {
+    let Some(bootstrap) = bootstrap.as_object_mut().filter(|fields| !fields.contains_key("overloadManager")) else {
+        return;
+    };
+    let monitor = json!({
+        "name": "envoy.resource_monitors.global_downstream_max_connections",
+        "typedConfig": {
+            "@type": "type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig",
+            "maxActiveDownstreamConnections": connections_max,
+        },
+    });
+    bootstrap.insert("overloadManager".to_owned(), json!({"resourceMonitors": [monitor]}));
+    if let Some(Value::Object(admin)) = bootstrap.get_mut("admin") {
+        admin.insert("ignoreGlobalConnLimit".to_owned(), true.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_fit_into_files_and_memory() {
+        for (files, memory, expected) in [
+            (Some(20_000), Some(8 << 30), Some(8000)),
+            (Some(1 << 20), Some(512 << 20), Some(16_384)),
+            (None, Some(512 << 20), Some(16_384)),
+            (None, None, None),
+        ] {
+            assert_eq!(fitting(files, memory), expected);
+        }
+    }
+
+    #[test]
+    fn the_admin_interface_is_exempt_and_the_control_plane_has_the_last_word() {
+        let mut bootstrap = json!({"admin": {}});
+        apply(&mut bootstrap, 7);
+        assert_eq!(bootstrap["admin"]["ignoreGlobalConnLimit"], true);
+        apply(&mut bootstrap, 8);
+        let monitor = &bootstrap["overloadManager"]["resourceMonitors"][0];
+        assert_eq!(monitor["typedConfig"]["maxActiveDownstreamConnections"], 7);
+    }
+}
