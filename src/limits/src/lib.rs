@@ -30,5 +30,5 @@ pub use lookups::Lookups;
 pub use open_calls::{OpenCall, OpenCalls};
 pub use open_files::raise_open_files;
 pub use parsing::ParsingRoom;
-pub use shares::{Share, Shares};
+pub use shares::{Share, Shares, SharesByKey};
 pub use stream::LimitedStream;

@@ -1,11 +1,12 @@
-//! Semaphores of which one client address cannot take all permits.
+//! Semaphores of which one client cannot take all permits.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock, Mutex};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::gate::Client;
+use crate::gate::{Client, lock};
 
 /// Number of queues for clients. Addresses share them by chance.
 const QUEUES: usize = 64;
@@ -51,6 +52,25 @@ impl<const PERMITS: usize> Shares<PERMITS> {
         // The semaphores are never closed.
         let own = self.by_address.of(client).acquire_many(count).await.ok();
         Share { _permits: [own, self.all.acquire_many(count).await.ok()] }
+    }
+}
+
+/// So many permits for each key. A key is forgotten when nobody has its semaphore or a permit of it.
+#[derive(Debug)]
+pub struct SharesByKey<K, const PERMITS: usize>(Mutex<BTreeMap<K, Arc<Semaphore>>>);
+
+impl<K, const PERMITS: usize> Default for SharesByKey<K, PERMITS> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<K: Clone + Ord, const PERMITS: usize> SharesByKey<K, PERMITS> {
+    /// The semaphore of a key.
+    pub fn of(&self, key: &K) -> Arc<Semaphore> {
+        let mut all = lock(&self.0);
+        all.retain(|_, share| Arc::strong_count(share) > 1);
+        Arc::clone(all.entry(key.clone()).or_insert_with(|| Arc::new(Semaphore::new(PERMITS))))
     }
 }
 

@@ -11,7 +11,6 @@ pub(crate) mod answer;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,6 +20,7 @@ use identity::client_tls::{Trust, client_config};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts, proxy_host};
 use limits::Lookups;
+use limits::SharesByKey;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::{Key, Resource, Timestamp, registry};
@@ -29,7 +29,6 @@ use reqwest::{Client, ClientBuilder};
 use rustls::ClientConfig;
 use serde::Deserialize;
 use store::Store;
-use tokio::sync::Semaphore;
 
 use crate::control_plane::{AdminAnswer, AdminBody, AdminRequest, EnvoyAdmin, EnvoyAdminError};
 use answer::{Memory, ProxyMemory};
@@ -58,7 +57,9 @@ pub struct DirectAdmin {
     tls: Arc<Mutex<Option<(u64, ClientConfig)>>>,
     memory: Memory,
     /// A permit for each proxy that is being asked.
-    turns: Mutex<BTreeMap<Key, Arc<Semaphore>>>,
+    /// Envoy answers on the thread that also applies its configuration and reports its health. So it gets one request at a
+    /// time.
+    turns: SharesByKey<Key, 1>,
     /// Whether a proxy can have this address; tests allow loopback.
     is_remote: fn(IpAddr) -> bool,
 }
@@ -66,7 +67,14 @@ pub struct DirectAdmin {
 impl DirectAdmin {
     /// Connects to proxies of dataplanes in `store`. `default_port` is for those that do not set one.
     pub fn new(store: Arc<dyn Store>, default_port: u16) -> Self {
-        Self { store, default_port, tls: Arc::default(), memory: Memory::default(), turns: Mutex::default(), is_remote }
+        Self {
+            store,
+            default_port,
+            tls: Arc::default(),
+            memory: Memory::default(),
+            turns: SharesByKey::default(),
+            is_remote,
+        }
     }
 
     /// Ends the Envoy of a proxy. `kuma-dp` ends with it.
@@ -112,14 +120,6 @@ impl DirectAdmin {
                 }
             }
         }
-    }
-
-    /// Envoy answers on the thread that also applies its configuration and reports its health. So it gets one request at a
-    /// time.
-    fn turn(&self, proxy: &Key) -> Arc<Semaphore> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-        Arc::clone(turns.entry(proxy.clone()).or_insert_with(|| Arc::new(Semaphore::new(1))))
     }
 
     fn target(&self, dataplane: &Resource) -> Result<Target, String> {
@@ -174,7 +174,7 @@ fn is_remote(address: IpAddr) -> bool {
 impl EnvoyAdmin for DirectAdmin {
     fn ask(&self, dataplane: &Arc<Resource>, request: AdminRequest) -> AdminAnswer {
         let (client, memory) = (self.client(dataplane), self.memory.of(&dataplane.key));
-        let turn = self.turn(&dataplane.key);
+        let turn = self.turns.of(&dataplane.key);
         Box::pin(async move {
             let turn = tokio::time::timeout(TOTAL_TIMEOUT, turn.acquire_owned()).await;
             let turn = turn.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;

@@ -1,8 +1,8 @@
 //! Reads responses of proxies with a size limit for each one, for those of one proxy, and for all together.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use limits::SharesByKey;
 use model::Key;
 use reqwest::Client;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -23,21 +23,18 @@ const REASON_LEN_MAX: usize = 200;
 #[derive(Debug)]
 pub(crate) struct Memory {
     total: Arc<Semaphore>,
-    by_proxy: Mutex<BTreeMap<Key, Arc<Semaphore>>>,
+    by_proxy: SharesByKey<Key, PROXY_MIB_MAX>,
 }
 
 impl Default for Memory {
     fn default() -> Self {
-        Self { total: Arc::new(Semaphore::new(TOTAL_MIB_MAX)), by_proxy: Mutex::default() }
+        Self { total: Arc::new(Semaphore::new(TOTAL_MIB_MAX)), by_proxy: SharesByKey::default() }
     }
 }
 
 impl Memory {
     pub(crate) fn of(&self, proxy: &Key) -> ProxyMemory {
-        let mut by_proxy = self.by_proxy.lock().unwrap_or_else(PoisonError::into_inner);
-        by_proxy.retain(|_, budget| Arc::strong_count(budget) > 1);
-        let own = by_proxy.entry(proxy.clone()).or_insert_with(|| Arc::new(Semaphore::new(PROXY_MIB_MAX)));
-        ProxyMemory([Arc::clone(own), Arc::clone(&self.total)])
+        ProxyMemory([self.by_proxy.of(proxy), Arc::clone(&self.total)])
     }
 }
 

@@ -186,7 +186,7 @@ async fn a_proxy_gets_one_request_at_a_time_even_if_clients_disconnect() {
     first.abort();
     assert!(first.await.is_err());
     let second = ask();
-    assert_eq!(admin.turn(&dataplane.key).available_permits(), 0, "the proxy has not answered");
+    assert_eq!(admin.turns.of(&dataplane.key).available_permits(), 0, "the proxy has not answered");
     drop(unanswered);
     tokio::spawn(serve(listener, admin_tls(&authority, &own_hosts()), OK.to_owned(), 0));
     assert_eq!(second.await.unwrap().unwrap().as_ref(), b"/clusters");
