@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admission::RecentWorkloads;
 use crate::arbiters::Arbiters;
+use crate::dns_resolver::LookupShares;
 use crate::health::Watchers;
 use crate::identities::CertificateIssuer;
 use crate::insights::InsightRecorder;
@@ -49,6 +50,7 @@ pub(crate) struct SharedContext {
     pub(crate) streams_by_name: OpenCalls,
     /// Limits the work that each proxy causes, by the same names: `mesh/name`.
     budgets: Budgets,
+    pub(crate) lookup_shares: LookupShares,
     pub(crate) recent_workloads: RecentWorkloads,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
@@ -88,6 +90,7 @@ impl SharedContext {
             watchers: Watchers::default(),
             streams_by_name: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
             budgets: Budgets::default(),
+            lookup_shares: LookupShares::default(),
             recent_workloads: RecentWorkloads::default(),
             draining: CancellationToken::new(),
             last_write: CancellationToken::new(),

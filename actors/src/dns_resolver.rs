@@ -2,11 +2,27 @@
 
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use futures::future::{BoxFuture, FutureExt};
-use limits::Lookups;
+use limits::{Lookups, SharesByKey};
+use tokio::sync::Semaphore;
 
 static LOOKUPS: Lookups = Lookups::at_most(128);
+
+/// How many lookups may run at a time, in all meshes together.
+#[derive(Debug, Default)]
+pub(crate) struct LookupShares {
+    dataplanes: SharesByKey<(), 32>,
+    zones: SharesByKey<Arc<str>, 4>,
+}
+
+impl LookupShares {
+    /// The share for the addresses of a zone, or else for those of all Dataplanes.
+    pub(crate) fn of(&self, zone: Option<&Arc<str>>) -> Arc<Semaphore> {
+        zone.map_or_else(|| self.dataplanes.of(&()), |zone| self.zones.of(zone))
+    }
+}
 
 pub trait DnsResolver: fmt::Debug + Send + Sync {
     /// The addresses of a name; empty when it is not found.

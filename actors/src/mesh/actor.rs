@@ -1,39 +1,45 @@
 //! The actor of a mesh: it updates the view of the mesh, and notifies the affected proxies.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use futures::StreamExt;
-use model::Timestamp;
+use model::{Change, Timestamp};
 use store::{ChangeBatch, Event, KindFilter, Revision, State};
 use tokio::sync::oneshot;
+use tokio_stream::wrappers::ReceiverStream;
 use tracing::{debug, error};
 
 use xds::MeshView;
 use xds::view::ViewSettings;
 
 use super::addresses::{Found, ResolvedNames};
+use super::lookups::{FOUND_LEN_MAX, PendingLookups};
 use super::view;
 use crate::context::SharedContext;
-use crate::dns_resolver::DnsResolver;
 use crate::mesh::publisher::{MeshPublisher, PublishedView};
 use crate::propagation::{RevisionEffect, ViewChanges};
 
 /// Maximum number of batches that become one view.
 const BURST_LEN_MAX: usize = 64;
 
-/// Time limit for resolving host names. Names that are not resolved in time are tried again later.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of concurrent DNS lookups.
-const LOOKUPS_MAX: usize = 16;
+/// How long the view of a snapshot waits for host names. Those that are resolved later are added then.
+const LOOKUP_WAIT: Duration = Duration::from_secs(5);
 /// Minimum interval between DNS lookups, whatever the settings say.
 const NAMES_TTL_MIN: Duration = Duration::from_secs(1);
 
 /// Events that were ready at the same time.
 struct Burst(Vec<Event>);
+
+/// Results of lookups that were ready at the same time.
+struct Results(Vec<Found>);
+
+/// A snapshot and the events after it, which wait for host names.
+struct Held {
+    events: Vec<Event>,
+    deadline: SpawnHandle,
+}
 
 pub(crate) struct MeshActor {
     mesh: Arc<str>,
@@ -45,7 +51,8 @@ pub(crate) struct MeshActor {
     /// The last seen revision.
     revision: Revision,
     addresses: ResolvedNames,
-    names: Arc<dyn DnsResolver>,
+    lookups: PendingLookups,
+    held: Option<Held>,
     names_ttl: Duration,
     /// Timer of the next DNS lookup.
     next_look: Option<SpawnHandle>,
@@ -62,11 +69,12 @@ impl MeshActor {
         let events = shared.store.watch(None, KindFilter::All).into_stream().ready_chunks(BURST_LEN_MAX).map(Burst);
         let publisher = shared.publisher(mesh);
         let (settings, mesh) = (view::settings(&shared.settings), Arc::clone(mesh));
-        let names = Arc::clone(&shared.settings.names);
+        let (lookups, results) = PendingLookups::new(shared);
         let names_ttl = shared.settings.names_ttl.max(NAMES_TTL_MIN);
         let verifier = shared.settings.verify_views.then(|| Arc::clone(shared));
         let actor = shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
             ctx.add_stream(events.boxed());
+            ctx.add_stream(ReceiverStream::new(results).ready_chunks(FOUND_LEN_MAX).map(Results));
             Self {
                 mesh,
                 publisher,
@@ -75,7 +83,8 @@ impl MeshActor {
                 identity_epoch: 0,
                 revision: Revision(0),
                 addresses: ResolvedNames::default(),
-                names,
+                lookups,
+                held: None,
                 names_ttl,
                 next_look: None,
                 verifier,
@@ -137,31 +146,39 @@ impl MeshActor {
         MeshView::build(&self.mesh, &resolved, &self.settings)
     }
 
-    /// Resolves host names, and updates the view with the result.
-    fn look_up(&mut self, names: BTreeSet<Arc<str>>, ctx: &mut Context<Self>) {
-        if names.is_empty() {
-            return;
-        }
-        let looking = look_up(Arc::clone(&self.names), names);
-        ctx.spawn(looking.into_actor(self).map(|found, actor, _| actor.take_found(&found)));
+    /// Looks up the host names that are new, and says whether there are any.
+    fn look_up_new(&mut self, ctx: &mut Context<Self>) -> bool {
+        let Some(new) = self.addresses.take_new() else { return false };
+        self.lookups.retain(self.addresses.hosts());
+        self.lookups.start(&new);
         self.look_again(ctx);
+        !new.is_empty()
     }
 
     /// Schedules the next lookup of all host names.
     fn look_again(&mut self, ctx: &mut Context<Self>) {
-        if self.next_look.is_none() && !self.addresses.names().is_empty() {
+        if self.next_look.is_none() && !self.addresses.hosts().is_empty() {
             self.next_look = Some(ctx.run_later(self.names_ttl, |actor, ctx| {
                 actor.next_look = None;
-                actor.look_up(actor.addresses.names(), ctx);
+                actor.lookups.start(actor.addresses.hosts());
+                actor.look_again(ctx);
             }));
         }
     }
 
-    fn take_found(&mut self, found: &[Found]) {
-        let moved = self.addresses.learn(found);
+    /// Takes the events that have waited for host names.
+    fn release(&mut self, ctx: &mut Context<Self>) {
+        if let Some(Held { events, deadline }) = self.held.take() {
+            ctx.cancel_future(deadline);
+            self.take(Burst(events), ctx);
+        }
+    }
+
+    /// Updates the view with resources whose host names have other addresses.
+    fn take_moved(&mut self, moved: &[Change]) {
         let (Some(view), Some(first)) = (self.view.as_deref(), moved.first()) else { return };
         let kind = first.key.kind.name;
-        let (view, touched) = view::fold(view, &moved);
+        let (view, touched) = view::fold(view, moved);
         self.view = Some(Arc::new(view));
         let mut folded = Folded::begin(self.revision, Timestamp::now(), Instant::now(), kind);
         folded.changes.beside = touched;
@@ -198,22 +215,8 @@ impl MeshActor {
         if let Some(folded) = folded {
             self.tell(folded);
         }
-        let new = self.addresses.take_new();
-        self.look_up(new, ctx);
-        self.look_again(ctx);
+        self.look_up_new(ctx);
     }
-}
-
-/// Resolves the names. Of several addresses the first in text order is used, as in Kuma.
-async fn look_up(names: Arc<dyn DnsResolver>, wanted: BTreeSet<Arc<str>>) -> Vec<Found> {
-    let look = |name: Arc<str>| {
-        let names = Arc::clone(&names);
-        async move {
-            let found = tokio::time::timeout(LOOKUP_TIMEOUT, names.look_up(&name)).await.unwrap_or_default();
-            (name, found.into_iter().min_by_key(IpAddr::to_string))
-        }
-    };
-    futures::stream::iter(wanted.into_iter().map(look)).buffered(LOOKUPS_MAX).collect().await
 }
 
 /// The update from one burst of events.
@@ -241,27 +244,36 @@ impl Actor for MeshActor {
 }
 
 impl StreamHandler<Burst> for MeshActor {
-    fn handle(&mut self, burst: Burst, ctx: &mut Self::Context) {
-        let start = burst.0.iter().rev().find_map(|event| match event {
-            Event::Snapshot(state) => Some(Arc::clone(state)),
-            Event::Batch(_) => None,
-        });
-        if let Some(state) = start {
-            let own = state.iter().filter(|resource| MeshView::holds(&self.mesh, &resource.key));
-            self.addresses.begin(own);
-            let unknown = self.addresses.take_new();
-            if !unknown.is_empty() {
-                // Proxies that reconnect after a restart must not lose endpoints, so the first view waits
-                // for DNS.
-                let looking = look_up(Arc::clone(&self.names), unknown).into_actor(self);
-                ctx.wait(looking.map(|found, actor, ctx| {
-                    drop(actor.addresses.learn(&found));
-                    actor.take(burst, ctx);
-                }));
-                return;
-            }
+    fn handle(&mut self, Burst(mut events): Burst, ctx: &mut Self::Context) {
+        let mut is_waiting = false;
+        let is_snapshot = |event: &Event| matches!(event, Event::Snapshot(_));
+        // A snapshot contains all events before it.
+        events.drain(..events.iter().rposition(is_snapshot).unwrap_or(0));
+        if let Some(Event::Snapshot(state)) = events.first() {
+            self.addresses.begin(state.iter().filter(|resource| MeshView::holds(&self.mesh, &resource.key)));
+            // Proxies that reconnect after a restart must not lose endpoints, so the view waits for new names.
+            is_waiting = self.look_up_new(ctx);
+            self.held.iter_mut().for_each(|held| held.events.clear());
         }
-        self.take(burst, ctx);
+        match &mut self.held {
+            Some(held) => held.events.append(&mut events),
+            None if is_waiting => {
+                self.held = Some(Held { events, deadline: ctx.run_later(LOOKUP_WAIT, Self::release) })
+            }
+            None => self.take(Burst(events), ctx),
+        }
+    }
+}
+
+impl StreamHandler<Results> for MeshActor {
+    fn handle(&mut self, Results(found): Results, ctx: &mut Self::Context) {
+        self.lookups.finish(&found);
+        let moved = self.addresses.learn(&found);
+        if self.held.is_none() {
+            self.take_moved(&moved);
+        } else if self.lookups.is_empty() {
+            self.release(ctx);
+        }
     }
 }
 

@@ -10,42 +10,68 @@ use std::sync::Arc;
 
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
+use model::labels::ZONE;
 use model::{Change, Key, Resource, Spec, registry};
 
+/// So many host names of one zone are looked up. A port leads to no more addresses of a zone.
+const ZONE_NAMES_MAX: usize = 64;
+
+/// A host name and its origin.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct HostName {
+    /// The zone whose address it is; `None` for that of a Dataplane.
+    pub(super) zone: Option<Arc<str>>,
+    pub(super) name: Arc<str>,
+}
+
 /// The result of a lookup; `None` when it failed.
-pub(super) type Found = (Arc<str>, Option<IpAddr>);
+pub(super) type Found = (HostName, Option<IpAddr>);
 
 #[derive(Debug, Default)]
 pub(super) struct ResolvedNames {
     /// The last address of each host name.
     known: BTreeMap<Arc<str>, IpAddr>,
-    /// Host names that have been looked up at least once.
-    asked: BTreeSet<Arc<str>>,
+    /// The host names in use, as of the last [`Self::take_new`].
+    hosts: BTreeSet<HostName>,
     /// Stored resources that contain a host name.
     named: BTreeMap<Key, Arc<Resource>>,
+    /// Whether `named` has changed since then.
+    has_changed: bool,
 }
 
 impl ResolvedNames {
-    /// Host names in use.
-    pub(super) fn names(&self) -> BTreeSet<Arc<str>> {
-        self.named.values().filter_map(|resource| name_of(resource)).map(Arc::from).collect()
+    /// The host names in use.
+    pub(super) fn hosts(&self) -> &BTreeSet<HostName> {
+        &self.hosts
     }
 
-    /// Host names in use that were never looked up. They now count as looked up.
-    pub(super) fn take_new(&mut self) -> BTreeSet<Arc<str>> {
-        if self.named.is_empty() {
-            return BTreeSet::new();
+    /// Updates [`Self::hosts`], and returns those that were not in use before; `None` when no resource with a host name has
+    /// changed.
+    pub(super) fn take_new(&mut self) -> Option<Vec<HostName>> {
+        if !std::mem::take(&mut self.has_changed) {
+            return None;
         }
-        let names = self.names();
-        let new = names.difference(&self.asked).cloned().collect();
-        self.asked = names;
-        new
+        let mut by_zone: BTreeMap<Option<&str>, BTreeSet<&str>> = BTreeMap::new();
+        for resource in self.named.values() {
+            let is_of_zone = resource.key.kind == registry::MESH_ZONE_ADDRESS;
+            let names = by_zone.entry(is_of_zone.then(|| resource.label(ZONE).unwrap_or_default())).or_default();
+            if !is_of_zone || names.len() < ZONE_NAMES_MAX {
+                names.extend(name_of(resource));
+            }
+        }
+        self.known.retain(|name, _| by_zone.values().any(|names| names.contains(&**name)));
+        let hosts = by_zone.into_iter().flat_map(|(zone, names)| {
+            names.into_iter().map(move |name| HostName { zone: zone.map(Arc::from), name: name.into() })
+        });
+        let former = std::mem::replace(&mut self.hosts, hosts.collect());
+        Some(self.hosts.difference(&former).cloned().collect())
     }
 
     /// Replaces all resources.
     pub(super) fn begin<'a>(&mut self, resources: impl Iterator<Item = &'a Arc<Resource>>) {
         let named = resources.filter(|resource| name_of(resource).is_some());
         self.named = named.map(|resource| (resource.key.clone(), Arc::clone(resource))).collect();
+        self.has_changed = true;
     }
 
     /// The resource with an IP address; `None` when its host name was never resolved.
@@ -62,6 +88,7 @@ impl ResolvedNames {
         if !changes.iter().any(|change| has_name(change) || self.named.contains_key(&change.key)) {
             return None;
         }
+        self.has_changed = true;
         for change in changes {
             match change.after.as_ref().filter(|_| has_name(change)) {
                 Some(after) => self.named.insert(change.key.clone(), Arc::clone(after)),
@@ -78,7 +105,7 @@ impl ResolvedNames {
     /// Stores the results of lookups, and returns the resources whose addresses changed.
     pub(super) fn learn(&mut self, found: &[Found]) -> Vec<Change> {
         let mut moved = BTreeSet::new();
-        for (name, ip) in found {
+        for (HostName { name, .. }, ip) in found.iter().filter(|(host, _)| self.hosts.contains(host)) {
             let Some(ip) = ip else {
                 tracing::warn!(name = &**name, "could not resolve the host name of a dataplane or zone proxy");
                 continue;
@@ -87,8 +114,9 @@ impl ResolvedNames {
                 moved.insert(&**name);
             }
         }
-        let names = self.names();
-        self.known.retain(|name, _| names.contains(name));
+        if moved.is_empty() {
+            return Vec::new();
+        }
         let moved = self.named.values().filter(|resource| name_of(resource).is_some_and(|name| moved.contains(name)));
         moved
             .map(|resource| Change { key: resource.key.clone(), before: None, after: self.resolved(resource) })
@@ -148,10 +176,11 @@ mod tests {
 
         let absent = names.translated(&[put(&numbered), put(&named)]).unwrap();
         assert_eq!(addresses(&absent), [Some("10.0.0.1".to_owned()), None]);
-        assert_eq!(names.take_new(), BTreeSet::from(["b.example".into()]));
-        assert!(names.take_new().is_empty(), "names are new once");
+        let host = HostName { zone: None, name: "b.example".into() };
+        assert_eq!(names.take_new(), Some(vec![host.clone()]));
+        assert_eq!(names.take_new(), None, "names are new once");
 
-        let found = |ip: &str| [("b.example".into(), ip.parse().ok())];
+        let found = |ip: &str| [(host.clone(), ip.parse().ok())];
         assert_eq!(addresses(&names.learn(&found("10.0.0.2"))), [Some("10.0.0.2".to_owned())]);
         assert!(names.learn(&found("10.0.0.2")).is_empty(), "the same again moves nobody");
         assert!(names.learn(&found("")).is_empty(), "a name that is not found keeps its address");
@@ -160,7 +189,8 @@ mod tests {
 
         let gone = Change { key: named.key.clone(), before: None, after: None };
         assert_eq!(addresses(&names.translated(&[gone]).unwrap()), [None]);
-        assert!(names.names().is_empty());
+        assert_eq!(names.take_new(), Some(Vec::new()));
+        assert!(names.hosts().is_empty());
         assert!(names.learn(&found("10.0.0.3")).is_empty());
     }
 }

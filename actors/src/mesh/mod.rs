@@ -2,6 +2,7 @@
 
 mod actor;
 mod addresses;
+mod lookups;
 pub(crate) mod publisher;
 mod supervisor;
 mod view;

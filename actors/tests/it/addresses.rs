@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actors::{ActorSettings, ControlPlane, DnsResolver};
-use futures::future::{BoxFuture, FutureExt, ready};
-use model::registry::DATAPLANE;
+use futures::future::{BoxFuture, FutureExt, pending, ready};
+use model::registry::{DATAPLANE, MESH_ZONE_ADDRESS};
 use serde_json::json;
 
 use crate::world::{World, settings};
 
-/// What names stand for.
+/// What names stand for. Those that end in `.silent` get no answer.
 #[derive(Clone, Debug, Default)]
 struct Book(Arc<Mutex<BTreeMap<String, IpAddr>>>);
 
@@ -24,6 +24,9 @@ impl Book {
 
 impl DnsResolver for Book {
     fn look_up(&self, name: &str) -> BoxFuture<'static, Vec<IpAddr>> {
+        if name.ends_with(".silent") {
+            return pending().boxed();
+        }
         ready(self.0.lock().unwrap().get(name).copied().into_iter().collect()).boxed()
     }
 }
@@ -50,4 +53,32 @@ async fn names_are_replaced_by_their_addresses_and_followed() {
     book.write("web.example", "10.0.0.8");
     world.until(|cp| address(cp, "db").as_deref() == Some("10.0.0.9")).await;
     world.until(|cp| address(cp, "web").as_deref() == Some("10.0.0.8")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn silent_names_of_a_zone_keep_no_other_name_and_no_first_view_back() {
+    let book = Book::default();
+    book.write("north.example", "10.0.0.7");
+    let settings =
+        || ActorSettings { names: Arc::new(book.clone()), names_ttl: Duration::from_millis(1), ..settings() };
+    let world = World::with(settings()).await;
+    let put = async |zone, name: &str, host: &str| {
+        let spec = json!({"address": host, "port": 10001});
+        world.put_labelled(MESH_ZONE_ADDRESS, name, &[("kuma.io/zone", zone)], spec).await;
+    };
+    for number in 0..500 {
+        put("evil", &format!("evil-{number}"), &format!("h{number}.silent")).await;
+    }
+    put("evil", "a", "north.example").await;
+    put("north", "north", "north.example").await;
+    let has = |cp: &ControlPlane, ip: &str| {
+        let key = model::Key::new(MESH_ZONE_ADDRESS, "default", "north");
+        cp.view("default")
+            .is_some_and(|(view, _)| view.resource(&key).is_some_and(|north| north.spec.json().contains(ip)))
+    };
+    world.until(|cp| has(cp, "10.0.0.7")).await;
+    book.write("north.example", "10.0.0.8");
+    world.until(|cp| has(cp, "10.0.0.8")).await;
+    let restarted = ControlPlane::start(Arc::clone(&world.store) as _, settings()).unwrap();
+    world.until(|_| has(&restarted, "10.0.0.8")).await;
 }
