@@ -16,8 +16,8 @@ use super::pass::Pass;
 use super::settings::ControllerSettings;
 
 /// Assigns the next free address of the kind's block to each destination without one. `high` is the last
-/// assigned address of each block: addresses of deleted services are not reused during this term, because
-/// clients may still use them.
+/// assigned address of each block: during this term, addresses of deleted services are reused only when the end of
+/// the block is reached, because clients may still use them.
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, high: &mut LastAllocated) {
     if !pass.work_set().addresses {
         return;
@@ -26,10 +26,10 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, high: &mut Last
         let Some(block) = settings.cidr(kind) else { continue };
         let without = pass.index().allocated().without(kind);
         let taken = pass.index().allocated().taken.get(&kind).cloned().unwrap_or_default();
-        let mut next = FreeAddresses::after(block, taken, high.of(kind));
+        let mut next = free_addresses(block, taken, *high.of(kind));
         for key in without {
             let Some(resource) = pass.state().get(&key).cloned() else { continue };
-            match next.take() {
+            match next.next() {
                 Some(ip) => {
                     *high.of(kind) = Some(ip);
                     give(pass, &resource, ip);
@@ -101,31 +101,15 @@ impl LastAllocated {
     }
 }
 
-/// Free addresses of a block, in order.
-struct FreeAddresses {
+/// The free addresses of a block: those after `last`, then the others.
+fn free_addresses(
     block: Ipv4Net,
     taken: OrdMap<Ipv4Addr, usize>,
-    next: u32,
-}
-
-impl FreeAddresses {
-    fn after(block: Ipv4Net, taken: OrdMap<Ipv4Addr, usize>, last: &Option<Ipv4Addr>) -> Self {
-        let next = last.map_or(block.network().to_bits(), |ip| ip.to_bits().saturating_add(1));
-        Self { block, taken, next }
-    }
-
-    fn take(&mut self) -> Option<Ipv4Addr> {
-        loop {
-            let ip = Ipv4Addr::from_bits(self.next);
-            if !self.block.contains(&ip) {
-                return None;
-            }
-            self.next = self.next.checked_add(1)?;
-            if !self.taken.contains_key(&ip) {
-                return Some(ip);
-            }
-        }
-    }
+    last: Option<Ipv4Addr>,
+) -> impl Iterator<Item = Ipv4Addr> {
+    let (first, end) = (block.network(), block.broadcast());
+    let last = last.filter(|last| block.contains(last)).unwrap_or(end);
+    (last..=end).skip(1).chain(first..=last).filter(move |ip| !taken.contains_key(ip))
 }
 
 pub fn vips(resource: &Resource) -> Vec<&str> {
@@ -155,5 +139,19 @@ fn give(pass: &mut Pass, resource: &Arc<Resource>, ip: Ipv4Addr) {
         let mut status = resource.status::<MeshExternalServiceStatus>().cloned().unwrap_or_default();
         status.vip = vip;
         pass.put_status(key, status);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_of_deleted_services_are_used_last() {
+        let ip = |last| Ipv4Addr::new(241, 0, 0, last);
+        for (last, expected) in [(None, [0, 1, 3]), (Some(1), [3, 0, 1]), (Some(3), [0, 1, 3])] {
+            let free = free_addresses("241.0.0.0/30".parse().unwrap(), OrdMap::unit(ip(2), 1), last.map(ip));
+            assert_eq!(free.collect::<Vec<_>>(), expected.map(ip));
+        }
     }
 }
