@@ -36,6 +36,11 @@ impl ApiError {
         if let Self::Refused(status) = self { Some(status) } else { None }
     }
 
+    /// Whether an object was refused because it is invalid or too large. The same one would be refused again.
+    pub fn is_about_content(&self) -> bool {
+        self.status().is_some_and(|status| matches!(status.code, 413 | 422))
+    }
+
     /// Whether there is no such object, or nothing at its path.
     pub fn is_not_found(&self) -> bool {
         self.status().is_some_and(Status::is_not_found)

@@ -109,9 +109,9 @@ impl Wanted {
     /// Whether a controller made an object. Dataplanes of Pods are nobody else's, and what stands for an HTTPRoute has a
     /// label that names it.
     fn is_ours(&self, object: &Value, owners: &[OwnerReference]) -> bool {
-        let of_route = self.object.labels.iter().find(|(key, _)| key.starts_with("gateways.kuma.io/"));
-        if let Some((key, value)) = of_route {
-            return object["metadata"]["labels"][key] == value.as_str();
+        if self.object.kind == model::registry::MESH_HTTP_ROUTE {
+            let owner = self.object.labels.get(labels::HTTP_ROUTE_OWNER);
+            return owner.is_some_and(|owner| object["metadata"]["labels"][labels::HTTP_ROUTE_OWNER] == owner.as_str());
         }
         let is_managed = object["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller";
         let has_owner =
@@ -228,6 +228,12 @@ mod tests {
                 assert_eq!(object["metadata"]["ownerReferences"], own["metadata"]["ownerReferences"]);
             }
         }
+    }
+
+    #[test]
+    fn no_label_of_a_service_stops_its_updates() {
+        let labelled = changed(81, |object| drop(object.labels.insert(labels::HTTP_ROUTE_OWNER.into(), "x".into())));
+        assert_eq!(labelled.unwrap().apply(&mut wanted(80).document()), Ok(()));
     }
 
     #[test]

@@ -1,25 +1,26 @@
 //! HTTPRoutes of the Gateway API that are attached to Services: kept as MeshHTTPRoutes, with a status for their authors.
 
-use std::collections::BTreeMap;
+mod inputs;
 
-use kubernetes::controllers::gateway_api::{
-    HttpRouteOutcome, HttpRouteView, MeshServiceView, ReferenceGrantView, RouteFacts, http_route, owner_label,
-};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use kubernetes::controllers::DataplaneSettings;
+use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView, owner_label};
 use kubernetes::objects::{MetadataView, ObjectMeta, ServiceView};
 use kubernetes_api::{ApiError, Backoff, Collection, KubernetesApi};
 use kubernetes_store::KubernetesStore;
-use model::kinds::mesh_service::MeshService;
+use model::labels::HTTP_ROUTE_OWNER;
 use model::registry::{MESH_HTTP_ROUTE, MESH_SERVICE};
-use model::{Resource, Timestamp};
 use serde_json::{Value, json};
-use store::{KindFilter, Leadership, Store};
+use store::{Event, KindFilter, Leadership, Store};
 use tokio::time::Instant;
 
-use crate::compare::Wanted;
-use crate::objects::Objects;
+use crate::objects::{ByName, Objects};
 use crate::plan::Change;
 use crate::runner::{KubernetesControllerSettings, until};
 use crate::write::{WriteFault, write};
+use inputs::{Cluster, InputsSummary, RouteInputs};
 
 /// The only version that has both kinds.
 const API: &str = "/apis/gateway.networking.k8s.io/v1beta1";
@@ -58,6 +59,7 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
     let mut services = Objects::<ServiceView>::new(api, Collection::new("/api/v1/services"));
     let mut namespaces = Objects::<MetadataView>::new(api, Collection::new("/api/v1/namespaces"));
     let mut stored = store.watch(None, KindFilter::Only(vec![MESH_SERVICE, MESH_HTTP_ROUTE]));
+    let mut keeper = RouteKeeper { api, settings, kept: BTreeMap::new() };
     let mut backoff = Backoff::default();
     let mut retry_at = None;
     loop {
@@ -66,111 +68,105 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
             () = grants.changed() => {}
             () = services.changed() => {}
             () = namespaces.changed() => {}
-            event = stored.next() => if event.is_none() { return },
-            () = until(retry_at), if retry_at.is_some() => {}
+            event = stored.next() => match event {
+                Some(event) => keeper.forget_deleted(&event),
+                None => return,
+            },
+            () = until(retry_at), if retry_at.is_some() => {
+                retry_at = None;
+                keeper.kept.retain(|_, kept| kept.has_succeeded);
+            }
         }
         // What is not known yet would be reported as missing.
-        let is_known = grants.known.is_some() && services.known.is_some() && namespaces.known.is_some();
-        let Some(routes) = routes.known.as_ref().filter(|_| is_known) else { continue };
-        let (services, grants) = (services.all(), grants.all());
-        let pass = Pass { api, store, settings, services: &services, grants: &grants };
-        let mut has_failed = false;
-        for route in routes.values() {
-            let space =
-                namespaces.known.iter().find_map(|known| known.get(&(String::new(), route.metadata.namespace.clone())));
-            let labels = space.map(|space| &space.metadata.labels);
-            if let Err(fault) = pass.keep(route, labels.unwrap_or(&BTreeMap::new())).await {
-                let ObjectMeta { namespace, name, .. } = &route.metadata;
-                tracing::warn!(namespace, name, %fault, "could not keep the resources of an HTTPRoute, will retry");
-                has_failed = true;
-            }
-        }
-        if let Err(fault) = pass.delete_orphans(routes).await {
-            tracing::warn!(%fault, "could not delete the resources of a former HTTPRoute, will retry");
-            has_failed = true;
-        }
-        retry_at = has_failed.then(|| Instant::now() + backoff.failed(None));
-        if !has_failed {
+        let (Some(routes), Some(grants), Some(services), Some(namespaces)) =
+            (&routes.known, &grants.known, &services.known, &namespaces.known)
+        else {
+            continue;
+        };
+        let cluster = Cluster { state: store.snapshot(), services, grants, namespaces };
+        if keeper.keep_all(routes, &cluster).await {
+            retry_at = None;
             backoff.succeeded();
+        } else {
+            retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
         }
     }
 }
 
-/// One look at all HTTPRoutes. Only what differs is written.
-struct Pass<'a> {
+/// Converts the routes whose inputs have changed. Only what differs is written.
+struct RouteKeeper<'a> {
     api: &'a KubernetesApi,
-    store: &'a KubernetesStore,
     settings: &'a KubernetesControllerSettings,
-    services: &'a [ServiceView],
-    grants: &'a [ReferenceGrantView],
+    /// The last conversion of each route, by the value of its owner label.
+    kept: BTreeMap<String, Kept>,
 }
 
-impl Pass<'_> {
-    /// Writes the MeshHTTPRoutes of a route, and its status. One that cannot be written keeps no other back: its author could
-    /// hold on to a backend whose ReferenceGrant is gone.
-    async fn keep(&self, route: &HttpRouteView, namespace: &BTreeMap<String, String>) -> Result<(), WriteFault> {
-        let state = self.store.snapshot();
-        let mesh_services: Vec<_> = state.of_kind(MESH_SERVICE).filter_map(|service| view(service)).collect();
-        let facts = RouteFacts { services: self.services, mesh_services: &mesh_services, grants: self.grants };
-        let (own, now) = (&self.settings.dataplane, Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string());
-        let HttpRouteOutcome { routes, parents } = http_route(route, namespace, &own.system_namespace, &facts, &now);
-        let (label, value) = owner_label(&route.metadata.namespace, &route.metadata.name);
-        let (mut names, mut written) = (Vec::new(), Ok(()));
-        for object in routes {
-            let wanted = match Wanted::new(object, own) {
-                Ok(wanted) => wanted,
-                Err(error) => {
-                    tracing::warn!(route = route.metadata.name, error, "an HTTPRoute cannot be a MeshHTTPRoute");
-                    continue;
-                }
-            };
-            names.push(wanted.key.name.clone());
-            if let Some(change) = Change::to(wanted, &state) {
-                written = written.and(write(self.api, &change).await.map(drop));
-            }
+struct Kept {
+    inputs: InputsSummary,
+    has_succeeded: bool,
+}
+
+impl RouteKeeper<'_> {
+    /// An object that was created and deleted between two looks would not show in the inputs of its route.
+    fn forget_deleted(&mut self, event: &Event) {
+        let Event::Batch(batch) = event else { return self.kept.clear() };
+        let deleted = batch.changes.iter().filter(|change| change.after.is_none());
+        for owner in deleted.filter_map(|change| change.before.as_ref()?.label(HTTP_ROUTE_OWNER)) {
+            self.kept.remove(owner);
         }
-        for stored in
-            state.of_kind(MESH_HTTP_ROUTE).filter(|stored| stored.is_local() && stored.label(&label) == Some(&value))
-        {
-            if !names.contains(&stored.key.name) {
-                written = written.and(write(self.api, &Change::Delete(stored.key.clone())).await.map(drop));
-            }
-        }
-        written?;
-        if parents != route.status.parents {
+    }
+
+    /// Returns `false` when something has to be tried again.
+    async fn keep_all(&mut self, routes: &ByName<HttpRouteView>, cluster: &Cluster<'_>) -> bool {
+        let mut stored = cluster.stored_by_owner();
+        let mut former = std::mem::take(&mut self.kept);
+        for route in routes.values() {
             let ObjectMeta { namespace, name, .. } = &route.metadata;
-            let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
-            self.api.merge::<Value>(&path, &json!({"status": {"parents": parents}})).await?;
+            // Two routes of one namespace can be given the same label. They would delete each other's objects without end.
+            let Entry::Vacant(place) = self.kept.entry(owner_label(namespace, name).1) else { continue };
+            let inputs = cluster.inputs_of(route, stored.remove(place.key()).unwrap_or_default());
+            let summary = inputs.summary(route);
+            if let Some(same) = former.remove(place.key()).filter(|kept| kept.inputs == summary) {
+                place.insert(same);
+                continue;
+            }
+            let written = keep(self.api, route, inputs, &self.settings.dataplane).await;
+            if let Err(fault) = &written {
+                tracing::warn!(namespace, name, %fault, "could not keep the resources of an HTTPRoute, will retry");
+            }
+            place.insert(Kept { inputs: summary, has_succeeded: written.is_ok() });
         }
-        Ok(())
-    }
-
-    /// Deletes what routes left behind that do not exist any more.
-    async fn delete_orphans(&self, routes: &BTreeMap<(String, String), HttpRouteView>) -> Result<(), WriteFault> {
-        let owners: Vec<_> = routes.keys().map(|(namespace, name)| owner_label(namespace, name).1).collect();
-        let (label, _) = owner_label("", "");
-        for stored in self.store.snapshot().of_kind(MESH_HTTP_ROUTE).filter(|stored| stored.is_local()) {
-            if stored.label(&label).is_some_and(|owner| !owners.iter().any(|own| own == owner)) {
-                write(self.api, &Change::Delete(stored.key.clone())).await?;
+        let mut has_succeeded = self.kept.values().all(|kept| kept.has_succeeded);
+        for orphan in stored.into_values().flatten() {
+            if let Err(fault) = write(self.api, &Change::Delete(orphan.key.clone())).await {
+                tracing::warn!(%fault, "could not delete the resources of a former HTTPRoute, will retry");
+                has_succeeded = false;
             }
         }
-        Ok(())
+        has_succeeded
     }
 }
 
-/// A stored MeshService as routes refer to it.
-fn view(service: &Resource) -> Option<MeshServiceView> {
-    let (name, namespace) = service.key.name.rsplit_once('.')?;
-    let annotations = service.label(model::labels::DISPLAY_NAME);
-    let annotations = annotations.map(|name| (model::labels::DISPLAY_NAME.to_owned(), name.to_owned()));
-    Some(MeshServiceView {
-        metadata: ObjectMeta {
-            name: name.to_owned(),
-            namespace: namespace.to_owned(),
-            labels: service.meta.labels.clone(),
-            annotations: annotations.into_iter().collect(),
-            ..ObjectMeta::default()
-        },
-        spec: service.spec::<MeshService>()?.clone(),
-    })
+/// Writes the MeshHTTPRoutes of a route, and its status. One that cannot be written keeps no other back: its author could
+/// hold on to a backend whose ReferenceGrant is gone.
+async fn keep(
+    api: &KubernetesApi,
+    route: &HttpRouteView,
+    inputs: RouteInputs,
+    settings: &DataplaneSettings,
+) -> Result<(), WriteFault> {
+    // A large route takes long, and this thread also renews the lease and answers webhooks.
+    let (own, settings) = (route.clone(), settings.clone());
+    let (changes, parents) = tokio::task::spawn_blocking(move || inputs.convert(&own, &settings)).await?;
+    let mut written = Ok(());
+    for change in &changes {
+        written = written.and(write(api, change).await.map(drop));
+    }
+    written?;
+    if parents != route.status.parents {
+        let ObjectMeta { namespace, name, .. } = &route.metadata;
+        let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
+        api.merge::<Value>(&path, &json!({"status": {"parents": parents}})).await?;
+    }
+    Ok(())
 }

@@ -59,11 +59,14 @@ impl ClusterNews {
     }
 }
 
-/// Objects of one type, by namespace and name.
+/// Objects by namespace and name.
+pub(crate) type ByName<T> = BTreeMap<(String, String), T>;
+
+/// The objects of one type.
 pub(crate) struct Objects<T> {
     watcher: Watcher<Arriving<T>>,
     /// `None` until they were listed.
-    pub(crate) known: Option<BTreeMap<(String, String), T>>,
+    pub(crate) known: Option<ByName<T>>,
 }
 
 impl<T: HasMetadata> Objects<T> {
@@ -85,9 +88,5 @@ impl<T: HasMetadata> Objects<T> {
                 self.known.get_or_insert_default().remove(&id(&object));
             }
         }
-    }
-
-    pub(crate) fn all(&self) -> Vec<T> {
-        self.known.iter().flat_map(BTreeMap::values).cloned().collect()
     }
 }

@@ -26,6 +26,8 @@ pub(crate) enum WriteFault {
     Api(#[from] ApiError),
     #[error("others changed {0} again and again")]
     Contended(String),
+    #[error("it could not be computed: {0}")]
+    Computation(#[from] tokio::task::JoinError),
 }
 
 /// Does one write.
@@ -39,10 +41,14 @@ pub(crate) async fn write(api: &KubernetesApi, change: &Change) -> Result<Writte
             Err(WriteFault::Api(error)) if error.is_not_found() => Ok(create(api, wanted).await?),
             updated => updated,
         },
-        Change::Delete(key) => match api.delete(&path(key), json!({})).await {
-            Err(error) if !error.is_not_found() => Err(error.into()),
-            _ => Ok(Written::Deleted),
-        },
+        Change::Delete(key) => Ok(delete(api, &path(key)).await?),
+    }
+}
+
+async fn delete(api: &KubernetesApi, path: &str) -> Result<Written, ApiError> {
+    match api.delete(path, json!({})).await {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => Ok(Written::Deleted),
     }
 }
 
@@ -50,6 +56,8 @@ async fn create(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, ApiErro
     api.create::<Value>(&folder(&wanted.key), &wanted.document()).await.map(|_| Written::Created)
 }
 
+/// An object whose new content is refused is deleted. Otherwise the author of its source could keep what it says for ever: an
+/// address that belongs to somebody else by now, or a backend whose ReferenceGrant is gone.
 async fn update(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, WriteFault> {
     let path = path(&wanted.key);
     for _ in 0..ATTEMPTS_MAX {
@@ -62,7 +70,12 @@ async fn update(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, WriteFa
         match api.replace::<Value>(&path, &object).await {
             Ok(_) => return Ok(Written::Updated),
             Err(error) if error.status().is_some_and(|status| status.is_conflict()) => {}
-            Err(error) => return Err(error.into()),
+            Err(error) => {
+                if error.is_about_content() {
+                    delete(api, &path).await?;
+                }
+                return Err(error.into());
+            }
         }
     }
     Err(WriteFault::Contended(path))

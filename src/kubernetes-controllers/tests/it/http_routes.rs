@@ -2,16 +2,22 @@
 
 use http::Method;
 use serde_json::{Value, json};
+use test_cluster::{TestCluster, eventually};
 
 use crate::running::{cluster, create_mesh, define, request, start, until};
 
-#[tokio::test]
-async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
-    let Some(cluster) = cluster().await else { return };
+async fn with_gateway_api() -> Option<TestCluster> {
+    let cluster = cluster().await?;
     for (kind, plural) in [("HTTPRoute", "httproutes"), ("ReferenceGrant", "referencegrants")] {
         define(&cluster, "gateway.networking.k8s.io", "v1beta1", kind, plural).await;
     }
     create_mesh(&cluster).await;
+    Some(cluster)
+}
+
+#[tokio::test]
+async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
+    let Some(cluster) = with_gateway_api().await else { return };
     let _running = start(&cluster).await;
     let routes = "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes";
     let route = json!({"apiVersion": "gateway.networking.k8s.io/v1beta1", "kind": "HTTPRoute", "metadata": {"name": "r"},
@@ -34,11 +40,7 @@ async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
 
 #[tokio::test]
 async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back() {
-    let Some(cluster) = cluster().await else { return };
-    for (kind, plural) in [("HTTPRoute", "httproutes"), ("ReferenceGrant", "referencegrants")] {
-        define(&cluster, "gateway.networking.k8s.io", "v1beta1", kind, plural).await;
-    }
-    create_mesh(&cluster).await;
+    let Some(cluster) = with_gateway_api().await else { return };
     let _running = start(&cluster).await;
     // Together they are too long for a name.
     let (name, services) = ("r".repeat(200), ["a".repeat(60), "web".to_owned()]);
@@ -53,4 +55,45 @@ async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back() {
     request(&cluster, Method::POST, "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes", route).await;
     let made = format!("/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshhttproutes/{name}-shop-web.shop");
     until(&cluster, &made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
+}
+
+#[tokio::test]
+async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused() {
+    let Some(cluster) = with_gateway_api().await else { return };
+    let _running = start(&cluster).await;
+    for namespace in ["shop", "default"] {
+        let service =
+            json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+        request(&cluster, Method::POST, &format!("/api/v1/namespaces/{namespace}/services"), service).await;
+    }
+    let (version, api) = ("gateway.networking.k8s.io/v1beta1", "/apis/gateway.networking.k8s.io/v1beta1/namespaces");
+    let route = json!({"apiVersion": version, "kind": "HTTPRoute", "metadata": {"name": "r"},
+        "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
+            "rules": [{"backendRefs": [{"name": "web", "namespace": "default", "port": 80}]}]}});
+    request(&cluster, Method::POST, &format!("{api}/shop/httproutes"), route).await;
+    let made = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshhttproutes/r-shop-web.shop";
+    let backend = "/spec/to/0/rules/0/default/backendRefs/0/labels/k8s.kuma.io~1namespace";
+    until(&cluster, made, backend, json!("shop")).await;
+    let grant = json!({"apiVersion": version, "kind": "ReferenceGrant", "metadata": {"name": "g"}, "spec": {
+        "from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
+        "to": [{"group": "", "kind": "Service"}]}});
+    request(&cluster, Method::POST, &format!("{api}/default/referencegrants"), grant).await;
+    until(&cluster, made, backend, json!("default")).await;
+    request(&cluster, Method::DELETE, made, Value::Null).await;
+    until(&cluster, made, backend, json!("default")).await;
+
+    // From now on the API server refuses all rules.
+    let definition = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/meshhttproutes.kuma.io";
+    let mut stricter = request(&cluster, Method::GET, definition, Value::Null).await;
+    stricter["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["to"]["maxItems"] =
+        json!(0);
+    request(&cluster, Method::PUT, definition, stricter).await;
+    let mut changed = request(&cluster, Method::GET, made, Value::Null).await;
+    changed["spec"]["to"][0]["targetRef"]["sectionName"] = json!("other");
+    let dry_run = format!("{made}?dryRun=All");
+    eventually("it is refused", async || cluster.request(Method::PUT, &dry_run, &changed).await.is_err())
+        .await
+        .unwrap();
+    request(&cluster, Method::DELETE, &format!("{api}/default/referencegrants/g"), Value::Null).await;
+    until(&cluster, made, "/metadata", Value::Null).await;
 }

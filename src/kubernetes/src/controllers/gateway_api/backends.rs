@@ -9,14 +9,14 @@ use crate::objects::{ObjectMeta, ServiceView};
 /// No MeshService has this name, because of its dot. Requests for it fail.
 const NOT_PERMITTED: &str = "not-permitted.invalid";
 
-/// The objects that routes refer to, of all namespaces.
+/// The objects that a route refers to: at least those with the names of [`super::HttpRouteView::references`].
 #[derive(Clone, Copy, Debug)]
 pub struct RouteFacts<'a> {
-    /// All Services.
+    /// Services.
     pub services: &'a [ServiceView],
-    /// All MeshServices.
+    /// MeshServices.
     pub mesh_services: &'a [MeshServiceView],
-    /// All permissions for routes of other namespaces.
+    /// The permissions of their namespaces for routes of other namespaces.
     pub grants: &'a [ReferenceGrantView],
 }
 

@@ -18,6 +18,12 @@ use crate::objects::ObjectMeta;
 /// How much of the name the label of the owner keeps, in bytes.
 const OWNER_LEN_MAX: usize = 54;
 
+/// The size of all MeshHTTPRoutes of one route in the API server, in bytes. One such object can be stored, so a route costs no
+/// more than an object that its author could have written.
+const STORED_LEN_MAX: usize = 1 << 20;
+/// What is stored for a port besides the rules, in bytes.
+const TARGET_LEN: usize = 512;
+
 /// What follows from an HTTPRoute.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HttpRouteOutcome {
@@ -69,6 +75,12 @@ fn check(rules: &[Value]) -> Result<(), ReferenceFault> {
         .map_err(unsupported)
 }
 
+/// The length of a port's rules in the API server, which writes some characters as escapes of six bytes.
+fn stored_len(rules: &Value) -> usize {
+    let text = rules.to_string();
+    TARGET_LEN + text.len() + 5 * text.matches(['<', '>', '&', '\u{2028}', '\u{2029}']).count()
+}
+
 fn unsupported(why: impl ToString) -> ReferenceFault {
     ReferenceFault::new("UnsupportedValue", why.to_string())
 }
@@ -87,7 +99,9 @@ pub fn http_route(
     // The MeshHTTPRoutes are in the system namespace, but their author has only the rights of his own.
     let costly = rules.iter().find_map(|rule| costly_call(&rule["default"])).map(unsupported);
     let invalid = check(&rules).err();
-    let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &json!({"rules": rules}));
+    let conf = json!({"rules": rules});
+    let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &conf);
+    let mut ports_left = STORED_LEN_MAX / stored_len(&conf);
     let mut used: BTreeMap<String, Footprint> = BTreeMap::new();
     let mut parents = Vec::new();
     let mut routes: BTreeMap<String, (Value, Vec<Value>)> = BTreeMap::new();
@@ -99,12 +113,20 @@ pub fn http_route(
             Attachment::Attached { target, .. } if target["kind"] == "Mesh" && costly.is_some() => costly.clone(),
             Attachment::Attached { name, target, mut to } => {
                 to.retain(|port| routes.get(&name).is_none_or(|(_, all)| !all.contains(port)));
-                let added = used.entry(name.clone()).or_default().add(footprint, to.len());
+                let added = if to.len() > ports_left {
+                    let why = format!(
+                        "a route may have {STORED_LEN_MAX} bytes: its rules count for each port of each parent"
+                    );
+                    Err(unsupported(why))
+                } else {
+                    used.entry(name.clone()).or_default().add(footprint, to.len()).map_err(unsupported)
+                };
                 if added.is_ok() {
+                    ports_left -= to.len();
                     let (_, all) = routes.entry(name).or_insert_with(|| (target, Vec::new()));
                     all.extend(to);
                 }
-                added.err().map(unsupported)
+                added.err()
             }
         };
         parents.push((parent, refusal));

@@ -3,6 +3,7 @@
 mod backends;
 mod http_route;
 mod parents;
+mod references;
 mod route_objects;
 mod rules;
 mod status;
@@ -11,6 +12,7 @@ mod tests;
 
 pub use backends::RouteFacts;
 pub use http_route::{HttpRouteOutcome, http_route, owner_label};
+pub use references::FactsSummary;
 pub use route_objects::{
     BackendObject, HttpRouteRuleView, HttpRouteSpec, HttpRouteStatus, HttpRouteView, MeshServiceView, ParentObject,
     ReferenceFrom, ReferenceGrantSpec, ReferenceGrantView, ReferenceTo,

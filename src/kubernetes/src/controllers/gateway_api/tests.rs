@@ -221,3 +221,22 @@ fn a_route_has_the_limits_of_its_namespace() {
         assert_eq!(outcome.parents[0]["conditions"][0]["reason"], "UnsupportedValue");
     }
 }
+
+#[test]
+fn a_route_has_one_size_for_all_its_parents() {
+    let headers: Vec<_> = (0..16).map(|n| json!({"name": format!("h{n}"), "value": "<".repeat(4000)})).collect();
+    let rules = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": headers}}]}]);
+    let parents = ["web", "next"].map(|name| json!({"group": "", "kind": "Service", "name": name}));
+    let outcome = outcome(&route(json!(parents), rules));
+    assert!(matches!(&outcome.routes[..], [only] if only.name == "r-shop-web.shop"));
+    let reasons: Vec<_> = outcome.parents.iter().map(|parent| &parent["conditions"][0]["reason"]).collect();
+    assert_eq!(reasons, ["UnsupportedValue", "Accepted"]);
+}
+
+#[test]
+fn a_route_depends_on_its_parents_backends_and_mirrors() {
+    let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "db", "namespace": "bank"}}});
+    let rules = json!([{"filters": [mirror], "backendRefs": [{"name": "next"}]}]);
+    let route: HttpRouteView = read(&route(json!([web()]), rules)).unwrap();
+    assert_eq!(route.references(), [("bank", "db"), ("shop", "next"), ("shop", "web")].into());
+}
