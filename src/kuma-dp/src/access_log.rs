@@ -12,8 +12,6 @@ use tokio::net::TcpStream;
 use tokio::net::unix::pipe;
 use tokio_util::sync::CancellationToken;
 
-use crate::machine::private_files::make_pipe;
-
 /// How long connecting to a backend may take.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -28,9 +26,8 @@ struct Line {
 /// end when Envoy closes its side.
 ///
 /// # Errors
-/// When the pipe cannot be made or read.
+/// When the pipe does not exist, or cannot be read.
 pub(crate) async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
-    make_pipe(&path)?;
     let reader = pipe::OpenOptions::new()
         .read_write(true)
         .open_receiver(&path)
@@ -97,6 +94,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::machine::private_files::make_pipe;
 
     #[test]
     fn both_forms_of_lines_are_understood() {
@@ -120,7 +118,7 @@ mod tests {
             let (path, stop) = (path.clone(), stop.clone());
             async move {
                 let line = format!("{{\"address\":\"{address}\",\"message\":\"{message}\"}}\n");
-                // The pipe is made anew by `run`; until it is open there is no reader.
+                // Until `run` has opened the pipe there is no reader.
                 while !stop.is_cancelled() {
                     if let Ok(mut pipe) = pipe::OpenOptions::new().open_sender(&path)
                         && pipe.write_all(line.as_bytes()).await.is_ok()

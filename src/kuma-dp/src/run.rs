@@ -228,6 +228,9 @@ impl Proxy {
         let settings = &self.settings;
         let work_dir = self.work_dir.path().display().to_string();
         let stop = components.stop_token();
+        // Before Envoy starts, which would create a regular file there.
+        let pipe = PathBuf::from(socket_path(&work_dir, &format!("kuma-al-{}-{}", self.name, self.mesh)));
+        private_files::make_pipe(&pipe)?;
         let envoy = Invocation {
             binary: self.envoy.clone(),
             config_path: self.work_dir.path().join("bootstrap.yaml"),
@@ -254,7 +257,6 @@ impl Proxy {
 
         let (base, max) =
             (settings.dataplane.resilient_component_base_backoff, settings.dataplane.resilient_component_max_backoff);
-        let pipe = PathBuf::from(socket_path(&work_dir, &format!("kuma-al-{}-{}", self.name, self.mesh)));
         let log_stop = stop.clone();
         components
             .add_resilient("access-log-streamer", base, max, move || access_log::run(pipe.clone(), log_stop.clone()));
