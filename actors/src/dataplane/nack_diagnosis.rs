@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
+use limits::Budget;
 use model::Key;
-use xds::nack_cause::{RejectedName, causes};
+use tokio::time::Instant;
+use xds::nack_cause::{RejectedName, causes, causes_of_address};
 use xds::session::Rejection;
 use xds::{MeshView, ProxyInputs};
 
@@ -22,15 +24,20 @@ pub(super) struct NackDiagnosis {
 }
 
 impl NackDiagnosis {
-    /// The causes; empty when none is found.
-    pub(super) async fn run(self, shared: &SharedContext, publisher: &MeshPublisher) -> Arc<[Key]> {
+    /// The causes; empty when none is found. The search is charged to `budget`.
+    pub(super) async fn run(self, shared: &SharedContext, publisher: &MeshPublisher, budget: &Budget) -> Arc<[Key]> {
         let Ok(_permit) = shared.nack_diagnoses.acquire().await else { return Arc::default() };
-        if let Some(found) = self.known(publisher) {
+        // Another proxy may have rejected the same listener for its content.
+        let is_shared = !self.rejection.is_about_address();
+        if let Some(found) = self.known(publisher).filter(|_| is_shared) {
             return found;
         }
-        let rejection = self.rejection.clone();
+        let (rejection, started) = (self.rejection.clone(), Instant::now());
         let found: Arc<[Key]> = tokio::task::spawn_blocking(move || self.search()).await.unwrap_or_default().into();
-        publisher.blame(&rejection, &found);
+        budget.charge_work(started);
+        if is_shared {
+            publisher.blame(&rejection, &found);
+        }
         found
     }
 
@@ -48,6 +55,9 @@ impl NackDiagnosis {
     }
 
     fn search(self) -> Vec<Key> {
+        if self.rejection.is_about_address() {
+            return causes_of_address(&self.view, &self.inputs, &self.rejection.name);
+        }
         let refused = RejectedName { ty: self.rejection.ty, name: &self.rejection.name };
         causes(&self.view, &self.inputs, refused, self.changed.as_deref())
     }

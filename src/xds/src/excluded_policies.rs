@@ -21,8 +21,9 @@ use crate::session::Rejection;
 use crate::view::MeshView;
 use crate::{ProxyCache, ProxyInputs, generate};
 
-/// Maximum number of remembered rejections of a proxy. One policy can cause many.
-const REFUSALS_MAX: usize = 64;
+/// Maximum number of remembered rejections of a proxy. One policy can cause many. Causes are searched for 16 at a time, and
+/// each round of the search adds so many. With fewer, it would forget its first rounds and never end.
+const REFUSALS_MAX: usize = 256;
 
 /// The rejections of one proxy, and the policies that it runs without.
 #[derive(Clone, Debug, Default)]

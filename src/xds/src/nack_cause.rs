@@ -6,9 +6,11 @@ use std::collections::BTreeMap;
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use model::{Change, Document, Key, Resource};
+use model::{Change, Document, Key, Kind, Resource, registry};
 use policy::Policy;
+use prost::Message;
 
+use crate::envoy::listener::Listener;
 use crate::excluded_policies::may_be_left_out;
 use crate::names::TRUST_BUNDLE;
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
@@ -17,6 +19,9 @@ use crate::view::MeshView;
 
 /// Maximum number of resources to try. Each one costs the generation of a configuration.
 const TRIED_LEN_MAX: usize = 32;
+
+/// The kinds of policies that can choose the address of a listener.
+const OPEN_PORTS: [Kind; 2] = [registry::MESH_METRIC, registry::MESH_PROXY_PATCH];
 
 /// A resource that a proxy rejected.
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +65,24 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     found.sort();
     found.dedup();
     found
+}
+
+/// The causes of a listener whose address was refused: only a policy that chose this address counts. Others can name ports
+/// that a proxy cannot open, and the policies that it would run without also apply to its other listeners.
+pub fn causes_of_address(view: &MeshView, inputs: &ProxyInputs, listener: &str) -> Vec<Key> {
+    let address = |view: &MeshView| {
+        let config = generate(view, inputs, &mut ProxyCache::default())?;
+        Listener::decode(&config.get(ResourceType::Listener, listener)?.resource.body[..]).ok()?.address
+    };
+    let mut policies = in_force(view, inputs);
+    policies.retain(|policy| OPEN_PORTS.contains(&policy.resource.key.kind));
+    if policies.is_empty() {
+        return Vec::new();
+    }
+    policies.sort_by_key(|policy| Reverse(policy.resource.meta.version));
+    let with = address(view);
+    let mut tried = policies.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
+    tried.find(|key| address(&view.without(&[Key::clone(key)].into())) != with).cloned().into_iter().collect()
 }
 
 /// The policies of a proxy that owners of services have written: a list for each owner.
@@ -139,7 +162,6 @@ fn version(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> 
 
 #[cfg(test)]
 mod tests {
-    use model::registry;
     use serde_json::{Value, json};
 
     use super::*;
@@ -214,5 +236,15 @@ mod tests {
         assert_eq!(latest(&world.view, &inputs, BACKEND), Some(key(registry::MESH_TIMEOUT, "other")));
         let unknown = RejectedName { ty: ResourceType::Listener, name: "unknown" };
         assert_eq!(latest(&world.view, &inputs, unknown), None);
+    }
+
+    #[test]
+    fn only_a_policy_that_chose_an_address_is_to_blame_for_it() {
+        let backends = json!([{"type": "Prometheus", "prometheus": {"port": 80, "path": "/metrics"}}]);
+        let metric = json!({"type": "MeshMetric", "name": "m", "spec": {"default": {"backends": backends}}});
+        let (world, inputs) = world(&[timeout("t", "1s"), patch("p", "added"), metric]);
+        let of = |listener| causes_of_address(&world.view, &inputs, listener);
+        assert_eq!(of(BACKEND.name), []);
+        assert_eq!(names(&of("system_meshmetric_prometheus_default-backend")), ["m"]);
     }
 }

@@ -13,7 +13,7 @@ use xds::session::Rejection;
 use super::DataplaneActor;
 use crate::dataplane::nack_diagnosis::NackDiagnosis;
 
-/// How many searches one proxy may have waiting, and what each takes from its budget.
+/// How many searches one proxy may have waiting, and what each takes from its budget besides its time.
 const DIAGNOSES_MAX: usize = 64;
 const DIAGNOSIS_COST: Duration = Duration::from_millis(50);
 
@@ -39,7 +39,8 @@ impl DataplaneActor {
                 rejection: rejection.clone(),
                 view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
             };
-            let finding = async move { diagnosis.run(&shared, &publisher).await };
+            let budget = self.budget.clone();
+            let finding = async move { diagnosis.run(&shared, &publisher, &budget).await };
             ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
         }
     }

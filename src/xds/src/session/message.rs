@@ -117,6 +117,11 @@ pub struct Rejection {
 }
 
 impl Rejection {
+    /// Whether it is a listener whose address the machine of the proxy refuses. Envoy says so only in its message.
+    pub fn is_about_address(&self) -> bool {
+        self.ty == ResourceType::Listener && self.message.contains(&format!("{}: cannot bind", self.name))
+    }
+
     /// Whether the revision may have caused the rejection.
     pub fn covers(&self, revision: u64) -> bool {
         self.spans.iter().any(|span| span.contains(revision))

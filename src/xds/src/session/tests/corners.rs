@@ -117,3 +117,16 @@ fn refused_version_that_is_wanted_again_while_another_is_accepted_stays_refused(
     session.offer(7, config(&[(Listener, "l", "2")]));
     assert_eq!((said(&mut session), session.rejections().count()), (vec![], 0));
 }
+
+#[test]
+fn each_of_many_listeners_has_its_own_reason_even_if_the_message_is_cut() {
+    let mut session = settled(&config(&[]), &[]);
+    let names: Vec<_> = (100..150).map(|port| port.to_string()).collect();
+    session.offer(2, with_entries(names.iter().map(|port| listener(&format!("l{port}"), "1", port)).collect()));
+    let line = |port: &String| format!("l{port}: cannot bind '127.1.0.1:{port}': Permission denied\n");
+    let sent = responses(&mut session);
+    nack(&mut session, &sent[0], &(names[..49].iter().map(line).collect::<String>() + "l149: can...(truncated)"));
+    let sent = responses(&mut session);
+    nack(&mut session, &sent[0], &line(&names[49]));
+    assert_eq!(session.rejections().filter(|rejection| rejection.is_about_address()).count(), 50);
+}

@@ -21,9 +21,12 @@ impl TypeState {
             self.answered = self.answered.max(sent.covers);
             return;
         }
-        let searched = &message[..message.floor_char_boundary(SEARCHED_LEN_MAX)];
-        let named: Vec<&str> = upserts.iter().map(|(name, _)| &***name).filter(|n| mentions(searched, n)).collect();
-        let message = shorten(message);
+        let searched = whole_lines(&message[..message.floor_char_boundary(SEARCHED_LEN_MAX)]);
+        let named: Vec<&str> =
+            upserts.iter().map(|(name, _)| &***name).filter(|n| mention(searched, n).is_some()).collect();
+        // Each resource gets its own part of a message about many.
+        let message_for =
+            |name: &str| shorten(&message[mention(searched, name).filter(|_| named.len() > 1).unwrap_or(0)..]);
         let alone = upserts.len() == 1;
         for change in &sent.changes {
             let is_to_blame = alone || named.contains(&&*change.name);
@@ -35,7 +38,7 @@ impl TypeState {
                 ProxyHas::Version(version) if is_to_blame => {
                     self.restore(change, change.before);
                     if self.subscription.wants(&change.name) {
-                        self.reject(&change.name, version, sent, &message);
+                        self.reject(&change.name, version, sent, message_for(&change.name));
                     }
                 }
                 // Envoy applies the valid resources of a response that it rejects.
@@ -57,7 +60,7 @@ impl TypeState {
         }
     }
 
-    fn reject(&mut self, name: &Arc<str>, version: ContentHash, sent: &SentResponse, message: &Arc<str>) {
+    fn reject(&mut self, name: &Arc<str>, version: ContentHash, sent: &SentResponse, message: Arc<str>) {
         let former = self.rejected.get(name);
         let spans = match former {
             // No revision changed it since then.
@@ -68,7 +71,6 @@ impl TypeState {
         };
         let again = sent.again.iter().filter(|(back, _)| back == name).map(|(_, span)| *span);
         let spans = again.fold(spans, |spans, span| and_then(&spans, span));
-        let message = Arc::clone(message);
         let rejection = Rejection { ty: self.ty, name: Arc::clone(name), version, message, spans };
         self.rejected.insert(Arc::clone(name), Refused { rejection, is_retried: false });
     }
@@ -97,10 +99,15 @@ impl TypeState {
     }
 }
 
-/// Whether an error message contains exactly this name, and not a longer name that contains it.
-fn mentions(message: &str, name: &str) -> bool {
+/// A message without a last line that Envoy has cut. The resource of that line is sent again, and gets a whole one then.
+fn whole_lines(message: &str) -> &str {
+    message.rsplit_once('\n').filter(|(_, last)| last.ends_with("(truncated)")).map_or(message, |(whole, _)| whole)
+}
+
+/// Where an error message contains exactly this name, and not a longer name that contains it.
+fn mention(message: &str, name: &str) -> Option<usize> {
     let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
-    message.match_indices(name).any(|(at, _)| {
+    message.match_indices(name).map(|(at, _)| at).find(|&at| {
         let before = message[..at].chars().next_back();
         let mut after = message[at + name.len()..].chars();
         let (next, second) = (after.next(), after.next());
