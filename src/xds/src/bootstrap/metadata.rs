@@ -249,15 +249,11 @@ impl ProxyMetadata {
 
     /// Whether it reports an Envoy before 1.39.1. That passes on the data of an upgrade other than WebSocket before the
     /// workload has agreed, so a caller can send a request with the identity of somebody else (CVE-2026-73548).
-    pub fn has_unsafe_upgrades(&self) -> bool {
-        self.has_envoy_before([1, 39, 1])
-    }
-
-    /// Whether it reports an Envoy that is older than this version.
-    pub(crate) fn has_envoy_before(&self, least: [u32; 3]) -> bool {
+    /// It may also reject listeners that remove headers by an expression, or set the filter state.
+    pub fn has_old_envoy(&self) -> bool {
         let version = self.version.as_ref().map_or("", |version| &version.envoy.version);
         let numbers = version.split(['.', '-', '+']).take(3).map(|number| number.parse().unwrap_or(0_u32));
-        !version.is_empty() && numbers.lt(least)
+        !version.is_empty() && numbers.lt([1, 39, 1])
     }
 
     /// Moves pairs named `version.dependencies.*` to the versions, if these list dependencies.

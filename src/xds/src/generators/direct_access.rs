@@ -47,9 +47,11 @@ pub fn generate<'a>(
 }
 
 /// A peer can name a second address of this machine. Envoy's own connection to it comes back to the listener, and is closed.
+/// This is for listeners that choose their chains without a matcher, and misses a second address in the subnet of the first.
 pub fn prevent_loops(set: &mut ResourceSet) {
     let source_type = ConnectionSourceType::SameIpOrLoopback.into();
-    for listener in set.listeners.values_mut().filter(|listener| listener.origin == Origin::DirectAccess) {
+    let listeners = set.listeners.values_mut().filter(|listener| listener.origin == Origin::DirectAccess);
+    for listener in listeners.filter(|direct| direct.listener.filter_chain_matcher.is_none()) {
         let mut closing = Chain::of(Vec::new());
         closing.chain.filter_chain_match = Some(FilterChainMatch { source_type, ..Default::default() });
         listener.chains.push(closing);

@@ -1,5 +1,7 @@
 //! Protects listeners from callers and servers. It follows the policies, so that patches find Kuma's filters.
 
+pub(crate) mod direct_access;
+
 use std::sync::LazyLock;
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
@@ -16,13 +18,14 @@ use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::address::Address;
 use crate::envoy::core::socket_option::{self, SocketState};
 use crate::envoy::core::{SocketOption, TypedExtensionConfig};
+use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
 use crate::envoy::{UInt32Value, matcher, pack, seconds};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
 use crate::generators::tls::MESH_ALPN;
-use crate::resource_set::{ListenerResource, Origin, ResourceSet};
+use crate::resource_set::{ListenerResource, Origin, ResourceSet, route_config_mut};
 
 const COUNTED_STATUS: &str = "[0-9]{1,3}";
 /// Matches every header that is present, also one that is not UTF-8.
@@ -75,10 +78,26 @@ pub(crate) fn remove_forged_identities(set: &mut ResourceSet) {
         let typed_config = Some(pack(&EarlyMutation { mutations }));
         TypedExtensionConfig { name: "envoy.http.early_header_mutation.header_mutation".to_owned(), typed_config }
     });
-    let hcms = set.listeners.values_mut().flat_map(ListenerResource::hcms_mut);
-    for hcm in hcms.filter(|hcm| hcm.set_current_client_cert_details.is_some()) {
+    for hcm in naming_callers(set) {
         hcm.early_header_mutation_extensions.push(REMOVAL.clone());
     }
+}
+
+/// The same for an Envoy that cannot remove headers by an expression: the spellings that such servers are known to confuse.
+pub(crate) fn remove_known_forged_identities(set: &mut ResourceSet) {
+    let spelling = |number: usize| {
+        let [a, b, c] = [1, 3, 9].map(|place| ['-', '_', '.'][number / place % 3]);
+        format!("x{a}forwarded{b}client{c}cert")
+    };
+    for routes in naming_callers(set).filter_map(route_config_mut) {
+        routes.request_headers_to_remove.extend((1..27).map(spelling));
+    }
+}
+
+/// The connection managers that tell their workload who calls it.
+fn naming_callers(set: &mut ResourceSet) -> impl Iterator<Item = &mut HttpConnectionManager> {
+    let hcms = set.listeners.values_mut().flat_map(ListenerResource::hcms_mut);
+    hcms.filter(|hcm| hcm.set_current_client_cert_details.is_some())
 }
 
 /// Only kuma-dp uses Envoy's sockets in its work directory. They would get the mode that the umask leaves.
@@ -174,7 +193,7 @@ fn skip_odd_status() -> Option<Matcher> {
     any_of(inputs.map(is_odd).into()).map(skip_filter_if)
 }
 
-/// Of our upgrades, leaves only WebSocket: see [`crate::bootstrap::ProxyMetadata::has_unsafe_upgrades`].
+/// Of our upgrades, leaves only WebSocket: see [`crate::bootstrap::ProxyMetadata::has_old_envoy`].
 pub(crate) fn remove_generic_upgrades(set: &mut ResourceSet) {
     let [_websocket, generic @ ..] = UPGRADES;
     for hcm in set.listeners.values_mut().flat_map(ListenerResource::hcms_mut) {

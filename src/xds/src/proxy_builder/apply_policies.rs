@@ -19,13 +19,14 @@ impl ProxyContext<'_> {
             guards::wait_for_handshakes(set);
             guards::protect_ingress(set);
             guards::limit_open_ports(set);
-            if !self.inputs.metadata.has_envoy_before([1, 39, 1]) {
-                // Older Envoys may reject the listener for it.
+            if self.inputs.metadata.has_old_envoy() {
+                guards::remove_known_forged_identities(set);
+            } else {
                 guards::remove_forged_identities(set);
             }
         }
         guards::limit_grpc_statistics(set);
-        if self.inputs.metadata.has_unsafe_upgrades() {
+        if self.inputs.metadata.has_old_envoy() {
             guards::remove_generic_upgrades(set);
         }
         if matches!(part, Part::Base | Part::Whole) {
@@ -39,11 +40,13 @@ impl ProxyContext<'_> {
         if self.has(Feature::ConnectionLimit) {
             guards::end_ingress_loops(set);
         }
-        direct_access::prevent_loops(set);
         if let Some(inputs) = &self.passthrough {
-            direct_access::refuse_inbound(inputs.redirect_port_outbound, set);
             transparent_proxy::prevent_loops(inputs, set);
+            if !self.inputs.metadata.has_old_envoy() {
+                guards::direct_access::serve_only_outbound(inputs.redirect_port_outbound, set);
+            }
         }
+        direct_access::prevent_loops(set);
     }
 
     /// Removes resources that Envoy would reject. A cluster without endpoints, or endpoints without a

@@ -105,7 +105,7 @@ impl ProxyContext<'_> {
         let inbounds: Vec<_> = self.inbounds.iter().map(of).collect();
         let traits = self.inbound_traits();
         let common = (traits.transparent, traits.reuse_port, traits.internal, traits.labels.is_empty());
-        let upgrades = self.inputs.metadata.has_unsafe_upgrades();
-        Some(digest((inbounds, common, upgrades, &self.identity, &self.trust_domains, self.view.mesh())))
+        let is_old = self.inputs.metadata.has_old_envoy();
+        Some(digest((inbounds, common, is_old, &self.identity, &self.trust_domains, self.view.mesh())))
     }
 }

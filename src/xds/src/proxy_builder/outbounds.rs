@@ -91,8 +91,8 @@ impl ProxyContext<'_> {
     /// Hash of what all outbounds depend on, besides destinations and rules.
     fn class_traits(&self) -> InputsHash {
         let tls = self.upstream_tls.as_ref().map(Message::encode_to_vec);
-        let upgrades = self.inputs.metadata.has_unsafe_upgrades();
-        digest((&self.outbound_traits, upgrades, &self.identity, tls, self.proxy_read_for(Part::Outbound)))
+        let is_old = self.inputs.metadata.has_old_envoy();
+        digest((&self.outbound_traits, is_old, &self.identity, tls, self.proxy_read_for(Part::Outbound)))
     }
 
     fn make_outbound_part(&self, traits: InputsHash) -> OutboundPart {

@@ -3,11 +3,13 @@
 use prost::{Message, Name};
 use serde_json::{Value, json};
 
+use crate::bootstrap::ProxyMetadata;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::listener::Listener;
 use crate::names::{DYNAMIC_CONFIG, ENVOY_ADMIN, PROBE_READINESS};
 use crate::proxy_config::ResourceType;
-use crate::test_mesh::{World, dataplane, service};
+use crate::test_mesh::{World, dataplane, identity, service, trust};
+use crate::{ProxyCache, ProxyInputs, generate};
 
 const PROMETHEUS: &str = "system_meshmetric_prometheus_default-backend";
 
@@ -46,8 +48,25 @@ fn direct_access_is_only_for_outbound_connections() {
     let config = World::new(&[web, dataplane("other", "10.0.0.2")]).config("web").unwrap();
     let encoded = &config.get(ResourceType::Listener, "direct_access_10.0.0.2:8080").unwrap().resource;
     let listener = crate::json::to_json(&Listener::decode(&encoded.body[..]).unwrap()).unwrap();
-    let [noted, allowed] = [0, 1].map(|place| &listener["filterChains"][0]["filters"][place]["typedConfig"]);
-    let key = &noted["onNewConnection"][0]["objectKey"];
-    let principals = json!([{"filterState": {"key": key, "stringMatch": {"exact": "15001"}}}]);
-    assert_eq!(allowed["rules"]["policies"]["outbound"]["principals"], principals);
+    let matcher = &listener["filterChainMatcher"]["matcherList"]["matchers"][0];
+    let predicate = &matcher["predicate"]["singlePredicate"];
+    assert_eq!(predicate["valueMatch"], json!({"exact": "15001"}));
+    assert_eq!(
+        predicate["input"]["typedConfig"]["key"],
+        listener["listenerFilters"][0]["typedConfig"]["onAccept"][0]["objectKey"]
+    );
+    assert_eq!(matcher["onMatch"]["action"]["typedConfig"]["value"], listener["filterChains"][0]["name"]);
+}
+
+#[test]
+fn an_older_envoy_removes_the_usual_spellings_of_a_forged_identity() {
+    let mut world = World::new(&[dataplane("web", "10.0.0.1"), identity(), trust("ca")]);
+    world.config("web");
+    let metadata = ProxyMetadata::parse(&json!({"version": {"envoy": {"version": "1.39.0"}}})).unwrap().into();
+    let inputs = ProxyInputs { metadata, ..world.inputs("web").clone() };
+    let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
+    let listeners = config.of(ResourceType::Listener).iter();
+    let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+    assert!(text.contains("x_forwarded_client_cert") && text.contains("x-forwarded.client-cert"), "{text}");
+    assert!(!text.contains("x-forwarded-client-cert") && !text.contains("header_mutation"), "{text}");
 }
