@@ -209,11 +209,10 @@ impl Maker<'_> {
                 ),
             );
         }
-        if !networks.is_empty() && redirect.dns.enabled && !self.config.accept_routed_traffic {
-            // For virtual networks kuma-dp listens on all interfaces.
+        if !networks.is_empty() && !self.config.accept_routed_traffic {
+            // For virtual networks kuma-dp listens on all addresses, also on those for broadcast and multicast.
             for protocol in ["udp", "tcp"] {
-                let to_dns = format!("-p {protocol} --dport {} -m addrtype --dst-type LOCAL", redirect.dns.port);
-                let rule = format!("{to_dns} -j REDIRECT --to-ports {CLOSED_PORT}");
+                let rule = format!("-p {protocol} --dport {} -j REDIRECT --to-ports {CLOSED_PORT}", redirect.dns.port);
                 chain.insert(&rule, "refuse DNS requests of others to the kuma-dp DNS proxy");
             }
         }

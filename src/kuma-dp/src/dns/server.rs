@@ -33,14 +33,15 @@ const BACKLOG: i32 = 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Where the server listens: on loopback, where queries of this machine are redirected to. Those of virtual
-/// networks come from outside.
+/// networks come from outside, in the address family of their network.
 pub(crate) fn listen_addresses(proxy: Option<&TransparentProxy>, port: u16) -> Vec<SocketAddr> {
-    let has_networks = proxy.is_some_and(|proxy| !proxy.redirect.vnet.networks.is_empty());
-    let has_ipv6 = proxy.is_some_and(|proxy| proxy.ip_family_mode != "ipv4");
-    let (v4, v6) = match has_networks {
-        true => (Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED),
-        false => (Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST),
+    let networks = proxy.map_or(&[][..], |proxy| &proxy.redirect.vnet.networks);
+    let has_network = |is_ipv6| {
+        networks.iter().filter_map(|text| text.split_once(':')).any(|(_, cidr)| cidr.contains(':') == is_ipv6)
     };
+    let has_ipv6 = proxy.is_some_and(|proxy| proxy.ip_family_mode != "ipv4");
+    let v4 = if has_network(false) { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+    let v6 = if has_network(true) { Ipv6Addr::UNSPECIFIED } else { Ipv6Addr::LOCALHOST };
     let ips = std::iter::once(IpAddr::V4(v4)).chain(has_ipv6.then_some(IpAddr::V6(v6)));
     ips.map(|ip| SocketAddr::new(ip, port)).collect()
 }
@@ -385,6 +386,8 @@ mod tests {
         assert_eq!(text(Some(&proxy)), ["127.0.0.1:53"]);
         proxy.redirect.vnet.networks.push("docker0:172.17.0.0/16".to_owned());
         assert_eq!(text(Some(&proxy)), ["0.0.0.0:53"]);
+        proxy.ip_family_mode = "dualstack".to_owned();
+        assert_eq!(text(Some(&proxy)), ["0.0.0.0:53", "[::1]:53"]);
     }
 
     #[test]

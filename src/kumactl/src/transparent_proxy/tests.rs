@@ -112,8 +112,7 @@ fn only_virtual_networks_reach_the_dns_server() {
     let text = rules(&config, &machine(&[]), Family::V4).unwrap();
     let place = |rule: &str| text.find(rule).unwrap_or_else(|| panic!("{rule}: {text}"));
     for protocol in ["udp", "tcp"] {
-        let closing =
-            place(&format!("-p {protocol} --dport 15053 -m addrtype --dst-type LOCAL -j REDIRECT --to-ports 1"));
+        let closing = place(&format!("-p {protocol} --dport 15053 -j REDIRECT --to-ports 1"));
         assert!(closing < place("-p tcp -j KUMA_MESH_INBOUND\n"), "{text}");
     }
 }
