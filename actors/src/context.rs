@@ -62,7 +62,7 @@ pub(crate) struct SharedContext {
     pub(crate) moved: Arc<Notify>,
     /// Limits the diagnosis of NACKs to one at a time. When all proxies reject the same resource, the
     /// control plane still has CPU time to send the fix.
-    pub(crate) nack_diagnoses: Semaphore,
+    pub(crate) nack_diagnoses: Arc<Semaphore>,
     /// Limits the first configurations of newly connected proxies to two per actor thread, so that a
     /// change never waits for many of them.
     pub(crate) first_configurations: Arc<Semaphore>,
@@ -96,7 +96,7 @@ impl SharedContext {
             last_write: CancellationToken::new(),
             all_written: CancellationToken::new(),
             moved: Arc::default(),
-            nack_diagnoses: Semaphore::new(1),
+            nack_diagnoses: Arc::new(Semaphore::new(1)),
             first_configurations,
             token_secrets: watch::Sender::new(0),
             differences: AtomicU64::new(0),

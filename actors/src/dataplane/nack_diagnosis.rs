@@ -25,16 +25,23 @@ pub(super) struct NackDiagnosis {
 
 impl NackDiagnosis {
     /// The causes; empty when none is found. The search is charged to `budget`.
-    pub(super) async fn run(self, shared: &SharedContext, publisher: &MeshPublisher, budget: &Budget) -> Arc<[Key]> {
-        let Ok(_permit) = shared.nack_diagnoses.acquire().await else { return Arc::default() };
+    pub(super) async fn run(self, shared: &SharedContext, publisher: &MeshPublisher, budget: Budget) -> Arc<[Key]> {
+        let Ok(permit) = Arc::clone(&shared.nack_diagnoses).acquire_owned().await else { return Arc::default() };
         // Another proxy may have rejected the same listener for its content.
         let is_shared = !self.rejection.is_about_address();
         if let Some(found) = self.known(publisher).filter(|_| is_shared) {
             return found;
         }
-        let (rejection, started) = (self.rejection.clone(), Instant::now());
-        let found: Arc<[Key]> = tokio::task::spawn_blocking(move || self.search()).await.unwrap_or_default().into();
-        budget.charge_work(started);
+        let rejection = self.rejection.clone();
+        // The search goes on if the proxy disconnects, so it keeps the permit and pays by itself.
+        let search = move || {
+            let started = Instant::now();
+            let found = self.search();
+            budget.charge_work(started);
+            (found, permit)
+        };
+        let Ok((found, _permit)) = tokio::task::spawn_blocking(search).await else { return Arc::default() };
+        let found = Arc::from(found);
         if is_shared {
             publisher.blame(&rejection, &found);
         }

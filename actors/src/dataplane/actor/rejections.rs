@@ -24,7 +24,7 @@ impl DataplaneActor {
             let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
             warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
             self.budget.charge(DIAGNOSIS_COST);
-            let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else { return };
+            let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else { continue };
             self.diagnoses += 1;
             let (shared, publisher) = (Arc::clone(&self.shared), Arc::clone(self.slot.publisher()));
             let excluded = self.exclusions.excluded();
@@ -40,7 +40,7 @@ impl DataplaneActor {
                 view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
             };
             let budget = self.budget.clone();
-            let finding = async move { diagnosis.run(&shared, &publisher, &budget).await };
+            let finding = async move { diagnosis.run(&shared, &publisher, budget).await };
             ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
         }
     }

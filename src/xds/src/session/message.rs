@@ -119,7 +119,8 @@ pub struct Rejection {
 impl Rejection {
     /// Whether it is a listener whose address the machine of the proxy refuses. Envoy says so only in its message.
     pub fn is_about_address(&self) -> bool {
-        self.ty == ResourceType::Listener && self.message.contains(&format!("{}: cannot bind", self.name))
+        let reason = self.message.split_once(&*self.name).map(|(_, reason)| reason);
+        self.ty == ResourceType::Listener && reason.is_some_and(|reason| reason.starts_with(": cannot bind"))
     }
 
     /// Whether the revision may have caused the rejection.

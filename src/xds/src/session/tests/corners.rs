@@ -127,6 +127,28 @@ fn each_of_many_listeners_has_its_own_reason_even_if_the_message_is_cut() {
     let sent = responses(&mut session);
     nack(&mut session, &sent[0], &(names[..49].iter().map(line).collect::<String>() + "l149: can...(truncated)"));
     let sent = responses(&mut session);
-    nack(&mut session, &sent[0], &line(&names[49]));
+    let again = names.iter().filter(|port| sent[0].upserts.iter().any(|entry| entry.resource.name.ends_with(*port)));
+    nack(&mut session, &sent[0], &again.map(line).collect::<String>());
     assert_eq!(session.rejections().filter(|rejection| rejection.is_about_address()).count(), 50);
+}
+
+#[test]
+fn a_name_within_the_name_of_a_refused_listener_is_not_refused() {
+    let mut session = settled(&config(&[]), &[]);
+    let evil = "evil_a\ninbound: b";
+    session.offer(2, with_entries(vec![listener(evil, "1", "80"), listener("inbound", "1", "8080")]));
+    let sent = responses(&mut session);
+    nack(&mut session, &sent[0], &format!("Error adding/updating listener(s) {evil}: cannot bind '127.1.0.1:80'\n"));
+    assert_eq!(session.rejections().map(|rejection| &*rejection.name).collect::<Vec<_>>(), [evil]);
+}
+
+#[test]
+fn no_message_keeps_a_former_version_from_being_sent_again() {
+    let with = |text| config(&[(Cluster, "a", text), (Cluster, "b", text)]);
+    let mut session = settled(&with("denied"), &[]);
+    session.offer(2, with("allowed"));
+    let sent = responses(&mut session);
+    nack(&mut session, &sent[0], "a: the value 'b' is wrong");
+    session.offer(3, with("denied"));
+    assert_eq!(accept_all(&mut session), [(Cluster, list(&["+a=denied", "+b=denied"]))]);
 }

@@ -166,5 +166,5 @@ fn what_came_beside_a_refused_resource_and_is_not_wanted_any_more_is_removed() {
     let sent = responses(&mut session);
     nack(&mut session, &sent[0], "bad: no");
     session.offer(3, config(&[]));
-    assert_eq!(accept_all(&mut session), [(Cluster, list(&["-good"]))], "Envoy took it");
+    assert_eq!(accept_all(&mut session), [(Cluster, list(&["-bad", "-good"]))], "Envoy may have taken both");
 }

@@ -1,5 +1,7 @@
 //! What happens after a NACK: which resources count as rejected, what the proxy has now, and what is sent again.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Refused, TypeState};
@@ -10,6 +12,8 @@ use crate::session::message::{Rejection, and_then, shorten};
 
 /// How much of an error message is searched for names, in bytes. Envoy sends at most 4 KiB.
 const SEARCHED_LEN_MAX: usize = 16 << 10;
+/// How much of the end of a message that Envoy has cut is not searched, in bytes. It is longer than a name and its reason.
+const CUT_END_LEN: usize = 1024;
 
 impl TypeState {
     /// The proxy rejected a response. It keeps its old versions. Resources that caused the rejection are not sent
@@ -21,22 +25,20 @@ impl TypeState {
             self.answered = self.answered.max(sent.covers);
             return;
         }
-        let searched = whole_lines(&message[..message.floor_char_boundary(SEARCHED_LEN_MAX)]);
-        let named: Vec<&str> =
-            upserts.iter().map(|(name, _)| &***name).filter(|n| mention(searched, n).is_some()).collect();
+        let named = named_in(message, upserts.iter().map(|(name, _)| &***name));
         // Each resource gets its own part of a message about many.
-        let message_for =
-            |name: &str| shorten(&message[mention(searched, name).filter(|_| named.len() > 1).unwrap_or(0)..]);
+        let message_for = |name: &str| shorten(&message[*named.get(name).filter(|_| named.len() > 1).unwrap_or(&0)..]);
         let alone = upserts.len() == 1;
         for change in &sent.changes {
-            let is_to_blame = alone || named.contains(&&*change.name);
+            let is_to_blame = alone || named.contains_key(&*change.name);
             match change.after {
                 ProxyHas::Nothing => {
                     self.refused_removals.insert(Arc::clone(&change.name));
                     self.restore(change, ProxyHas::UnknownVersion);
                 }
                 ProxyHas::Version(version) if is_to_blame => {
-                    self.restore(change, change.before);
+                    // A message can quote the name of a resource that the proxy has applied.
+                    self.restore(change, if alone { change.before } else { ProxyHas::UnknownVersion });
                     if self.subscription.wants(&change.name) {
                         self.reject(&change.name, version, sent, message_for(&change.name));
                     }
@@ -99,15 +101,29 @@ impl TypeState {
     }
 }
 
-/// A message without a last line that Envoy has cut. The resource of that line is sent again, and gets a whole one then.
-fn whole_lines(message: &str) -> &str {
-    message.rsplit_once('\n').filter(|(_, last)| last.ends_with("(truncated)")).map_or(message, |(whole, _)| whole)
+/// The names that an error message is about, and where it first mentions them.
+///
+/// Whoever names a port chooses a part of the name of a resource. So a name within another one does not count, nor one at the
+/// cut end of a message, where the other one may be incomplete. Those resources are sent again.
+fn named_in<'a>(message: &str, names: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, usize> {
+    let searched = &message[..message.floor_char_boundary(SEARCHED_LEN_MAX)];
+    let end = searched.len().saturating_sub(if message.ends_with("(truncated)") { CUT_END_LEN } else { 0 });
+    let mut found: Vec<_> = names.flat_map(|name| mentions(searched, name).map(move |at| (at, name))).collect();
+    found.sort_unstable_by_key(|(at, name)| (*at, Reverse(name.len())));
+    let (mut named, mut free_from) = (BTreeMap::new(), 0);
+    for (at, name) in found {
+        if (free_from..end).contains(&at) {
+            named.entry(name).or_insert(at);
+            free_from = at + name.len();
+        }
+    }
+    named
 }
 
 /// Where an error message contains exactly this name, and not a longer name that contains it.
-fn mention(message: &str, name: &str) -> Option<usize> {
+fn mentions(message: &str, name: &str) -> impl Iterator<Item = usize> {
     let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
-    message.match_indices(name).map(|(at, _)| at).find(|&at| {
+    message.match_indices(name).map(|(at, _)| at).filter(move |&at| {
         let before = message[..at].chars().next_back();
         let mut after = message[at + name.len()..].chars();
         let (next, second) = (after.next(), after.next());
