@@ -36,9 +36,13 @@ impl ApiError {
         if let Self::Refused(status) = self { Some(status) } else { None }
     }
 
-    /// Whether an object was refused because it is invalid or too large. The same one would be refused again.
+    /// Whether an object was refused because a field is invalid, or it is too large. An admission policy also answers with
+    /// 422, but names no field.
     pub fn is_about_content(&self) -> bool {
-        self.status().is_some_and(|status| matches!(status.code, 413 | 422))
+        self.status().is_some_and(|status| {
+            let mut causes = status.details.iter().flat_map(|details| &details.causes);
+            status.code == 413 || status.code == 422 && causes.any(|cause| !cause.field.is_empty())
+        })
     }
 
     /// Whether there is no such object, or nothing at its path.

@@ -66,7 +66,7 @@ impl<T: Watched> Watcher<T> {
         Self { phase: Phase::Known(resource_version), ..Self::new(api, collection) }
     }
 
-    /// What becomes known next. Cancel-safe.
+    /// What becomes known next. Cancel-safe, but a request that was under way is begun again.
     pub async fn next(&mut self) -> Sight<T> {
         loop {
             let step = match &mut self.phase {

@@ -1,27 +1,29 @@
 //! HTTPRoutes of the Gateway API that are attached to Services: kept as MeshHTTPRoutes, with a status for their authors.
 
+mod cluster;
 mod inputs;
+mod queue;
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::collections::BTreeSet;
 
-use kubernetes::controllers::DataplaneSettings;
-use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView, owner_label};
-use kubernetes::objects::{MetadataView, ObjectMeta, ServiceView};
+use futures::{FutureExt, StreamExt, stream};
+use kubernetes::objects::ObjectMeta;
 use kubernetes_api::{ApiError, Backoff, Collection, KubernetesApi};
 use kubernetes_store::KubernetesStore;
-use model::labels::HTTP_ROUTE_OWNER;
-use model::registry::{MESH_HTTP_ROUTE, MESH_SERVICE};
+use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use serde_json::{Value, json};
-use store::{Event, KindFilter, Leadership, Store};
+use store::{KindFilter, Leadership, Store};
 use tokio::time::Instant;
 
-use crate::objects::{ByName, Objects};
-use crate::plan::Change;
+use crate::objects::watch;
 use crate::runner::{KubernetesControllerSettings, until};
 use crate::write::{WriteFault, write};
-use inputs::{Cluster, InputsSummary, RouteInputs};
+use cluster::{Cluster, RouteNews};
+use inputs::{RoutePlan, plan};
+use queue::RouteQueue;
 
+/// So many changes are taken at most between two conversions.
+const NEWS_MAX: usize = 256;
 /// The only version that has both kinds.
 const API: &str = "/apis/gateway.networking.k8s.io/v1beta1";
 
@@ -53,97 +55,44 @@ async fn is_served(api: &KubernetesApi) -> Result<bool, ApiError> {
     Ok(["httproutes", "referencegrants"].iter().all(|wanted| names.iter().any(|name| *name == wanted)))
 }
 
+/// Converts one route after the other, whenever something that it depends on has changed.
 async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &KubernetesControllerSettings) {
-    let mut routes = Objects::<HttpRouteView>::new(api, Collection::new(format!("{API}/httproutes")));
-    let mut grants = Objects::<ReferenceGrantView>::new(api, Collection::new(format!("{API}/referencegrants")));
-    let mut services = Objects::<ServiceView>::new(api, Collection::new("/api/v1/services"));
-    let mut namespaces = Objects::<MetadataView>::new(api, Collection::new("/api/v1/namespaces"));
-    let mut stored = store.watch(None, KindFilter::Only(vec![MESH_SERVICE, MESH_HTTP_ROUTE]));
-    let mut keeper = RouteKeeper { api, settings, kept: BTreeMap::new() };
-    let mut backoff = Backoff::default();
-    let mut retry_at = None;
+    let stored = store.watch(None, KindFilter::Only(vec![MESH, MESH_SERVICE, MESH_HTTP_ROUTE])).into_stream();
+    let watches = stream::select_all([
+        watch(api, Collection::new(format!("{API}/httproutes"))).map(RouteNews::Routes).boxed(),
+        watch(api, Collection::new(format!("{API}/referencegrants"))).map(RouteNews::Grants).boxed(),
+        watch(api, Collection::new("/api/v1/services")).map(RouteNews::Services).boxed(),
+        watch(api, Collection::new("/api/v1/namespaces")).map(RouteNews::Namespaces).boxed(),
+    ]);
+    // `None` says that the store is closed.
+    let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));
+    let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
+    let (mut cluster, mut queue) = (Cluster::default(), RouteQueue::default());
+    let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), Backoff::default(), None);
     loop {
-        tokio::select! {
-            () = routes.changed() => {}
-            () = grants.changed() => {}
-            () = services.changed() => {}
-            () = namespaces.changed() => {}
-            event = stored.next() => match event {
-                Some(event) => keeper.forget_deleted(&event),
-                None => return,
-            },
-            () = until(retry_at), if retry_at.is_some() => {
-                retry_at = None;
-                keeper.kept.retain(|_, kept| kept.has_succeeded);
-            }
-        }
-        // What is not known yet would be reported as missing.
-        let (Some(routes), Some(grants), Some(services), Some(namespaces)) =
-            (&routes.known, &grants.known, &services.known, &namespaces.known)
-        else {
-            continue;
-        };
-        let cluster = Cluster { state: store.snapshot(), services, grants, namespaces };
-        if keeper.keep_all(routes, &cluster).await {
-            retry_at = None;
-            backoff.succeeded();
+        let ready = if cluster.is_known() && !queue.is_empty() {
+            news.next().now_or_never().flatten()
         } else {
+            tokio::select! {
+                ready = news.next() => ready,
+                () = until(retry_at) => None,
+            }
+        };
+        for change in ready.into_iter().flatten() {
+            let Some(change) = change else { return };
+            cluster.take(change, &settings.dataplane.system_namespace, &mut queue);
+        }
+        if retry_at.take_if(|at| *at <= Instant::now()).is_some() {
+            queue.extend(std::mem::take(&mut failed));
+        }
+        let Some(owner) = cluster.is_known().then(|| queue.pop()).flatten() else { continue };
+        if let Err(fault) = keep(api, store, settings, &cluster, &owner).await {
+            tracing::warn!(route = owner, %fault, "could not keep the resources of an HTTPRoute, will retry");
+            failed.insert(owner);
             retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
+        } else if failed.is_empty() && queue.is_empty() {
+            backoff.succeeded();
         }
-    }
-}
-
-/// Converts the routes whose inputs have changed. Only what differs is written.
-struct RouteKeeper<'a> {
-    api: &'a KubernetesApi,
-    settings: &'a KubernetesControllerSettings,
-    /// The last conversion of each route, by the value of its owner label.
-    kept: BTreeMap<String, Kept>,
-}
-
-struct Kept {
-    inputs: InputsSummary,
-    has_succeeded: bool,
-}
-
-impl RouteKeeper<'_> {
-    /// An object that was created and deleted between two looks would not show in the inputs of its route.
-    fn forget_deleted(&mut self, event: &Event) {
-        let Event::Batch(batch) = event else { return self.kept.clear() };
-        let deleted = batch.changes.iter().filter(|change| change.after.is_none());
-        for owner in deleted.filter_map(|change| change.before.as_ref()?.label(HTTP_ROUTE_OWNER)) {
-            self.kept.remove(owner);
-        }
-    }
-
-    /// Returns `false` when something has to be tried again.
-    async fn keep_all(&mut self, routes: &ByName<HttpRouteView>, cluster: &Cluster<'_>) -> bool {
-        let mut stored = cluster.stored_by_owner();
-        let mut former = std::mem::take(&mut self.kept);
-        for route in routes.values() {
-            let ObjectMeta { namespace, name, .. } = &route.metadata;
-            // Two routes of one namespace can be given the same label. They would delete each other's objects without end.
-            let Entry::Vacant(place) = self.kept.entry(owner_label(namespace, name).1) else { continue };
-            let inputs = cluster.inputs_of(route, stored.remove(place.key()).unwrap_or_default());
-            let summary = inputs.summary(route);
-            if let Some(same) = former.remove(place.key()).filter(|kept| kept.inputs == summary) {
-                place.insert(same);
-                continue;
-            }
-            let written = keep(self.api, route, inputs, &self.settings.dataplane).await;
-            if let Err(fault) = &written {
-                tracing::warn!(namespace, name, %fault, "could not keep the resources of an HTTPRoute, will retry");
-            }
-            place.insert(Kept { inputs: summary, has_succeeded: written.is_ok() });
-        }
-        let mut has_succeeded = self.kept.values().all(|kept| kept.has_succeeded);
-        for orphan in stored.into_values().flatten() {
-            if let Err(fault) = write(self.api, &Change::Delete(orphan.key.clone())).await {
-                tracing::warn!(%fault, "could not delete the resources of a former HTTPRoute, will retry");
-                has_succeeded = false;
-            }
-        }
-        has_succeeded
     }
 }
 
@@ -151,19 +100,22 @@ impl RouteKeeper<'_> {
 /// hold on to a backend whose ReferenceGrant is gone.
 async fn keep(
     api: &KubernetesApi,
-    route: &HttpRouteView,
-    inputs: RouteInputs,
-    settings: &DataplaneSettings,
+    store: &KubernetesStore,
+    settings: &KubernetesControllerSettings,
+    cluster: &Cluster,
+    owner: &str,
 ) -> Result<(), WriteFault> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
-    let (own, settings) = (route.clone(), settings.clone());
-    let (changes, parents) = tokio::task::spawn_blocking(move || inputs.convert(&own, &settings)).await?;
+    let (inputs, owner, state, settings) =
+        (cluster.inputs_of(owner), owner.to_owned(), store.snapshot(), settings.dataplane.clone());
+    let RoutePlan { changes, status } =
+        tokio::task::spawn_blocking(move || plan(&owner, inputs, &state, &settings)).await?;
     let mut written = Ok(());
     for change in &changes {
         written = written.and(write(api, change).await.map(drop));
     }
     written?;
-    if parents != route.status.parents {
+    if let Some((route, parents)) = status {
         let ObjectMeta { namespace, name, .. } = &route.metadata;
         let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
         api.merge::<Value>(&path, &json!({"status": {"parents": parents}})).await?;

@@ -1,14 +1,13 @@
 //! NetworkAttachmentDefinitions: by them Multus calls the CNI plugin for Pods, where it is no part of the cluster's network.
 
-use std::collections::BTreeSet;
-
+use futures::StreamExt;
 use kubernetes::annotations::SIDECAR_INJECTION;
 use kubernetes::objects::MetadataView;
 use kubernetes_api::{ApiError, Backoff, Collection, KubernetesApi};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::objects::Objects;
+use crate::objects::{Known, watch};
 use crate::runner::until;
 
 const API: &str = "/apis/k8s.cni.cncf.io/v1";
@@ -34,22 +33,25 @@ pub(crate) async fn run(api: &KubernetesApi, has_cni_plugin: bool) {
 
 async fn follow(api: &KubernetesApi) {
     let named = Collection::new(format!("{API}/{PLURAL}")).with_field("metadata.name", NAME);
-    let mut definitions = Objects::<MetadataView>::new(api, named);
-    let mut namespaces = Objects::<MetadataView>::new(api, Collection::new("/api/v1/namespaces"));
+    let (mut definitions, mut namespaces) = (watch(api, named), watch(api, Collection::new("/api/v1/namespaces")));
+    let (mut there, mut spaces) = (Known::<MetadataView>::default(), Known::<MetadataView>::default());
     let (mut backoff, mut retry_at) = (Backoff::default(), None);
     loop {
         tokio::select! {
-            () = definitions.changed() => {}
-            () = namespaces.changed() => {}
+            Some(sight) = definitions.next() => drop(there.take(sight)),
+            Some(sight) = namespaces.next() => drop(spaces.take(sight)),
             () = until(retry_at), if retry_at.is_some() => {}
         }
-        let (Some(there), Some(spaces)) = (&definitions.known, &namespaces.known) else { continue };
-        let there: BTreeSet<_> = there.keys().map(|(namespace, _)| namespace).collect();
+        if !there.is_listed() || !spaces.is_listed() {
+            continue;
+        }
         let mut failed = None;
-        for space in spaces.values().filter(|space| space.metadata.deletion_timestamp.is_none()) {
+        for space in
+            spaces.in_namespace("").map(|(_, space)| space).filter(|space| space.metadata.deletion_timestamp.is_none())
+        {
             let name = &space.metadata.name;
             let is_wanted = space.metadata.labels.contains_key(SIDECAR_INJECTION);
-            if is_wanted != there.contains(name)
+            if is_wanted != there.in_namespace(name).next().is_some()
                 && let Err(error) = change(api, name, is_wanted).await
             {
                 tracing::warn!(namespace = name, %error, "could not keep a NetworkAttachmentDefinition, will retry");

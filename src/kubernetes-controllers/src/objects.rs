@@ -1,7 +1,9 @@
 //! The objects that are watched.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView};
 use kubernetes::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
 use kubernetes_api::{Collection, KubernetesApi, Sight, Watched, Watcher};
@@ -59,34 +61,75 @@ impl ClusterNews {
     }
 }
 
-/// Objects by namespace and name.
-pub(crate) type ByName<T> = BTreeMap<(String, String), T>;
-
-/// The objects of one type.
-pub(crate) struct Objects<T> {
-    watcher: Watcher<Arriving<T>>,
-    /// `None` until they were listed.
-    pub(crate) known: Option<ByName<T>>,
+/// What becomes known of a collection, without end. Unlike [`Watcher::next`] in a `select!`, it does not begin a request
+/// again each time that something else is ready first.
+pub(crate) fn watch<T: HasMetadata>(
+    api: &KubernetesApi,
+    collection: Collection,
+) -> BoxStream<'static, Sight<Arriving<T>>> {
+    let watcher = Watcher::new(api.clone(), collection);
+    stream::unfold(watcher, |mut watcher| async { Some((watcher.next().await, watcher)) }).boxed()
 }
 
-impl<T: HasMetadata> Objects<T> {
-    pub(crate) fn new(api: &KubernetesApi, collection: Collection) -> Self {
-        Self { watcher: Watcher::new(api.clone(), collection), known: None }
+/// Namespace and name of an object.
+pub(crate) type ObjectId = (String, String);
+
+/// The objects of one type.
+pub(crate) struct Known<T> {
+    objects: BTreeMap<ObjectId, Arc<T>>,
+    is_listed: bool,
+}
+
+/// An object that was created, changed or deleted.
+pub(crate) struct Replaced<T> {
+    pub(crate) id: ObjectId,
+    pub(crate) before: Option<Arc<T>>,
+    pub(crate) after: Option<Arc<T>>,
+}
+
+impl<T> Replaced<T> {
+    /// Whether a part of it has changed.
+    pub(crate) fn differs_in<P: PartialEq>(&self, part: impl Fn(&T) -> P) -> bool {
+        self.before.as_deref().map(&part) != self.after.as_deref().map(&part)
+    }
+}
+
+impl<T> Default for Known<T> {
+    fn default() -> Self {
+        Self { objects: BTreeMap::new(), is_listed: false }
+    }
+}
+
+impl<T: HasMetadata> Known<T> {
+    pub(crate) fn is_listed(&self) -> bool {
+        self.is_listed
     }
 
-    /// Waits for a change.
-    pub(crate) async fn changed(&mut self) {
+    pub(crate) fn get(&self, id: &ObjectId) -> Option<&Arc<T>> {
+        self.objects.get(id)
+    }
+
+    pub(crate) fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&ObjectId, &Arc<T>)> {
+        self.objects.range((namespace.to_owned(), String::new())..).take_while(move |((own, _), _)| own == namespace)
+    }
+
+    /// Takes what a watch tells. After a list, all objects count as replaced.
+    pub(crate) fn take(&mut self, sight: Sight<Arriving<T>>) -> Vec<Replaced<T>> {
         let id = |object: &T| (object.metadata().namespace.clone(), object.metadata().name.clone());
-        match self.watcher.next().await {
+        let present = |Arriving(object)| (id(&object), Some(Arc::new(object)));
+        let news: BTreeMap<_, _> = match sight {
             Sight::All(all) => {
-                self.known = Some(all.items.into_iter().map(|Arriving(object)| (id(&object), object)).collect());
+                self.is_listed = true;
+                self.objects.keys().map(|id| (id.clone(), None)).chain(all.items.into_iter().map(present)).collect()
             }
-            Sight::Changed(Arriving(object)) => {
-                self.known.get_or_insert_default().insert(id(&object), object);
-            }
-            Sight::Gone(Arriving(object)) => {
-                self.known.get_or_insert_default().remove(&id(&object));
-            }
-        }
+            Sight::Changed(object) => [present(object)].into(),
+            Sight::Gone(Arriving(object)) => [(id(&object), None)].into(),
+        };
+        let replace = |(id, after): (ObjectId, Option<Arc<T>>)| {
+            let before = self.objects.remove(&id);
+            self.objects.extend(after.clone().map(|after| (id.clone(), after)));
+            Replaced { id, before, after }
+        };
+        news.into_iter().map(replace).collect()
     }
 }

@@ -1,11 +1,11 @@
 //! What one HTTPRoute is converted from, and the writes that follow from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kubernetes::controllers::DataplaneSettings;
 use kubernetes::controllers::gateway_api::{
-    FactsSummary, HttpRouteOutcome, HttpRouteView, MeshServiceView, ReferenceGrantView, RouteFacts, http_route,
+    HttpRouteOutcome, HttpRouteView, MeshServiceView, ReferenceGrantView, RouteFacts, http_route, read_by_routes,
 };
 use kubernetes::objects::{MetadataView, ObjectMeta, ServiceView};
 use model::kinds::mesh_service::MeshService;
@@ -16,128 +16,109 @@ use serde_json::Value;
 use store::State;
 
 use crate::compare::Wanted;
-use crate::objects::ByName;
 use crate::plan::Change;
 
-/// All objects that routes can depend on.
-pub(super) struct Cluster<'a> {
-    pub(super) state: Arc<State>,
-    pub(super) services: &'a ByName<ServiceView>,
-    pub(super) grants: &'a ByName<ReferenceGrantView>,
-    pub(super) namespaces: &'a ByName<MetadataView>,
-}
-
-/// Those that one route depends on.
+/// A route and the objects of the cluster that it depends on.
 pub(super) struct RouteInputs {
-    state: Arc<State>,
-    namespace_labels: Labels,
-    services: Vec<ServiceView>,
-    mesh_services: Vec<MeshServiceView>,
-    grants: Vec<ReferenceGrantView>,
-    /// Its MeshHTTPRoutes as they are stored.
-    stored: Vec<Arc<Resource>>,
+    pub(super) route: Arc<HttpRouteView>,
+    pub(super) namespace: Option<Arc<MetadataView>>,
+    pub(super) services: Vec<Arc<ServiceView>>,
+    pub(super) grants: Vec<Arc<ReferenceGrantView>>,
 }
 
-/// While it is equal, a route need not be converted again.
-#[derive(PartialEq)]
-pub(super) struct InputsSummary {
-    route_version: String,
-    namespace_labels: Labels,
-    facts: FactsSummary,
-    stored: Vec<(Key, u64)>,
+/// What has to be written for a route.
+#[derive(Default)]
+pub(super) struct RoutePlan {
+    pub(super) changes: Vec<Change>,
+    /// The route and its new `status.parents`, if these have changed.
+    pub(super) status: Option<(Arc<HttpRouteView>, Vec<Value>)>,
 }
 
-impl Cluster<'_> {
-    /// The MeshHTTPRoutes that were made of routes of this cluster, by the value of their owner label.
-    pub(super) fn stored_by_owner(&self) -> BTreeMap<String, Vec<Arc<Resource>>> {
-        let mut by_owner: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for stored in self.state.of_kind(MESH_HTTP_ROUTE).filter(|stored| stored.is_local()) {
-            if let Some(owner) = stored.label(HTTP_ROUTE_OWNER) {
-                by_owner.entry(owner.to_owned()).or_default().push(Arc::clone(stored));
-            }
-        }
-        by_owner
-    }
-
-    pub(super) fn inputs_of(&self, route: &HttpRouteView, stored: Vec<Arc<Resource>>) -> RouteInputs {
-        let own = &route.metadata.namespace;
-        let references = route.references();
-        let id = |namespace: &str, name: &str| (namespace.to_owned(), name.to_owned());
-        let services = references.iter().filter_map(|(namespace, name)| self.services.get(&id(namespace, name)));
-        let others: BTreeSet<_> =
-            references.iter().map(|(namespace, _)| *namespace).filter(|other| other != own).collect();
-        let grants = others.into_iter().flat_map(|other| {
-            self.grants.range(id(other, "")..).take_while(move |((namespace, _), _)| namespace == other)
-        });
-        RouteInputs {
-            state: Arc::clone(&self.state),
-            namespace_labels: self
-                .namespaces
-                .get(&id("", own))
-                .map(|own| own.metadata.labels.clone())
-                .unwrap_or_default(),
-            services: services.cloned().collect(),
-            mesh_services: references
-                .iter()
-                .filter_map(|(namespace, name)| self.mesh_service(namespace, name))
-                .collect(),
-            grants: grants.map(|(_, grant)| grant.clone()).collect(),
-            stored,
-        }
-    }
-
-    /// A stored MeshService as routes refer to it.
-    fn mesh_service(&self, namespace: &str, name: &str) -> Option<MeshServiceView> {
-        let full_name = format!("{name}.{namespace}");
-        let mut meshes = self.state.of_kind(MESH);
-        let service = meshes.find_map(|mesh| self.state.get(&Key::new(MESH_SERVICE, &mesh.key.name, &full_name)))?;
-        let (name, namespace) = full_name.rsplit_once('.')?;
-        let annotations = service.label(DISPLAY_NAME).map(|name| (DISPLAY_NAME.to_owned(), name.to_owned()));
-        Some(MeshServiceView {
-            metadata: ObjectMeta {
-                name: name.to_owned(),
-                namespace: namespace.to_owned(),
-                annotations: annotations.into_iter().collect(),
-                ..ObjectMeta::default()
-            },
-            spec: service.spec::<MeshService>()?.clone(),
-        })
-    }
-}
-
-impl RouteInputs {
-    fn facts(&self) -> RouteFacts<'_> {
-        RouteFacts { services: &self.services, mesh_services: &self.mesh_services, grants: &self.grants }
-    }
-
-    pub(super) fn summary(&self, route: &HttpRouteView) -> InputsSummary {
-        InputsSummary {
-            route_version: route.metadata.resource_version.clone(),
-            namespace_labels: self.namespace_labels.clone(),
-            facts: self.facts().summary(),
-            stored: self.stored.iter().map(|stored| (stored.key.clone(), stored.meta.version)).collect(),
-        }
-    }
-
-    /// The writes for a route, and its new `status.parents`.
-    pub(super) fn convert(&self, route: &HttpRouteView, settings: &DataplaneSettings) -> (Vec<Change>, Vec<Value>) {
-        let now = Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-        let HttpRouteOutcome { routes, parents } =
-            http_route(route, &self.namespace_labels, &settings.system_namespace, &self.facts(), &now);
-        let (mut names, mut changes) = (BTreeSet::new(), Vec::new());
-        for object in routes {
+/// The writes for the route with this owner label; without inputs it is gone.
+pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, settings: &DataplaneSettings) -> RoutePlan {
+    let (mut plan, mut names) = (RoutePlan::default(), BTreeSet::new());
+    if let Some(inputs) = inputs {
+        let HttpRouteOutcome { routes, parents } = inputs.convert(state, &settings.system_namespace);
+        let route = inputs.route;
+        // The webhooks, which refuse other meshes, do not see what the control plane writes.
+        for object in routes.into_iter().filter(|object| state.get(&Key::global(MESH, &object.mesh)).is_some()) {
             match Wanted::new(object, settings) {
                 Ok(wanted) => {
                     names.insert(Arc::clone(&wanted.key.name));
-                    changes.extend(Change::to(wanted, &self.state));
+                    plan.changes.extend(Change::to(wanted, state));
                 }
                 Err(error) => {
                     tracing::warn!(route = route.metadata.name, error, "an HTTPRoute cannot be a MeshHTTPRoute")
                 }
             }
         }
-        let surplus = self.stored.iter().filter(|stored| !names.contains(&stored.key.name));
-        changes.extend(surplus.map(|stored| Change::Delete(stored.key.clone())));
-        (changes, parents)
+        plan.status = (parents != route.status.parents).then_some((route, parents));
+    }
+    let stored =
+        state.of_kind(MESH_HTTP_ROUTE).filter(|stored| owner_of(stored, &settings.system_namespace) == Some(owner));
+    let surplus = stored.filter(|stored| !names.contains(&stored.key.name));
+    plan.changes.extend(surplus.map(|stored| Change::Delete(stored.key.clone())));
+    plan
+}
+
+impl RouteInputs {
+    fn convert(&self, state: &State, system_namespace: &str) -> HttpRouteOutcome {
+        let mesh_service = |(namespace, name): (&str, &str)| {
+            let stored = |mesh: &Arc<Resource>| {
+                state.get(&Key::new(MESH_SERVICE, &mesh.key.name, &format!("{name}.{namespace}")))
+            };
+            mesh_service_view(state.of_kind(MESH).find_map(stored)?)
+        };
+        let facts = RouteFacts {
+            services: &self.services.iter().filter_map(|service| read_by_routes(service)).collect::<Vec<_>>(),
+            mesh_services: &self.route.references().into_iter().filter_map(mesh_service).collect::<Vec<_>>(),
+            grants: &self.grants.iter().map(|grant| (**grant).clone()).collect::<Vec<_>>(),
+        };
+        let (none, now) = (Labels::new(), Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string());
+        let labels = self.namespace.as_ref().map_or(&none, |namespace| &namespace.metadata.labels);
+        http_route(&self.route, labels, system_namespace, &facts, &now)
+    }
+}
+
+/// The owner label of a MeshHTTPRoute that was made of a route of this cluster. Elsewhere everybody can write that label.
+pub(super) fn owner_of<'a>(stored: &'a Resource, system_namespace: &str) -> Option<&'a str> {
+    let (_, namespace) = stored.key.name.rsplit_once('.')?;
+    stored.label(HTTP_ROUTE_OWNER).filter(|_| namespace == system_namespace && stored.is_local())
+}
+
+/// A stored MeshService as routes refer to it.
+pub(super) fn mesh_service_view(service: &Resource) -> Option<MeshServiceView> {
+    let (name, namespace) = service.key.name.rsplit_once('.')?;
+    let annotations = service.label(DISPLAY_NAME).map(|name| (DISPLAY_NAME.to_owned(), name.to_owned()));
+    Some(MeshServiceView {
+        metadata: ObjectMeta {
+            name: name.to_owned(),
+            namespace: namespace.to_owned(),
+            annotations: annotations.into_iter().collect(),
+            ..ObjectMeta::default()
+        },
+        spec: service.spec::<MeshService>()?.clone(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Meta;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_owner_label_counts_only_in_the_system_namespace() {
+        for (name, expected) in [("r.kuma-system", Some("x")), ("r.evil", None), ("r.kuma-system.evil", None)] {
+            let labels = Labels::from([(HTTP_ROUTE_OWNER.to_owned(), "x".to_owned())]);
+            let stored = Resource {
+                key: Key::new(MESH_HTTP_ROUTE, "default", name),
+                meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) },
+                spec: (MESH_HTTP_ROUTE.codec.decode)(json!({})).unwrap(),
+                status: None,
+            };
+            assert_eq!(owner_of(&stored, "kuma-system"), expected, "{name}");
+        }
     }
 }

@@ -12,7 +12,7 @@ mod tests;
 
 pub use backends::RouteFacts;
 pub use http_route::{HttpRouteOutcome, http_route, owner_label};
-pub use references::FactsSummary;
+pub use references::{RouteTarget, read_by_routes};
 pub use route_objects::{
     BackendObject, HttpRouteRuleView, HttpRouteSpec, HttpRouteStatus, HttpRouteView, MeshServiceView, ParentObject,
     ReferenceFrom, ReferenceGrantSpec, ReferenceGrantView, ReferenceTo,

@@ -2,20 +2,46 @@
 
 use std::collections::BTreeSet;
 
-use super::backends::RouteFacts;
-use super::route_objects::HttpRouteView;
+use model::kinds::destination_ports::PORTS_MAX;
 
-/// What routes read of some objects. If it is equal, so is their outcome.
+use super::route_objects::{HttpRouteView, MeshServiceView};
+use crate::objects::{ObjectMeta, ServiceSpec, ServiceView};
+
+/// What decides the outcome of routes that refer to a service. Its labels and its status change often, and do not.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FactsSummary {
-    services: Vec<(Destination, bool)>,
-    mesh_services: Vec<(Destination, String)>,
-    /// Their resource versions.
-    grants: Vec<String>,
+pub struct RouteTarget {
+    display_name: String,
+    is_headless: bool,
+    /// Number and name of each port.
+    ports: Vec<(u32, String)>,
 }
 
-/// Namespace, name, and the number and the name of each port.
-type Destination = (String, String, Vec<(u32, String)>);
+impl RouteTarget {
+    /// That of a Service.
+    pub fn of_service(ServiceView { metadata, spec, .. }: &ServiceView) -> Self {
+        let ports = spec.ports.iter().take(PORTS_MAX + 1).map(|port| (port.port.into(), port.section_name())).collect();
+        Self { display_name: metadata.name.clone(), is_headless: spec.cluster_ip == "None", ports }
+    }
+
+    /// That of a MeshService.
+    pub fn of_mesh_service(service: &MeshServiceView) -> Self {
+        let ports = service.spec.ports.iter().map(|port| (port.number(), port.section_name())).collect();
+        Self { display_name: service.display_name().to_owned(), is_headless: false, ports }
+    }
+}
+
+/// A copy of what routes read of a Service; `None` if it has too many ports for a MeshService.
+pub fn read_by_routes(ServiceView { metadata, spec, .. }: &ServiceView) -> Option<ServiceView> {
+    (spec.ports.len() <= PORTS_MAX).then(|| ServiceView {
+        metadata: ObjectMeta {
+            name: metadata.name.clone(),
+            namespace: metadata.namespace.clone(),
+            ..Default::default()
+        },
+        spec: ServiceSpec { ports: spec.ports.clone(), cluster_ip: spec.cluster_ip.clone(), ..Default::default() },
+        ..Default::default()
+    })
+}
 
 impl HttpRouteView {
     /// Namespace and name of each parent, backend and mirror.
@@ -29,27 +55,5 @@ impl HttpRouteView {
         });
         let all = parents.chain(backends).chain(mirrors);
         all.map(|(namespace, name)| (namespace.unwrap_or(&self.metadata.namespace), name)).collect()
-    }
-}
-
-impl RouteFacts<'_> {
-    /// What routes read of them. Labels and the status of a service change often, and are not a part of it.
-    pub fn summary(&self) -> FactsSummary {
-        let services = self.services.iter().map(|service| {
-            let ports = service.spec.ports.iter().map(|port| (port.port.into(), port.section_name())).collect();
-            (
-                (service.metadata.namespace.clone(), service.metadata.name.clone(), ports),
-                service.spec.cluster_ip == "None",
-            )
-        });
-        let mesh_services = self.mesh_services.iter().map(|service| {
-            let ports = service.spec.ports.iter().map(|port| (port.number(), port.section_name())).collect();
-            (
-                (service.metadata.namespace.clone(), service.metadata.name.clone(), ports),
-                service.display_name().to_owned(),
-            )
-        });
-        let grants = self.grants.iter().map(|grant| grant.metadata.resource_version.clone());
-        FactsSummary { services: services.collect(), mesh_services: mesh_services.collect(), grants: grants.collect() }
     }
 }

@@ -1,0 +1,187 @@
+//! The objects that routes depend on, and which routes a change of them concerns.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView, RouteTarget, owner_label};
+use kubernetes::objects::{MetadataView, ServiceView};
+use kubernetes_api::Sight;
+use model::Change;
+use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
+use store::Event;
+
+use super::inputs::{RouteInputs, mesh_service_view, owner_of};
+use super::queue::RouteQueue;
+use crate::objects::{Arriving, Known, ObjectId, Replaced};
+
+/// What a watch tells.
+pub(super) enum RouteNews {
+    Routes(Sight<Arriving<HttpRouteView>>),
+    Grants(Sight<Arriving<ReferenceGrantView>>),
+    Services(Sight<Arriving<ServiceView>>),
+    Namespaces(Sight<Arriving<MetadataView>>),
+    Stored(Event),
+}
+
+/// Routes are known by the value of their owner label, their "owner".
+#[derive(Default)]
+pub(super) struct Cluster {
+    routes: Known<HttpRouteView>,
+    grants: Known<ReferenceGrantView>,
+    services: Known<ServiceView>,
+    namespaces: Known<MetadataView>,
+    /// Two routes of one namespace can be given the same label. Only the first counts, or they would delete each other's
+    /// objects without end.
+    by_owner: BTreeMap<String, BTreeSet<ObjectId>>,
+    /// Each name that a route refers to, with that route.
+    references: BTreeSet<(ObjectId, ObjectId)>,
+}
+
+impl Cluster {
+    /// Whether all objects were listed. What is not known yet would be reported as missing.
+    pub(super) fn is_known(&self) -> bool {
+        self.routes.is_listed() && self.grants.is_listed() && self.services.is_listed() && self.namespaces.is_listed()
+    }
+
+    /// Takes a change, and adds the routes that it concerns to the queue.
+    pub(super) fn take(&mut self, news: RouteNews, system_namespace: &str, queue: &mut RouteQueue) {
+        match news {
+            RouteNews::Routes(sight) => {
+                self.routes.take(sight).into_iter().for_each(|route| self.take_route(&route, queue))
+            }
+            RouteNews::Grants(sight) => {
+                for Replaced { id: (namespace, _), .. } in self.grants.take(sight) {
+                    let references = self.references_from(&(namespace.clone(), String::new()));
+                    let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
+                    queue.extend(to_it.filter(|(own, _)| *own != namespace).map(owner));
+                }
+            }
+            RouteNews::Services(sight) => {
+                let changed = self.services.take(sight);
+                for service in changed.iter().filter(|service| service.differs_in(RouteTarget::of_service)) {
+                    queue.extend(self.referring_to(&service.id));
+                }
+            }
+            RouteNews::Namespaces(sight) => {
+                let changed = self.namespaces.take(sight);
+                for namespace in changed.iter().filter(|space| space.differs_in(|space| space.metadata.labels.clone()))
+                {
+                    queue.extend(self.routes.in_namespace(&namespace.id.1).map(|(id, _)| owner(id)));
+                }
+            }
+            RouteNews::Stored(Event::Snapshot(state)) => {
+                queue.extend(self.by_owner.keys());
+                queue.extend(state.of_kind(MESH_HTTP_ROUTE).filter_map(|stored| owner_of(stored, system_namespace)));
+            }
+            RouteNews::Stored(Event::Batch(batch)) => {
+                batch.changes.iter().for_each(|change| self.take_stored(change, system_namespace, queue));
+            }
+        }
+    }
+
+    fn take_route(&mut self, Replaced { id, before, after }: &Replaced<HttpRouteView>, queue: &mut RouteQueue) {
+        let reference = |(namespace, name): (&str, &str)| ((namespace.to_owned(), name.to_owned()), id.clone());
+        for former in before.iter().flat_map(|route| route.references()) {
+            self.references.remove(&reference(former));
+        }
+        self.references.extend(after.iter().flat_map(|route| route.references()).map(reference));
+        let mut routes = self.by_owner.remove(&owner(id)).unwrap_or_default();
+        routes.remove(id);
+        routes.extend(after.as_ref().map(|_| id.clone()));
+        if !routes.is_empty() {
+            self.by_owner.insert(owner(id), routes);
+        }
+        queue.extend([owner(id)]);
+    }
+
+    fn take_stored(&self, Change { key, before, after }: &Change, system_namespace: &str, queue: &mut RouteQueue) {
+        if key.kind == MESH_HTTP_ROUTE {
+            queue.extend([before, after].into_iter().flatten().filter_map(|stored| owner_of(stored, system_namespace)));
+        } else if key.kind == MESH && (before.is_none() || after.is_none()) {
+            queue.extend(self.by_owner.keys());
+        } else if key.kind == MESH_SERVICE
+            && let Some((name, namespace)) = key.name.rsplit_once('.')
+        {
+            let [before, after] = [before, after]
+                .map(|service| Some(RouteTarget::of_mesh_service(&mesh_service_view(service.as_ref()?)?)));
+            if before != after {
+                queue.extend(self.referring_to(&(namespace.to_owned(), name.to_owned())));
+            }
+        }
+    }
+
+    fn references_from<'a>(&'a self, first: &ObjectId) -> impl Iterator<Item = &'a (ObjectId, ObjectId)> + use<'a> {
+        self.references.range((first.clone(), ObjectId::default())..)
+    }
+
+    /// The owners of the routes that refer to a name.
+    fn referring_to(&self, name: &ObjectId) -> impl Iterator<Item = String> {
+        self.references_from(name).take_while(move |(to, _)| to == name).map(|(_, route)| owner(route))
+    }
+
+    /// What the route with this owner label is converted from; `None` when it is gone.
+    pub(super) fn inputs_of(&self, owner: &str) -> Option<RouteInputs> {
+        let route = self.routes.get(self.by_owner.get(owner)?.first()?)?;
+        let own = &route.metadata.namespace;
+        let references = route.references();
+        let services = references.iter().map(|(namespace, name)| ((*namespace).to_owned(), (*name).to_owned()));
+        let others: BTreeSet<_> = references.iter().map(|(namespace, _)| *namespace).filter(|to| to != own).collect();
+        Some(RouteInputs {
+            namespace: self.namespaces.get(&(String::new(), own.clone())).cloned(),
+            services: services.filter_map(|id| self.services.get(&id).cloned()).collect(),
+            grants: others
+                .iter()
+                .flat_map(|other| self.grants.in_namespace(other))
+                .map(|(_, it)| Arc::clone(it))
+                .collect(),
+            route: Arc::clone(route),
+        })
+    }
+}
+
+fn owner((namespace, name): &ObjectId) -> String {
+    owner_label(namespace, name).1
+}
+
+#[cfg(test)]
+mod tests {
+    use kubernetes::objects::read;
+    use serde::de::DeserializeOwned;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn changed<T: DeserializeOwned>(namespace: &str, name: &str, spec: &Value) -> Sight<Arriving<T>> {
+        Sight::Changed(Arriving(
+            read(&json!({"metadata": {"namespace": namespace, "name": name}, "spec": spec})).unwrap(),
+        ))
+    }
+
+    #[test]
+    fn only_routes_whose_inputs_changed_are_converted() {
+        let mut cluster = Cluster::default();
+        let mut is_converted = |news| {
+            let mut queue = RouteQueue::default();
+            cluster.take(news, "kuma-system", &mut queue);
+            queue.pop().inspect(|owner| assert!(owner.starts_with("shop_r-"))).is_some()
+        };
+        let route = |to: &str| json!({"parentRefs": [{"name": "web"}], "rules": [{"backendRefs": [{"namespace": to, "name": "db"}]}]});
+        let service = |port: u16, app: &str| json!({"ports": [{"port": port}], "selector": {"app": app}});
+        for (step, (news, expected)) in [
+            (RouteNews::Routes(changed("shop", "r", &route("bank"))), true),
+            (RouteNews::Services(changed("shop", "web", &service(80, "a"))), true),
+            (RouteNews::Services(changed("shop", "web", &service(80, "b"))), false),
+            (RouteNews::Services(changed("shop", "web", &service(81, "b"))), true),
+            (RouteNews::Services(changed("shop", "other", &service(80, "a"))), false),
+            (RouteNews::Grants(changed("bank", "g", &json!({}))), true),
+            (RouteNews::Grants(changed("shop", "g", &json!({}))), false),
+            (RouteNews::Routes(changed("shop", "r", &route("zoo"))), true),
+            (RouteNews::Grants(changed("bank", "g", &json!({}))), false),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            assert_eq!(is_converted(news), expected, "{step}");
+        }
+    }
+}
