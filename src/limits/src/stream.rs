@@ -3,11 +3,11 @@
 
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::gate::Client;
+use crate::gate::{Client, ReadRate};
 
 /// When a connection is closed.
 enum End {
@@ -25,6 +25,7 @@ pub struct LimitedStream<S> {
     inner: S,
     client: Client,
     end: End,
+    rate: ReadRate,
 }
 
 impl<S> std::fmt::Debug for LimitedStream<S> {
@@ -36,7 +37,7 @@ impl<S> std::fmt::Debug for LimitedStream<S> {
 impl<S> LimitedStream<S> {
     pub(crate) fn new(inner: S, client: Client) -> Self {
         let end = End::When(Box::pin(client.clone().closed()));
-        Self { inner, client, end }
+        Self { inner, client, end, rate: ReadRate::default() }
     }
 
     pub fn client(&self) -> &Client {
@@ -71,7 +72,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
         if self.has_ended(cx) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        Pin::new(&mut self.inner).poll_read(cx, buf)
+        let Self { inner, client, rate, .. } = &mut *self;
+        ready!(rate.poll_ready(cx));
+        let before = buf.filled().len();
+        ready!(Pin::new(inner).poll_read(cx, buf))?;
+        rate.count(client, buf.filled().len() - before);
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -193,5 +199,26 @@ mod tests {
         }
         tokio::time::sleep(TIMEOUT / 2).await;
         assert_eq!(servers.iter().filter(|server| !server.is_finished()).count(), 6);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn strangers_of_one_address_share_a_rate_and_everybody_lets_others_run() {
+        for (is_authenticated, expected_ms) in [(false, 900..1100), (true, 0..1)] {
+            let (gate, started) = (gate(10), Instant::now());
+            let read = async || {
+                let mut flood = gate.admit(tokio::io::repeat(0).take(8_000_000), [10, 0, 0, 1].into()).unwrap();
+                if is_authenticated {
+                    flood.client().authenticated();
+                }
+                let (other, mut buffer) = (tokio::spawn(async {}), vec![0; 16 << 10]);
+                for _ in 0..4 {
+                    flood.read_exact(&mut buffer).await.unwrap();
+                }
+                assert!(other.is_finished());
+                tokio::io::copy(&mut flood, &mut tokio::io::sink()).await.unwrap();
+            };
+            tokio::join!(read(), read());
+            assert!(expected_ms.contains(&started.elapsed().as_millis()), "{:?}", started.elapsed());
+        }
     }
 }
