@@ -54,7 +54,9 @@ impl DataplaneActor {
             self.offer_newest(ctx);
             self.budget.charge_work(started);
             self.slot.publisher().exclude(&self.slot.id.name, &self.exclusions);
-            info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
+            if !self.exclusions.excluded().is_empty() {
+                info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
+            }
         }
         self.report();
     }

@@ -25,8 +25,9 @@ pub(crate) fn check<'a>(faults: &mut Violations, path: &str, names: impl ExactSi
     for (i, name) in names.enumerate() {
         if name.len() > PORT_NAME_LEN_MAX {
             faults.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
-        } else if name.contains(char::is_control) {
-            faults.add(format!("{path}[{i}].name"), "must not contain control characters");
+        } else if !name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c)) {
+            // Envoy quotes the name in its messages, which say what it has rejected.
+            faults.add(format!("{path}[{i}].name"), "must contain only letters, digits, '.', '_' and '-'");
         }
     }
 }
@@ -105,5 +106,16 @@ mod tests {
         assert_eq!(warnings.len(), 1);
         let expected = "Invalid MeshExternalService SNI (port \"80\"): name \"a.b\" does not conform to RFC 1123: ";
         assert!(warnings[0].starts_with(expected) && warnings[0].ends_with(". This is deprecated."), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_port_name_cannot_pass_for_a_message() {
+        for (name, is_valid) in
+            [("", true), ("My_port.v-1", true), ("a: cannot bind", false), ("a:", false), ("a\n", false)]
+        {
+            let mut faults = Violations::new();
+            check(&mut faults, "ports", [name].into_iter());
+            assert_eq!(faults.is_empty(), is_valid, "{name:?}");
+        }
     }
 }
