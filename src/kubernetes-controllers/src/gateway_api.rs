@@ -2,7 +2,6 @@
 
 mod cluster;
 mod inputs;
-mod queue;
 
 use std::collections::BTreeSet;
 
@@ -16,11 +15,11 @@ use store::{KindFilter, Leadership, Store};
 use tokio::time::Instant;
 
 use crate::objects::watch;
+use crate::queue::FairQueue;
 use crate::runner::{KubernetesControllerSettings, until};
 use crate::write::{WriteFault, write};
-use cluster::{Cluster, RouteNews};
+use cluster::{Cluster, Owner, RouteNews};
 use inputs::{RoutePlan, plan};
-use queue::RouteQueue;
 
 /// So many changes are taken at most between two conversions.
 const NEWS_MAX: usize = 256;
@@ -67,7 +66,7 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
     // `None` says that the store is closed.
     let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));
     let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
-    let (mut cluster, mut queue) = (Cluster::default(), RouteQueue::default());
+    let (mut cluster, mut queue) = (Cluster::default(), FairQueue::default());
     let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), Backoff::default(), None);
     loop {
         let ready = if cluster.is_known() && !queue.is_empty() {
@@ -87,7 +86,7 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
         }
         let Some(owner) = cluster.is_known().then(|| queue.pop()).flatten() else { continue };
         if let Err(fault) = keep(api, store, settings, &cluster, &owner).await {
-            tracing::warn!(route = owner, %fault, "could not keep the resources of an HTTPRoute, will retry");
+            tracing::warn!(route = owner.0, %fault, "could not keep the resources of an HTTPRoute, will retry");
             failed.insert(owner);
             retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
         } else if failed.is_empty() && queue.is_empty() {
@@ -103,11 +102,11 @@ async fn keep(
     store: &KubernetesStore,
     settings: &KubernetesControllerSettings,
     cluster: &Cluster,
-    owner: &str,
+    owner: &Owner,
 ) -> Result<(), WriteFault> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
     let (inputs, owner, state, settings) =
-        (cluster.inputs_of(owner), owner.to_owned(), store.snapshot(), settings.dataplane.clone());
+        (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());
     let RoutePlan { changes, status } =
         tokio::task::spawn_blocking(move || plan(&owner, inputs, &state, &settings)).await?;
     let mut written = Ok(());

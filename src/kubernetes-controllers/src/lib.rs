@@ -8,6 +8,7 @@ mod gateway_api;
 mod network_definitions;
 mod objects;
 mod plan;
+mod queue;
 mod runner;
 mod sidecars;
 mod task;

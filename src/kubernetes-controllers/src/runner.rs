@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::plan::{Planner, is_managed};
+use crate::queue::FairQueue;
 use crate::sidecars::Sidecars;
 use crate::task::{Outcome, Task, TaskContext};
 use crate::view::ClusterView;
@@ -78,7 +79,7 @@ struct Runner<'a> {
     store: &'a KubernetesStore,
     settings: &'a KubernetesControllerSettings,
     view: ClusterView,
-    /// To be done.
+    /// To be done, and not yet in the queue: it is new, or being done once more.
     work: BTreeSet<Work>,
     /// Being done.
     busy: BTreeSet<Work>,
@@ -95,7 +96,7 @@ impl Runner<'_> {
         tokio::pin!(watches);
         let kinds = GENERATED.into_iter().chain([MESH]).collect();
         let mut stored = self.store.watch(None, KindFilter::Only(kinds));
-        let mut tasks = FuturesUnordered::new();
+        let (mut tasks, mut queue) = (FuturesUnordered::new(), FairQueue::default());
         // Nothing is decided before everything is known: what is not there yet would be deleted.
         let mut unknown = COLLECTIONS;
         loop {
@@ -113,9 +114,11 @@ impl Runner<'_> {
                 Some((work, outcome)) = tasks.next(), if !tasks.is_empty() => self.finish(work, outcome),
                 () = until(due), if due.is_some() => self.repeat(),
             }
+            queue.extend(self.work.extract_if(.., |work| !self.busy.contains(work)));
             while unknown == 0 && tasks.len() < self.settings.concurrency {
-                let Some(work) = self.work.iter().find(|work| !self.busy.contains(work)).cloned() else { break };
-                self.work.remove(&work);
+                let Some(work) = queue.pop() else { break };
+                // A plan can take long, and this thread also renews the lease and answers webhooks.
+                tokio::task::yield_now().await;
                 if let Some(task) = self.begin(&work) {
                     self.busy.insert(work.clone());
                     let context = self.context.clone();

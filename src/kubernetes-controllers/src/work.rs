@@ -6,6 +6,7 @@ use kubernetes::annotations::{GATEWAY, ZONE_PROXY_TYPE};
 use kubernetes::controllers::CniPods;
 use kubernetes::objects::{EndpointSliceView, PodView, ServiceView};
 
+use crate::queue::OfNamespace;
 use crate::view::NamespaceView;
 
 /// Something whose resources may have to change.
@@ -28,6 +29,17 @@ impl Work {
 
     pub(crate) fn service(namespace: &str, name: &str) -> Self {
         Self::Service { namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+}
+
+impl OfNamespace for Work {
+    fn namespace(&self) -> &str {
+        match self {
+            Self::Pod { namespace, .. } | Self::Service { namespace, .. } | Self::Workload { namespace, .. } => {
+                namespace
+            }
+            Self::Node { .. } => "",
+        }
     }
 }
 

@@ -6,13 +6,25 @@ use std::sync::Arc;
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView, RouteTarget, owner_label};
 use kubernetes::objects::{MetadataView, ServiceView};
 use kubernetes_api::Sight;
-use model::Change;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
+use model::{Change, Resource};
 use store::Event;
 
 use super::inputs::{RouteInputs, mesh_service_view, owner_of};
-use super::queue::RouteQueue;
 use crate::objects::{Arriving, Known, ObjectId, Replaced};
+use crate::queue::{FairQueue, OfNamespace};
+
+/// A route by the value of its owner label, by which its objects are found also when it is gone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Owner(pub(super) String);
+
+impl OfNamespace for Owner {
+    fn namespace(&self) -> &str {
+        self.0.split_once('_').map_or(&self.0, |(namespace, _)| namespace)
+    }
+}
+
+type RouteQueue = FairQueue<Owner>;
 
 /// What a watch tells.
 pub(super) enum RouteNews {
@@ -23,7 +35,6 @@ pub(super) enum RouteNews {
     Stored(Event),
 }
 
-/// Routes are known by the value of their owner label, their "owner".
 #[derive(Default)]
 pub(super) struct Cluster {
     routes: Known<HttpRouteView>,
@@ -32,7 +43,7 @@ pub(super) struct Cluster {
     namespaces: Known<MetadataView>,
     /// Two routes of one namespace can be given the same label. Only the first counts, or they would delete each other's
     /// objects without end.
-    by_owner: BTreeMap<String, BTreeSet<ObjectId>>,
+    by_owner: BTreeMap<Owner, BTreeSet<ObjectId>>,
     /// Each name that a route refers to, with that route.
     references: BTreeSet<(ObjectId, ObjectId)>,
 }
@@ -53,7 +64,8 @@ impl Cluster {
                 for Replaced { id: (namespace, _), .. } in self.grants.take(sight) {
                     let references = self.references_from(&(namespace.clone(), String::new()));
                     let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
-                    queue.extend(to_it.filter(|(own, _)| *own != namespace).map(owner));
+                    // The author of a route would put off the end of a grant with other work.
+                    queue.hurry(to_it.filter(|(own, _)| *own != namespace).map(owner).collect());
                 }
             }
             RouteNews::Services(sight) => {
@@ -70,8 +82,9 @@ impl Cluster {
                 }
             }
             RouteNews::Stored(Event::Snapshot(state)) => {
-                queue.extend(self.by_owner.keys());
-                queue.extend(state.of_kind(MESH_HTTP_ROUTE).filter_map(|stored| owner_of(stored, system_namespace)));
+                queue.extend(self.by_owner.keys().cloned());
+                queue
+                    .extend(state.of_kind(MESH_HTTP_ROUTE).filter_map(|stored| stored_owner(stored, system_namespace)));
             }
             RouteNews::Stored(Event::Batch(batch)) => {
                 batch.changes.iter().for_each(|change| self.take_stored(change, system_namespace, queue));
@@ -96,9 +109,11 @@ impl Cluster {
 
     fn take_stored(&self, Change { key, before, after }: &Change, system_namespace: &str, queue: &mut RouteQueue) {
         if key.kind == MESH_HTTP_ROUTE {
-            queue.extend([before, after].into_iter().flatten().filter_map(|stored| owner_of(stored, system_namespace)));
+            queue.extend(
+                [before, after].into_iter().flatten().filter_map(|stored| stored_owner(stored, system_namespace)),
+            );
         } else if key.kind == MESH && (before.is_none() || after.is_none()) {
-            queue.extend(self.by_owner.keys());
+            queue.extend(self.by_owner.keys().cloned());
         } else if key.kind == MESH_SERVICE
             && let Some((name, namespace)) = key.name.rsplit_once('.')
         {
@@ -115,12 +130,12 @@ impl Cluster {
     }
 
     /// The owners of the routes that refer to a name.
-    fn referring_to(&self, name: &ObjectId) -> impl Iterator<Item = String> {
+    fn referring_to(&self, name: &ObjectId) -> impl Iterator<Item = Owner> {
         self.references_from(name).take_while(move |(to, _)| to == name).map(|(_, route)| owner(route))
     }
 
     /// What the route with this owner label is converted from; `None` when it is gone.
-    pub(super) fn inputs_of(&self, owner: &str) -> Option<RouteInputs> {
+    pub(super) fn inputs_of(&self, owner: &Owner) -> Option<RouteInputs> {
         let route = self.routes.get(self.by_owner.get(owner)?.first()?)?;
         let own = &route.metadata.namespace;
         let references = route.references();
@@ -139,8 +154,12 @@ impl Cluster {
     }
 }
 
-fn owner((namespace, name): &ObjectId) -> String {
-    owner_label(namespace, name).1
+fn owner((namespace, name): &ObjectId) -> Owner {
+    Owner(owner_label(namespace, name).1)
+}
+
+fn stored_owner(stored: &Resource, system_namespace: &str) -> Option<Owner> {
+    owner_of(stored, system_namespace).map(|label| Owner(label.to_owned()))
 }
 
 #[cfg(test)]
@@ -163,7 +182,7 @@ mod tests {
         let mut is_converted = |news| {
             let mut queue = RouteQueue::default();
             cluster.take(news, "kuma-system", &mut queue);
-            queue.pop().inspect(|owner| assert!(owner.starts_with("shop_r-"))).is_some()
+            queue.pop().inspect(|owner| assert!(owner.0.starts_with("shop_r-"))).is_some()
         };
         let route = |to: &str| json!({"parentRefs": [{"name": "web"}], "rules": [{"backendRefs": [{"namespace": to, "name": "db"}]}]});
         let service = |port: u16, app: &str| json!({"ports": [{"port": port}], "selector": {"app": app}});

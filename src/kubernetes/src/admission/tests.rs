@@ -304,6 +304,18 @@ fn a_namespace_chooses_neither_addresses_nor_identities() {
 }
 
 #[test]
+fn a_service_is_not_made_too_large_to_be_deleted() {
+    let with = |count: usize| {
+        let metadata = json!({"name": "s", "finalizers": vec!["example.org/".repeat(10); count]});
+        json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshService", "metadata": metadata, "spec": {}})
+    };
+    for (before, after, is_allowed) in [(0, 1, true), (0, 10_000, false), (10_000, 9000, true)] {
+        let request = AdmissionRequest { old_object: with(before), ..request_of("UPDATE", "shop", with(after)) };
+        assert_eq!(add_defaults(&request, &settings(false)).is_ok(), is_allowed, "{before} {after}");
+    }
+}
+
+#[test]
 fn a_namespace_moves_nothing_into_a_mesh_that_does_not_exist() {
     for (from, to, is_allowed) in [("default", "made-up", false), ("gone", "gone", true), ("gone", "default", true)] {
         let [old_object, object] = [from, to].map(|mesh| timeout(json!({"kuma.io/mesh": mesh})));

@@ -8,6 +8,10 @@ use model::{Form, KdsFlags, Kind, Violations, registry};
 use super::resource_object::ResourceObject;
 use super::review::{AdmissionRequest, Refusal, WriteOperation};
 use super::settings::AdmissionSettings;
+use crate::objects::stored_len;
+
+/// The size of an object with addresses, in bytes. It leaves room below the limit of etcd for what the control plane adds.
+const ADDRESSED_LEN_MAX: usize = 768 << 10;
 
 /// Whether the writer of a request may write or delete this resource.
 pub(super) fn check(
@@ -19,6 +23,7 @@ pub(super) fn check(
         return Ok(());
     }
     check_namespace(request, resource, settings)?;
+    check_size(request, resource.kind)?;
     if is_read_only(resource.kind, &settings.site) {
         let (there, here) = match settings.site {
             Site::Global => ("ZONE", "GLOBAL"),
@@ -30,6 +35,17 @@ pub(super) fn check(
         )));
     }
     if resource.kind.form == Form::Proto { Ok(()) } else { check_labels(&request.namespace, resource, settings) }
+}
+
+/// An object at the limit of etcd can be neither changed nor deleted, and would keep an address that is given to another one.
+fn check_size(request: &AdmissionRequest, kind: Kind) -> Result<(), Refusal> {
+    let has_address = kind == registry::DATAPLANE || kind == registry::MESH_SERVICE;
+    if has_address && stored_len(&request.object) > ADDRESSED_LEN_MAX.max(stored_len(&request.old_object)) {
+        return Err(Refusal::Denied(format!(
+            "a {kind} may have {ADDRESSED_LEN_MAX} bytes, together with its metadata"
+        )));
+    }
+    Ok(())
 }
 
 /// Whether this control plane only reads a kind, because another one provides it.

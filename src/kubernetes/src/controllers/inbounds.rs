@@ -1,67 +1,81 @@
 //! The ports of a Pod that its Services lead to.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use model::kinds::dataplane::{Inbound, InboundHealth, InboundState};
 use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::protocol::Protocol;
 
 use crate::injector::SIDECAR;
-use crate::objects::{ContainerStatus, PodView, PortRef, ServicePortView, ServiceView};
+use crate::objects::{PodView, PortRef, ServicePortView, ServiceView};
 
 /// A port that nothing can listen on: the inbound of a Pod without Services.
 const RESERVED_PORT: u32 = 49151;
 
 /// The port of a Pod that a Service means.
+#[derive(Clone, Copy)]
 pub(super) struct FoundPort<'a> {
     pub(super) number: u16,
     /// Its name in the Pod; may be empty.
     pub(super) name: &'a str,
-    container: Option<&'a str>,
+    /// Whether its container and the sidecar take requests, as far as they tell.
+    pub(super) is_ready: bool,
 }
 
-/// The port of a Pod behind a port of a Service; `None` when it has no port of that name.
-pub(super) fn find_port<'a>(pod: &'a PodView, port: &ServicePortView) -> Option<FoundPort<'a>> {
-    let is_meant = |name: &str, number: u16| match &port.target_port {
-        PortRef::Name(wanted) => name == wanted,
-        PortRef::Number(wanted) => number == *wanted,
-    };
-    let all = pod.spec.containers.iter().flat_map(|container| container.ports.iter().map(move |own| (container, own)));
-    let mut tcp = all.filter(|(_, own)| own.protocol.is_empty() || own.protocol == "TCP");
-    let named = tcp.find(|(_, own)| is_meant(&own.name, own.container_port));
-    match (&port.target_port, named) {
-        (_, Some((container, own))) => {
-            Some(FoundPort { number: own.container_port, name: &own.name, container: Some(&container.name) })
+/// The TCP ports of a Pod. Both a Pod and its Services can have thousands, so they are not searched one by one.
+pub(super) struct PodPorts<'a> {
+    by_name: BTreeMap<&'a str, FoundPort<'a>>,
+    by_number: BTreeMap<u16, FoundPort<'a>>,
+    /// Whether a port of no container is ready.
+    is_ready: bool,
+}
+
+impl<'a> PodPorts<'a> {
+    pub(super) fn of(pod: &'a PodView) -> Self {
+        let is_ready = pod.metadata.deletion_timestamp.is_none() && is_sidecar_ready(pod);
+        let (mut by_name, mut by_number, unready) = (BTreeMap::new(), BTreeMap::new(), unready_containers(pod));
+        for container in &pod.spec.containers {
+            let is_ready = is_ready && !unready.contains(&*container.name);
+            for own in container.ports.iter().filter(|own| own.protocol.is_empty() || own.protocol == "TCP") {
+                let found = FoundPort { number: own.container_port, name: &own.name, is_ready };
+                by_name.entry(found.name).or_insert(found);
+                by_number.entry(found.number).or_insert(found);
+            }
         }
-        // Containers need not list their ports.
-        (PortRef::Number(0), None) => Some(FoundPort { number: port.port, name: "", container: None }),
-        (PortRef::Number(number), None) => Some(FoundPort { number: *number, name: "", container: None }),
-        (PortRef::Name(_), None) => None,
+        Self { by_name, by_number, is_ready }
+    }
+
+    /// The port behind a port of a Service; `None` when the Pod has no port of that name.
+    pub(super) fn find(&self, port: &ServicePortView) -> Option<FoundPort<'a>> {
+        match &port.target_port {
+            PortRef::Name(name) => self.by_name.get(&**name).copied(),
+            PortRef::Number(number) => {
+                // Containers need not list their ports.
+                let unlisted = if *number == 0 { port.port } else { *number };
+                let unlisted = FoundPort { number: unlisted, name: "", is_ready: self.is_ready };
+                Some(self.by_number.get(number).copied().unwrap_or(unlisted))
+            }
+        }
     }
 }
 
-/// Whether the container of a port and the sidecar take requests, as far as they tell.
-pub(super) fn is_ready(pod: &PodView, port: &FoundPort<'_>) -> bool {
-    let is_terminating = pod.metadata.deletion_timestamp.is_some();
-    !is_terminating && is_sidecar_ready(pod) && port.container.is_none_or(|name| is_container_ready(pod, name))
-}
-
-fn is_container_ready(pod: &PodView, name: &str) -> bool {
-    tells_ready(pod.status.container_statuses.iter(), name)
+fn unready_containers(pod: &PodView) -> BTreeSet<&str> {
+    pod.status.container_statuses.iter().filter(|status| !status.ready).map(|status| &*status.name).collect()
 }
 
 fn is_sidecar_ready(pod: &PodView) -> bool {
-    tells_ready(pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses), SIDECAR)
-}
-
-fn tells_ready<'a>(mut statuses: impl Iterator<Item = &'a ContainerStatus>, name: &str) -> bool {
-    statuses.find(|status| status.name == name).is_none_or(|status| status.ready)
+    let mut statuses = pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
+    statuses.find(|status| status.name == SIDECAR).is_none_or(|status| status.ready)
 }
 
 /// The inbounds of a Pod, one a port. Of several Services on a port, the first that can take traffic counts.
 pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView]) -> Vec<Inbound> {
-    let mut found: Vec<Inbound> = Vec::new();
+    let (mut found, ports) = (Vec::<Inbound>::new(), PodPorts::of(pod));
     for service in services.iter().filter(|service| service.spec.service_type != "ExternalName") {
-        for port in service.spec.ports.iter().filter(|port| port.is_tcp()) {
-            let Some(inbound) = find_port(pod, port).map(|target| inbound(pod, service, port, &target)) else {
+        let is_selected = service.matches(&pod.metadata.labels, &[]);
+        // A Service with more has no MeshService.
+        for port in service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX + 1) {
+            let Some(inbound) = ports.find(port).map(|target| inbound(is_selected, service, port, &target)) else {
                 continue;
             };
             // The Dataplane will be refused.
@@ -89,10 +103,10 @@ fn rank(state: InboundState) -> u8 {
     }
 }
 
-fn inbound(pod: &PodView, service: &ServiceView, port: &ServicePortView, target: &FoundPort<'_>) -> Inbound {
-    let state = if !service.matches(&pod.metadata.labels, &[]) {
+fn inbound(is_selected: bool, service: &ServiceView, port: &ServicePortView, target: &FoundPort<'_>) -> Inbound {
+    let state = if !is_selected {
         InboundState::Ignored
-    } else if is_ready(pod, target) {
+    } else if target.is_ready {
         InboundState::Ready
     } else {
         InboundState::NotReady
@@ -110,7 +124,8 @@ fn inbound(pod: &PodView, service: &ServiceView, port: &ServicePortView, target:
 /// A proxy has an inbound, also when no Service leads to its Pod.
 fn without_service(pod: &PodView) -> Inbound {
     let mut others = pod.spec.containers.iter().filter(|container| container.name != SIDECAR);
-    let is_ready = is_sidecar_ready(pod) && others.all(|container| is_container_ready(pod, &container.name));
+    let unready = unready_containers(pod);
+    let is_ready = is_sidecar_ready(pod) && !others.any(|container| unready.contains(&*container.name));
     Inbound {
         port: RESERVED_PORT,
         state: if is_ready { InboundState::Ready } else { InboundState::NotReady },

@@ -1,19 +1,25 @@
 //! Listeners of zone proxies, by the Services that are labelled so.
 
 use model::kinds::dataplane::{Listener, ListenerState, ListenerType};
+use model::kinds::destination_ports::PORTS_MAX;
 
 use super::dataplane::DataplaneFault;
-use super::inbounds::{find_port, is_ready};
+use super::inbounds::PodPorts;
 use crate::annotations::ZONE_PROXY_TYPE;
 use crate::objects::{PodView, ServiceView};
 
 /// The listeners of a Pod. Of several Services on a port the first counts, if they agree on its type.
 pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<Listener>, DataplaneFault> {
     let mut found: Vec<(&str, Listener)> = Vec::new();
+    let ports = PodPorts::of(pod);
     for service in services {
         let kind = listener_type(service)?;
         for port in service.spec.ports.iter().filter(|port| port.is_tcp()) {
-            let Some(target) = find_port(pod, port) else { continue };
+            // The Dataplane will be refused.
+            if found.len() > PORTS_MAX {
+                break;
+            }
+            let Some(target) = ports.find(port) else { continue };
             let number = u32::from(target.number);
             if let Some((first, listener)) = found.iter().find(|(_, listener)| listener.port == number) {
                 if listener.kind != kind {
@@ -24,7 +30,7 @@ pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<
                 }
                 continue;
             }
-            let state = if is_ready(pod, &target) { ListenerState::Ready } else { ListenerState::NotReady };
+            let state = if target.is_ready { ListenerState::Ready } else { ListenerState::NotReady };
             let listener =
                 Listener { kind, address: pod.status.pod_ip.clone(), port: number, name: port.section_name(), state };
             found.push((&service.metadata.name, listener));

@@ -13,7 +13,7 @@ use super::route_objects::HttpRouteView;
 use super::{rules, status};
 use crate::annotations::mesh_of;
 use crate::controllers::derived::DerivedObject;
-use crate::objects::ObjectMeta;
+use crate::objects::{ObjectMeta, stored_len};
 
 /// How much of the name the label of the owner keeps, in bytes.
 const OWNER_LEN_MAX: usize = 54;
@@ -75,12 +75,6 @@ fn check(rules: &[Value]) -> Result<(), ReferenceFault> {
         .map_err(unsupported)
 }
 
-/// The length of a port's rules in the API server, which writes some characters as escapes of six bytes.
-fn stored_len(rules: &Value) -> usize {
-    let text = rules.to_string();
-    TARGET_LEN + text.len() + 5 * text.matches(['<', '>', '&', '\u{2028}', '\u{2029}']).count()
-}
-
 fn unsupported(why: impl ToString) -> ReferenceFault {
     ReferenceFault::new("UnsupportedValue", why.to_string())
 }
@@ -101,7 +95,7 @@ pub fn http_route(
     let invalid = check(&rules).err();
     let conf = json!({"rules": rules});
     let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &conf);
-    let mut ports_left = STORED_LEN_MAX / stored_len(&conf);
+    let mut ports_left = STORED_LEN_MAX / (TARGET_LEN + stored_len(&conf));
     let mut used: BTreeMap<String, Footprint> = BTreeMap::new();
     let mut parents = Vec::new();
     let mut routes: BTreeMap<String, (Value, Vec<Value>)> = BTreeMap::new();
