@@ -1,7 +1,5 @@
 //! Admits connections to a server, and limits clients that have not authenticated.
 
-mod read_rate;
-
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,8 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use metrics::{Counter, Gauge, counter, gauge};
 use tokio_util::sync::CancellationToken;
-
-pub(crate) use read_rate::ReadRate;
 
 use crate::log_limit::LogLimit;
 use crate::stream::LimitedStream;
@@ -74,7 +70,6 @@ struct Inner {
     connections: Mutex<Connections>,
     messages: Mutex<Waiting>,
     answers: Arc<Mutex<Unread>>,
-    rates: read_rate::AddressRates,
     metrics: Metrics,
     warnings: LogLimit,
 }
@@ -141,16 +136,7 @@ impl Gate {
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
         let (connections, messages, answers) = (Mutex::default(), Mutex::default(), Arc::default());
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
-        Self(Arc::new(Inner {
-            server,
-            limits,
-            connections,
-            messages,
-            answers,
-            rates: Default::default(),
-            metrics,
-            warnings,
-        }))
+        Self(Arc::new(Inner { server, limits, connections, messages, answers, metrics, warnings }))
     }
 
     pub fn limits(&self) -> &GateLimits {

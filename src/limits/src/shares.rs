@@ -9,14 +9,10 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use crate::gate::{Client, lock};
 
 /// Number of queues for clients. Addresses share them by chance.
-pub(crate) const QUEUES: usize = 64;
+const QUEUES: usize = 64;
 
 /// Assigns addresses to queues, in a way that clients cannot predict.
 static QUEUE_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-
-pub(crate) fn queue_of(client: &Client) -> usize {
-    QUEUE_HASHER.hash_one(client.source()) as usize % QUEUES
-}
 
 /// So many permits for each address.
 #[derive(Debug)]
@@ -28,7 +24,7 @@ impl<const PERMITS: usize> ByAddress<PERMITS> {
     }
 
     pub(crate) fn of(&self, client: &Client) -> &Semaphore {
-        &self.0[queue_of(client)]
+        &self.0[QUEUE_HASHER.hash_one(client.source()) as usize % QUEUES]
     }
 }
 

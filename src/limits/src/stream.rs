@@ -7,7 +7,10 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::gate::{Client, ReadRate};
+use crate::gate::Client;
+
+/// After so many bytes a connection lets other tasks run. Tiny frames cost a server much more than their sender.
+const TURN_BYTES: usize = 16 << 10;
 
 /// When a connection is closed.
 enum End {
@@ -25,7 +28,9 @@ pub struct LimitedStream<S> {
     inner: S,
     client: Client,
     end: End,
-    rate: ReadRate,
+    /// Bytes that were read since the last pause.
+    read_len: usize,
+    pause: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
 impl<S> std::fmt::Debug for LimitedStream<S> {
@@ -37,7 +42,7 @@ impl<S> std::fmt::Debug for LimitedStream<S> {
 impl<S> LimitedStream<S> {
     pub(crate) fn new(inner: S, client: Client) -> Self {
         let end = End::When(Box::pin(client.clone().closed()));
-        Self { inner, client, end, rate: ReadRate::default() }
+        Self { inner, client, end, read_len: 0, pause: None }
     }
 
     pub fn client(&self) -> &Client {
@@ -72,11 +77,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
         if self.has_ended(cx) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        let Self { inner, client, rate, .. } = &mut *self;
-        ready!(rate.poll_ready(cx));
+        if self.read_len >= TURN_BYTES {
+            ready!(self.pause.get_or_insert_with(|| Box::pin(tokio::task::yield_now())).as_mut().poll(cx));
+            (self.read_len, self.pause) = (0, None);
+        }
         let before = buf.filled().len();
-        ready!(Pin::new(inner).poll_read(cx, buf))?;
-        rate.count(client, buf.filled().len() - before);
+        ready!(Pin::new(&mut self.inner).poll_read(cx, buf))?;
+        self.read_len += buf.filled().len() - before;
         Poll::Ready(Ok(()))
     }
 }
@@ -201,24 +208,13 @@ mod tests {
         assert_eq!(servers.iter().filter(|server| !server.is_finished()).count(), 6);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn strangers_of_one_address_share_a_rate_and_everybody_lets_others_run() {
-        for (is_authenticated, expected_ms) in [(false, 900..1100), (true, 0..1)] {
-            let (gate, started) = (gate(10), Instant::now());
-            let read = async || {
-                let mut flood = gate.admit(tokio::io::repeat(0).take(8_000_000), [10, 0, 0, 1].into()).unwrap();
-                if is_authenticated {
-                    flood.client().authenticated();
-                }
-                let (other, mut buffer) = (tokio::spawn(async {}), vec![0; 16 << 10]);
-                for _ in 0..4 {
-                    flood.read_exact(&mut buffer).await.unwrap();
-                }
-                assert!(other.is_finished());
-                tokio::io::copy(&mut flood, &mut tokio::io::sink()).await.unwrap();
-            };
-            tokio::join!(read(), read());
-            assert!(expected_ms.contains(&started.elapsed().as_millis()), "{:?}", started.elapsed());
+    #[tokio::test]
+    async fn a_connection_that_always_has_data_lets_others_run() {
+        let mut flood = gate(10).admit(tokio::io::repeat(0), [10, 0, 0, 1].into()).unwrap();
+        let (other, mut buffer) = (tokio::spawn(async {}), vec![0; TURN_BYTES]);
+        for _ in 0..2 {
+            flood.read_exact(&mut buffer).await.unwrap();
         }
+        assert!(other.is_finished());
     }
 }

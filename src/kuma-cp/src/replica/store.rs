@@ -83,7 +83,7 @@ pub(crate) async fn open(settings: &StoreSettings, limits: &SharedLimits) -> Res
                 entries_kept: *entries_kept,
                 ..raft::RaftSettings::new(data_dir)
             };
-            let replica = RaftStore::open(settings)
+            let replica = open_replica(settings)
                 .await
                 .with_context(|| format!("could not open the store in {} (store.raft.dataDir)", data_dir.display()))?;
             if let Some(token) = replica.join_token() {
@@ -94,6 +94,18 @@ pub(crate) async fn open(settings: &StoreSettings, limits: &SharedLimits) -> Res
             Ok(OpenStore { store, replica: Some(replica), cluster: None, group: Some(Arc::new(group)) })
         }
     }
+}
+
+/// A replica that can have a group runs on threads of its own. Otherwise a flood at another port would delay its heartbeats,
+/// and cause elections.
+async fn open_replica(settings: raft::RaftSettings) -> Result<RaftStore> {
+    if settings.listen.is_none() {
+        return Ok(RaftStore::open(settings).await?);
+    }
+    let runtime = tokio::runtime::Builder::new_multi_thread().thread_name("raft").enable_all().build()?;
+    // It is needed until the process ends, and a task cannot drop a runtime.
+    let runtime: &tokio::runtime::Runtime = Box::leak(Box::new(runtime));
+    Ok(runtime.spawn(RaftStore::open(settings)).await??)
 }
 
 /// Writes the join token for other replicas to a file for the operator.
