@@ -1,12 +1,16 @@
 //! Resources as they should be, beside those that are stored.
 
 use kubernetes::controllers::{DataplaneSettings, DerivedObject};
-use kubernetes::objects::{OwnerReference, read};
+use kubernetes::objects::{OwnerReference, read, stored_len};
 use model::crd::{self, KEPT_AS_ANNOTATIONS};
 use model::kinds::dataplane::Dataplane;
 use model::labels::{self, LabelSubject, Namespace};
 use model::{Document, Form, Key, Labels, Resource};
 use serde_json::{Map, Value, json};
+
+/// The size of a generated object with addresses, in bytes. An object at the limit of etcd could be neither changed nor
+/// deleted. The API server keeps the keys of maps a second time, and users may add finalizers.
+const STORED_LEN_MAX: usize = 320 << 10;
 
 /// A resource as it should be stored.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,6 +50,9 @@ impl Wanted {
         }
         faults.into_result().map_err(|faults| faults.to_string())?;
         object.spec = own.into();
+        if !kind.is_policy && stored_len(&object.document()) > STORED_LEN_MAX {
+            return Err(format!("it must not be larger than {STORED_LEN_MAX} bytes"));
+        }
         let key = Key::new(kind, &object.mesh, &format!("{}.{}", object.name, object.namespace));
         Ok(Self { key, object })
     }
@@ -242,5 +249,10 @@ mod tests {
         assert!(ports.unwrap_err().contains("at most 256"));
         let labels = changed(80, |object| object.labels = (0..129).map(|n| (format!("l{n}"), String::new())).collect());
         assert!(labels.unwrap_err().contains("at most 128"));
+        let selector = changed(80, |object| {
+            let labels: Map<_, _> = (0..6000).map(|n| (format!("l{n:060}"), json!(""))).collect();
+            object.spec["selector"] = json!({"dataplaneLabels": {"matchLabels": labels}});
+        });
+        assert!(selector.unwrap_err().contains("larger than"));
     }
 }

@@ -99,13 +99,17 @@ impl Runner<'_> {
         let (mut tasks, mut queue) = (FuturesUnordered::new(), FairQueue::default());
         // Nothing is decided before everything is known: what is not there yet would be deleted.
         let mut unknown = COLLECTIONS;
+        let mut changes = Vec::new();
         loop {
             let due = self.later.values().map(|(at, _)| *at).min();
+            let has_room = unknown == 0 && tasks.len() < self.settings.concurrency;
             tokio::select! {
                 () = &mut watches => return,
-                Some(change) = news.recv() => {
-                    unknown -= usize::from(unknown > 0 && change.is_whole());
-                    self.view.take(change, &mut self.work);
+                _ = news.recv_many(&mut changes, NEWS_MAX) => {
+                    for change in changes.drain(..) {
+                        unknown -= usize::from(unknown > 0 && change.is_whole());
+                        self.view.take(change, &mut self.work);
+                    }
                 }
                 event = stored.next() => match event {
                     Some(event) => self.take_stored(&event),
@@ -113,17 +117,17 @@ impl Runner<'_> {
                 },
                 Some((work, outcome)) = tasks.next(), if !tasks.is_empty() => self.finish(work, outcome),
                 () = until(due), if due.is_some() => self.repeat(),
+                () = tokio::task::yield_now(), if has_room && !queue.is_empty() => {}
             }
             queue.extend(self.work.extract_if(.., |work| !self.busy.contains(work)));
-            while unknown == 0 && tasks.len() < self.settings.concurrency {
-                let Some(work) = queue.pop() else { break };
-                // A plan can take long, and this thread also renews the lease and answers webhooks.
-                tokio::task::yield_now().await;
-                if let Some(task) = self.begin(&work) {
-                    self.busy.insert(work.clone());
-                    let context = self.context.clone();
-                    tasks.push(async move { (work, context.perform(task).await) });
-                }
+            // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
+            if has_room
+                && let Some(work) = queue.pop()
+                && let Some(task) = self.begin(&work)
+            {
+                self.busy.insert(work.clone());
+                let context = self.context.clone();
+                tasks.push(async move { (work, context.perform(task).await) });
             }
         }
     }

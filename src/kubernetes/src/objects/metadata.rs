@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 /// The length of a value in the API server, which writes some characters as escapes of six bytes.
-pub(crate) fn stored_len(value: &Value) -> usize {
+pub fn stored_len(value: &Value) -> usize {
     let text = value.to_string();
     text.len() + 5 * text.matches(['<', '>', '&', '\u{2028}', '\u{2029}']).count()
 }
