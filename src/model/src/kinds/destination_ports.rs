@@ -25,7 +25,7 @@ pub(crate) fn check<'a>(faults: &mut Violations, path: &str, names: impl ExactSi
     for (i, name) in names.enumerate() {
         if name.len() > PORT_NAME_LEN_MAX {
             faults.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
-        } else if !name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c)) {
+        } else if !name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
             // Envoy quotes the name in its messages, which say what it has rejected.
             faults.add(format!("{path}[{i}].name"), "must contain only letters, digits, '.', '_' and '-'");
         }
