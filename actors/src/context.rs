@@ -118,7 +118,7 @@ impl SharedContext {
     }
 
     pub(crate) fn budget_of(&self, name: &str) -> Budget {
-        if self.settings.keeps_budgets { self.budgets.of(name) } else { Budgets::default().of(name) }
+        if self.settings.keeps_budgets { self.budgets.of(name) } else { Budget::default() }
     }
 
     pub(crate) fn publishers(&self) -> Vec<Arc<MeshPublisher>> {

@@ -58,7 +58,7 @@ where
     };
     match admit(&shared, presented, &first, &token).await {
         Ok(admitted) => {
-            let counted = (token, client.authenticated_stream());
+            let counted = (token, client.authenticated_stream(shared.budget(&admitted.slot.id)));
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
             DataplaneActor::start(&shared, admitted, first, requests, out, counted);
         }

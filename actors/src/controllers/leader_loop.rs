@@ -13,11 +13,11 @@ use model::registry::{
     MESH_METRIC, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRACE, MESH_TRUST, SECRET,
     WORKLOAD,
 };
-use model::{Change, Kind};
+use model::{Change, Key, Kind};
 use store::{CommitError, Event, KindFilter, Leadership, Revision, State, Store, Txn, Watch};
 use tokio_util::sync::CancellationToken;
 
-use self::commit::commit_pass;
+use self::commit::RefusedResources;
 use super::index::Index;
 use super::pass::Pass;
 use super::reconcile::{ReconcileState, reconcile_all};
@@ -74,6 +74,7 @@ struct Leader {
     reconcile_state: ReconcileState,
     /// The indexed state; `None` before the first pass.
     indexed: Option<IndexedState>,
+    refused: RefusedResources,
 }
 
 /// An indexed revision, and the pending work.
@@ -104,6 +105,15 @@ impl IndexedState {
             index.follow(change, state, &mut work_set);
         }
         Self { revision: state.revision(), index, work_set }
+    }
+
+    /// Adds the work for a resource, as if it had been deleted and created again.
+    fn repeat(&mut self, key: &Key, state: &State) {
+        let Some(resource) = state.get(key) else { return };
+        for (before, after) in [(Some(resource), None), (None, Some(resource))] {
+            let change = Change { key: key.clone(), before: before.cloned(), after: after.cloned() };
+            self.index.follow(&change, state, &mut self.work_set);
+        }
     }
 }
 
@@ -139,7 +149,8 @@ impl PassReason {
 
 impl Leader {
     fn new(store: Arc<dyn Store>, settings: ControllerSettings, term: u64) -> Self {
-        Self { store, settings, term, reconcile_state: ReconcileState::default(), indexed: None }
+        let (reconcile_state, refused) = Default::default();
+        Self { store, settings, term, reconcile_state, indexed: None, refused }
     }
 
     async fn run(mut self) {
@@ -202,12 +213,15 @@ impl Leader {
         let snapshot = self.store.snapshot();
         let settings = self.settings.clone();
         let (mut reconcile_state, indexed) = (std::mem::take(&mut self.reconcile_state), self.indexed.take());
+        let now = Timestamp::now();
+        let retried = self.refused.due(now);
         let computed = tokio::task::spawn_blocking(move || {
-            let indexed = match indexed {
+            let mut indexed = match indexed {
                 Some(indexed) => indexed.follow(&snapshot, &settings),
                 None => IndexedState::anew(&snapshot, &settings),
             };
-            let mut pass = Pass::new(snapshot, indexed.index.clone(), indexed.work_set.clone(), Timestamp::now());
+            retried.iter().for_each(|key| indexed.repeat(key, &snapshot));
+            let mut pass = Pass::new(snapshot, indexed.index.clone(), indexed.work_set.clone(), now);
             reconcile_all(&mut pass, timed, &settings, &mut reconcile_state);
             (pass, reconcile_state, indexed)
         })
@@ -224,21 +238,18 @@ impl Leader {
         for fault in faults {
             tracing::warn!(fault, "a controller could not update a resource");
         }
-        let outcome = self.commit(txn, deadline).await;
+        let outcome = self.commit(txn, now, deadline).await;
         let done = matches!(outcome, PassOutcome::Done(_));
         self.indexed = Some(if done { IndexedState { work_set: WorkSet::default(), ..indexed } } else { indexed });
         outcome
     }
 
-    async fn commit(&self, txn: Txn, deadline: Option<Timestamp>) -> PassOutcome {
-        if txn.is_empty() {
-            return PassOutcome::Done(deadline);
-        }
-        match commit_pass(&*self.store, txn).await {
-            Ok(()) => {
-                tracing::debug!("controllers have committed their changes");
-                PassOutcome::Done(deadline)
-            }
+    async fn commit(&mut self, txn: Txn, now: Timestamp, deadline: Option<Timestamp>) -> PassOutcome {
+        let store = &*self.store;
+        let committed = self.refused.commit_pass(txn, now, store.atomicity(), |part| store.commit(part)).await;
+        let deadline = deadline.into_iter().chain(self.refused.deadline()).min();
+        match committed {
+            Ok(()) => PassOutcome::Done(deadline),
             Err(CommitError::Guard(failure)) => {
                 tracing::debug!(%failure, "resources changed during a pass of the controllers, retrying");
                 PassOutcome::Conflict

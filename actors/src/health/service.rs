@@ -119,7 +119,7 @@ async fn serve(
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
     let (token, grants) = admit_reporter(shared, token, &id)?;
-    let _authenticated = client.authenticated_stream();
+    let _authenticated = client.authenticated_stream(shared.budget(&id));
     metrics::gauge!("hds_streams_active").increment(1.0);
     let _active = Active;
     let reporter = Reporter { id: &id, grants };

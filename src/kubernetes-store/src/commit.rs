@@ -246,7 +246,7 @@ fn in_order<'a>(plan: &'a ChangeBatch, txn: &Txn) -> Vec<&'a Change> {
     let deletions = plan.changes.iter().filter(|change| change.after.is_none());
     let deleted: BTreeMap<_, _> = deletions.map(|change| ((change.key.kind, &change.key.name), &change.key)).collect();
     let mut ordered = Vec::new();
-    for key in txn.ops.iter().map(key_of).chain(plan.changes.iter().map(|change| &change.key)) {
+    for key in txn.ops.iter().map(Op::key).chain(plan.changes.iter().map(|change| &change.key)) {
         let owner = |key: &Key| by_key.get(key)?.after.as_ref()?.meta.owner.as_ref();
         let with_owners = std::iter::successors(Some(key), |key| owner(key).filter(|owner| left.contains(owner)));
         // An owner of itself, over others, was refused; the limit is for what others wrote.
@@ -257,22 +257,12 @@ fn in_order<'a>(plan: &'a ChangeBatch, txn: &Txn) -> Vec<&'a Change> {
     ordered
 }
 
-fn key_of(op: &Op) -> &Key {
-    match op {
-        Op::Put(put) => &put.key,
-        Op::PutStatus { key, .. } | Op::Delete(key) => key,
-    }
-}
-
 /// What is left of a transaction when some of its resources are written.
 fn without(txn: Txn, done: &BTreeSet<Key>) -> Txn {
-    let is_left = |guard: &Guard| match guard {
-        Guard::Absent(key) | Guard::Present(key) | Guard::Version(key, _) => !done.contains(key),
-        Guard::Term(_) => true,
-    };
+    let is_left = |guard: &Guard| guard.key().is_none_or(|key| !done.contains(key));
     Txn {
         guards: txn.guards.into_iter().filter(is_left).collect(),
-        ops: txn.ops.into_iter().filter(|op| !done.contains(key_of(op))).collect(),
+        ops: txn.ops.into_iter().filter(|op| !done.contains(op.key())).collect(),
         author: txn.author,
     }
 }

@@ -19,6 +19,13 @@ const THREAD_PARTS: u32 = 10;
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Mutex<Instant>>);
 
+impl Default for Budget {
+    /// A full bucket.
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(Instant::now())))
+    }
+}
+
 impl Budget {
     /// Counts a step that may be repeated once in the time `cost`.
     pub fn charge(&self, cost: Duration) {
@@ -69,7 +76,7 @@ impl Budgets {
             all.budgets.retain(|_, budget| Arc::strong_count(&budget.0) > 1 || !budget.missing().is_zero());
             all.kept = all.budgets.len();
         }
-        all.budgets.entry(name.to_owned()).or_insert_with(|| Budget(Arc::new(Mutex::new(Instant::now())))).clone()
+        all.budgets.entry(name.to_owned()).or_default().clone()
     }
 }
 

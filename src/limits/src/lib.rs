@@ -8,6 +8,8 @@
 //! connections open cannot keep others out, not even others behind the same load balancer. After
 //! [`Client::authenticated`] the limits no longer apply, and neither do they while the connection has an
 //! [`AuthenticatedStream`].
+//!
+//! Connections read in turns, so that no client keeps the threads of a server for itself.
 
 mod budget;
 mod gate;
@@ -19,6 +21,7 @@ mod open_files;
 mod parsing;
 mod shares;
 mod stream;
+mod turn;
 mod unread;
 mod waiting;
 

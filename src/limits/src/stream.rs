@@ -8,9 +8,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::gate::Client;
-
-/// After so many bytes a connection lets other tasks run. Tiny frames cost a server much more than their sender.
-const TURN_BYTES: usize = 16 << 10;
+use crate::turn::{NextTurn, Pace, TURN_BYTES};
 
 /// When a connection is closed.
 enum End {
@@ -22,15 +20,23 @@ enum End {
     Never,
 }
 
+/// Whether a connection may read.
+enum Turn {
+    /// It has its turn, in which it has read so many bytes.
+    Reading(usize),
+    /// A stranger had nothing to read. Its next byte shows that it needs a turn.
+    Idle,
+    /// It waits. That byte is kept until then.
+    Waiting(NextTurn, Option<u8>),
+}
+
 /// A connection with limits until its client has authenticated. They take effect when it is read or written, so a server
 /// that may do neither for a while also waits for [`Client::closed`].
 pub struct LimitedStream<S> {
     inner: S,
     client: Client,
     end: End,
-    /// Bytes that were read since the last pause.
-    read_len: usize,
-    pause: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    turn: Turn,
 }
 
 impl<S> std::fmt::Debug for LimitedStream<S> {
@@ -42,7 +48,7 @@ impl<S> std::fmt::Debug for LimitedStream<S> {
 impl<S> LimitedStream<S> {
     pub(crate) fn new(inner: S, client: Client) -> Self {
         let end = End::When(Box::pin(client.clone().closed()));
-        Self { inner, client, end, read_len: 0, pause: None }
+        Self { inner, client, end, turn: Turn::Idle }
     }
 
     pub fn client(&self) -> &Client {
@@ -77,13 +83,38 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
         if self.has_ended(cx) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        if self.read_len >= TURN_BYTES {
-            ready!(self.pause.get_or_insert_with(|| Box::pin(tokio::task::yield_now())).as_mut().poll(cx));
-            (self.read_len, self.pause) = (0, None);
+        let Self { inner, client, turn, .. } = &mut *self;
+        while buf.remaining() > 0 {
+            match turn {
+                Turn::Idle if client.is_stranger() => {
+                    let mut byte = [0];
+                    let mut first = ReadBuf::new(&mut byte);
+                    ready!(Pin::new(&mut *inner).poll_read(cx, &mut first))?;
+                    let Some(byte) = first.filled().first() else { break };
+                    *turn = Turn::Waiting(Pace::Stranger.next_turn(client), Some(*byte));
+                }
+                Turn::Idle => *turn = Turn::Reading(0),
+                Turn::Reading(TURN_BYTES..) => *turn = Turn::Waiting(client.pace().next_turn(client), None),
+                Turn::Waiting(next, first) => {
+                    ready!(next.as_mut().poll(cx));
+                    let first = first.take();
+                    *turn = Turn::Reading(0);
+                    if let Some(byte) = first {
+                        buf.put_slice(&[byte]);
+                        break;
+                    }
+                }
+                Turn::Reading(len) => {
+                    let before = buf.filled().len();
+                    let read = Pin::new(inner).poll_read(cx, buf);
+                    *len += buf.filled().len() - before;
+                    if read.is_pending() && client.is_stranger() {
+                        *turn = Turn::Idle;
+                    }
+                    return read;
+                }
+            }
         }
-        let before = buf.filled().len();
-        ready!(Pin::new(&mut self.inner).poll_read(cx, buf))?;
-        self.read_len += buf.filled().len() - before;
         Poll::Ready(Ok(()))
     }
 }
@@ -206,15 +237,5 @@ mod tests {
         }
         tokio::time::sleep(TIMEOUT / 2).await;
         assert_eq!(servers.iter().filter(|server| !server.is_finished()).count(), 6);
-    }
-
-    #[tokio::test]
-    async fn a_connection_that_always_has_data_lets_others_run() {
-        let mut flood = gate(10).admit(tokio::io::repeat(0), [10, 0, 0, 1].into()).unwrap();
-        let (other, mut buffer) = (tokio::spawn(async {}), vec![0; TURN_BYTES]);
-        for _ in 0..2 {
-            flood.read_exact(&mut buffer).await.unwrap();
-        }
-        assert!(other.is_finished());
     }
 }

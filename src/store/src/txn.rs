@@ -18,6 +18,16 @@ pub enum Guard {
     Term(u64),
 }
 
+impl Guard {
+    /// The resource that it is about, if any.
+    pub fn key(&self) -> Option<&Key> {
+        match self {
+            Self::Absent(key) | Self::Present(key) | Self::Version(key, _) => Some(key),
+            Self::Term(_) => None,
+        }
+    }
+}
+
 /// Why a guard failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GuardFailure {
@@ -88,6 +98,15 @@ pub enum Op {
     PutStatus { key: Key, status: Spec },
     /// Deletes a resource and all resources that it owns. Does nothing if it does not exist.
     Delete(Key),
+}
+
+impl Op {
+    /// The resource that it writes.
+    pub fn key(&self) -> &Key {
+        match self {
+            Self::Put(Put { key, .. }) | Self::PutStatus { key, .. } | Self::Delete(key) => key,
+        }
+    }
 }
 
 /// An atomic write: all guards hold and all operations happen at one revision, or nothing is written.

@@ -67,7 +67,8 @@ impl GlobalContext {
     pub(super) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
         let admitted = self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls);
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
-        let stream = call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream()));
+        let budget = self.budgets.of(&credential.zone);
+        let stream = call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream(budget)));
         call.extensions_mut().insert(ZoneCredential { _stream: stream, ..credential });
         Ok(call)
     }

@@ -1,41 +1,129 @@
 //! Commits the changes of a pass. They can be too many for one transaction, Kubernetes can refuse one object, or its owner
 //! can change it all the time. That must not keep back the addresses and identities of other services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use model::Key;
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
-use store::{Atomicity, CommitError, Guard, Op, Store, Txn};
+use model::{Key, Timestamp};
+use store::{Atomicity, CommitError, Op, Txn};
 
-/// Commits everything together if it can, and else resource by resource.
-///
-/// # Errors
-/// When a part has to be tried again.
-pub(super) async fn commit_pass(store: &dyn Store, txn: Txn) -> Result<(), CommitError> {
-    match (store.commit(txn.clone()).await, store.atomicity()) {
-        (Err(conflict @ CommitError::Guard(_)), Atomicity::Transaction) => Err(conflict),
-        (Err(CommitError::Refused(_) | CommitError::Guard(_)), _) => commit_parts(txn, |part| store.commit(part)).await,
-        (result, _) => result.map(drop),
-    }
+/// The time between two attempts to write refused resources.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+/// Resources whose change was refused. A refusal can take a second, so passes leave them out. After a pause they are tried
+/// again, until the first of them is refused.
+#[derive(Debug, Default)]
+pub(super) struct RefusedResources {
+    /// How often each was refused.
+    counts: BTreeMap<Key, u32>,
+    retry_at: Timestamp,
 }
 
-async fn commit_parts<T, F>(txn: Txn, mut commit: impl FnMut(Txn) -> F) -> Result<(), CommitError>
-where
-    F: Future<Output = Result<T, CommitError>>,
-{
-    let mut result = Ok(());
-    for (key, part) in parts(txn) {
-        match (commit(part).await, key) {
-            (Ok(_), _) => {}
-            (Err(error @ CommitError::Refused(_)), key) => {
-                let resource = key.map(|key| key.to_string());
-                tracing::error!(resource, %error, "a change of the controllers was refused");
+impl RefusedResources {
+    /// When they are tried again; `None` if there are none.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        (!self.counts.is_empty()).then_some(self.retry_at)
+    }
+
+    /// The resources that a pass at `now` has to handle again.
+    pub(super) fn due(&self, now: Timestamp) -> Vec<Key> {
+        if now < self.retry_at { Vec::new() } else { self.counts.keys().cloned().collect() }
+    }
+
+    /// Commits the changes of a pass that began at `now`: together if it can, and else resource by resource.
+    ///
+    /// # Errors
+    /// When the pass has to be repeated.
+    pub(super) async fn commit_pass<T, F>(
+        &mut self,
+        txn: Txn,
+        now: Timestamp,
+        atomicity: Atomicity,
+        mut commit: impl FnMut(Txn) -> F,
+    ) -> Result<(), CommitError>
+    where
+        F: Future<Output = Result<T, CommitError>>,
+    {
+        let (usual, refused_before) = self.set_apart(txn);
+        let is_due = now >= self.retry_at;
+        if is_due {
+            let changed: BTreeSet<_> = refused_before.ops.iter().map(Op::key).collect();
+            self.counts.retain(|key, _| changed.contains(key));
+        }
+        if !usual.is_empty() {
+            match (commit(usual.clone()).await, atomicity) {
+                (Err(conflict @ CommitError::Guard(_)), Atomicity::Transaction) => return Err(conflict),
+                (Err(CommitError::Refused(_) | CommitError::Guard(_)), _) => {
+                    self.commit_parts(usual, &mut commit).await?;
+                }
+                (result, _) => drop(result?),
             }
-            (Err(conflict @ CommitError::Guard(_)), Some(_)) => result = Err(conflict),
-            (Err(error), _) => return Err(error),
+        }
+        if is_due {
+            self.retry_at = now.saturating_add(RETRY_PAUSE).unwrap_or(now);
+            self.retry(refused_before, commit).await?;
+        }
+        Ok(())
+    }
+
+    /// Those that were refused least often come first.
+    async fn retry<T, F>(&mut self, txn: Txn, mut commit: impl FnMut(Txn) -> F) -> Result<(), CommitError>
+    where
+        F: Future<Output = Result<T, CommitError>>,
+    {
+        let mut retries: Vec<_> = parts(txn).into_iter().filter_map(|(key, part)| Some((key?, part))).collect();
+        retries.sort_by_key(|(key, _)| self.counts.get(key).copied());
+        for (key, part) in retries {
+            match commit(part).await {
+                Ok(_) => drop(self.counts.remove(&key)),
+                Err(error @ (CommitError::Refused(_) | CommitError::Guard(_))) => {
+                    self.refused(Some(key), &error);
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    async fn commit_parts<T, F>(&mut self, txn: Txn, mut commit: impl FnMut(Txn) -> F) -> Result<(), CommitError>
+    where
+        F: Future<Output = Result<T, CommitError>>,
+    {
+        let mut result = Ok(());
+        for (key, part) in parts(txn) {
+            match (commit(part).await, key) {
+                (Ok(_), _) => {}
+                (Err(error @ CommitError::Refused(_)), key) => self.refused(key, &error),
+                (Err(conflict @ CommitError::Guard(_)), Some(_)) => result = Err(conflict),
+                (Err(error), _) => return Err(error),
+            }
+        }
+        result
+    }
+
+    fn refused(&mut self, key: Option<Key>, error: &CommitError) {
+        let resource = key.as_ref().map(Key::to_string);
+        tracing::error!(resource, %error, "a change of the controllers was refused");
+        if let Some(key) = key {
+            *self.counts.entry(key).or_default() += 1;
         }
     }
-    result
+
+    /// The changes of other resources, and those of the refused ones.
+    fn set_apart(&self, txn: Txn) -> (Txn, Txn) {
+        let (mut usual, mut refused) = (Txn { author: txn.author, ..Txn::new() }, Txn::new());
+        (refused.ops, usual.ops) = txn.ops.into_iter().partition(|op| self.counts.contains_key(op.key()));
+        for guard in txn.guards {
+            match guard.key() {
+                Some(key) if self.counts.contains_key(key) => refused.guards.push(guard),
+                Some(_) => usual.guards.push(guard),
+                None => [&mut usual, &mut refused].into_iter().for_each(|txn| txn.guards.push(guard.clone())),
+            }
+        }
+        (usual, refused)
+    }
 }
 
 /// A transaction for each resource. Identities, their keys and their trusts stay together, and come first.
@@ -43,18 +131,12 @@ fn parts(txn: Txn) -> BTreeMap<Option<Key>, Txn> {
     let part_of = |key: &Key| (![MESH_IDENTITY, MESH_TRUST, SECRET].contains(&key.kind)).then(|| key.clone());
     let mut parts: BTreeMap<_, Txn> = BTreeMap::new();
     for op in txn.ops {
-        let key = match &op {
-            Op::Put(put) => &put.key,
-            Op::PutStatus { key, .. } | Op::Delete(key) => key,
-        };
-        parts.entry(part_of(key)).or_default().ops.push(op);
+        parts.entry(part_of(op.key())).or_default().ops.push(op);
     }
     for guard in txn.guards {
-        match &guard {
-            Guard::Term(_) => parts.values_mut().for_each(|part| part.guards.push(guard.clone())),
-            Guard::Absent(key) | Guard::Present(key) | Guard::Version(key, _) => {
-                parts.entry(part_of(key)).and_modify(|part| part.guards.push(guard));
-            }
+        match guard.key() {
+            None => parts.values_mut().for_each(|part| part.guards.push(guard.clone())),
+            Some(key) => drop(parts.entry(part_of(key)).and_modify(|part| part.guards.push(guard))),
         }
     }
     parts
@@ -67,19 +149,53 @@ mod tests {
 
     use super::*;
 
+    fn key(name: &str) -> Key {
+        Key::new(MESH_SERVICE, "default", name)
+    }
+
+    /// Commits a pass that changes these services. Returns whether it is done, and the names in each attempt.
+    async fn pass(refused: &mut RefusedResources, second: i64, names: &[&str], large: &[&str]) -> (bool, Vec<String>) {
+        let add = |txn: Txn, name: &&str| txn.require_version(key(name), 1).delete(key(name));
+        let txn = names.iter().fold(Txn::new().require_term(7), add);
+        let mut attempts = Vec::new();
+        let commit = |part: Txn| {
+            let names: Vec<_> = part.ops.iter().map(|op| &*op.key().name).collect();
+            assert_eq!(part, names.iter().fold(Txn::new().require_term(7), add));
+            attempts.push(names.join("+"));
+            std::future::ready(match names[0] {
+                "changing" => Err(CommitError::Guard(GuardFailure::Exists(key("changing")))),
+                _ if names.iter().any(|name| large.contains(name)) => Err(CommitError::Refused(String::new())),
+                _ => Ok(()),
+            })
+        };
+        let now = Timestamp::from_second(second).unwrap();
+        (refused.commit_pass(txn, now, Atomicity::Resource, commit).await.is_ok(), attempts)
+    }
+
     #[tokio::test]
     async fn a_resource_that_cannot_be_written_keeps_no_other_back() {
-        let key = |name| Key::new(MESH_SERVICE, "default", name);
-        let add = |txn: Txn, name| txn.require_version(key(name), 1).delete(key(name));
-        let txn = ["changing", "large", "web"].into_iter().fold(Txn::new().require_term(7), add);
-        let mut errors =
-            vec![CommitError::Refused(String::new()), CommitError::Guard(GuardFailure::Exists(key("changing")))];
-        let mut last = None;
-        let commit = |part| {
-            last = Some(part);
-            std::future::ready(errors.pop().map_or(Ok(()), Err))
-        };
-        assert!(matches!(commit_parts(txn, commit).await, Err(CommitError::Guard(_))), "the pass is repeated");
-        assert_eq!(last, Some(add(Txn::new().require_term(7), "web")));
+        let (done, attempts) =
+            pass(&mut RefusedResources::default(), 0, &["changing", "large", "web"], &["large"]).await;
+        assert!(!done, "the pass is repeated");
+        assert_eq!(attempts, ["changing+large+web", "changing", "large", "web"]);
+    }
+
+    #[tokio::test]
+    async fn refused_resources_cost_one_attempt_in_ten_seconds() {
+        let refused = &mut RefusedResources::default();
+        let all = ["a", "b", "c"];
+        assert_eq!(pass(refused, 0, &all, &all).await.1, ["a+b+c", "a", "b", "c"]);
+        assert_eq!(refused.deadline(), Timestamp::from_second(10).ok());
+        for (second, names, large, expected) in [
+            (9, &["a", "b", "c", "web"][..], &all[..], &["web"][..]),
+            (10, &["a", "b", "c", "web"], &all, &["web", "a"]),
+            (11, &all, &all, &[]),
+            (20, &all, &["a"], &["b", "c", "a"]),
+            (21, &["a", "b"], &["a"], &["b"]),
+            (30, &[], &[], &[]),
+        ] {
+            assert_eq!(pass(refused, second, names, large).await.1, expected, "second {second}");
+        }
+        assert_eq!(refused.deadline(), None, "a resource that needs no change is forgotten");
     }
 }

@@ -10,6 +10,7 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::Response;
 use http::Method;
 use identity::User;
+use limits::Client;
 use tower_http::CompressionLevel;
 use tower_http::compression::CompressionLayer;
 
@@ -109,6 +110,9 @@ async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, ne
             Err(problem) => return problem.into(),
         }
     };
+    if let Some(client) = request.extensions().get::<Client>().filter(|_| !user.is_anonymous()) {
+        client.trust();
+    }
     request.extensions_mut().insert(user);
     next.run(request).await
 }

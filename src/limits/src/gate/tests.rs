@@ -1,6 +1,7 @@
 //! Who is admitted, and who gives way.
 
 use super::*;
+use crate::Budget;
 
 fn counts(gate: &Gate) -> (usize, usize) {
     let connections = lock(&gate.0.connections);
@@ -50,13 +51,14 @@ fn a_connection_is_authenticated_as_long_as_one_of_its_streams() {
     let gate = Gate::new("test", GateLimits { connections: 1, ..GateLimits::default() });
     let admit = || gate.admit((), [10, 0, 0, 1].into());
     let idle = admit().unwrap();
-    let (first, second) = (idle.client().authenticated_stream(), idle.client().authenticated_stream());
+    let (first, second) =
+        (idle.client().authenticated_stream(Budget::default()), idle.client().authenticated_stream(Budget::default()));
     drop(first);
     assert!(admit().is_none());
     drop(second);
     let next = admit().unwrap();
     assert!(idle.client().0.end.is_cancelled());
-    let outlives = next.client().authenticated_stream();
+    let outlives = next.client().authenticated_stream(Budget::default());
     drop((idle, next, outlives));
     assert_eq!(counts(&gate), (0, 0));
 }
