@@ -40,8 +40,7 @@ pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, sett
     if let Some(inputs) = inputs {
         let HttpRouteOutcome { routes, parents } = inputs.convert(state, &settings.system_namespace);
         let route = inputs.route;
-        // The webhooks, which refuse other meshes, do not see what the control plane writes.
-        for object in routes.into_iter().filter(|object| state.get(&Key::global(MESH, &object.mesh)).is_some()) {
+        for object in routes {
             match Wanted::new(object, settings) {
                 Ok(wanted) => {
                     names.insert(Arc::clone(&wanted.key.name));
@@ -73,6 +72,7 @@ impl RouteInputs {
             services: &self.services.iter().filter_map(|service| read_by_routes(service)).collect::<Vec<_>>(),
             mesh_services: &self.route.references().into_iter().filter_map(mesh_service).collect::<Vec<_>>(),
             grants: &self.grants.iter().map(|grant| (**grant).clone()).collect::<Vec<_>>(),
+            meshes: &state.of_kind(MESH).map(|mesh| &*mesh.key.name).collect::<Vec<_>>(),
         };
         let (none, now) = (Labels::new(), Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string());
         let labels = self.namespace.as_ref().map_or(&none, |namespace| &namespace.metadata.labels);

@@ -18,6 +18,8 @@ pub struct RouteFacts<'a> {
     pub mesh_services: &'a [MeshServiceView],
     /// The permissions of their namespaces for routes of other namespaces.
     pub grants: &'a [ReferenceGrantView],
+    /// The names of all meshes.
+    pub meshes: &'a [&'a str],
 }
 
 /// What is wrong with a reference.

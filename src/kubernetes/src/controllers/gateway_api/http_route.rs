@@ -92,7 +92,9 @@ pub fn http_route(
     let (rules, fault) = rules::rules(route, facts);
     // The MeshHTTPRoutes are in the system namespace, but their author has only the rights of his own.
     let costly = rules.iter().find_map(|rule| costly_call(&rule["default"])).map(unsupported);
-    let invalid = check(&rules).err();
+    // The webhooks, which refuse other meshes, do not see what the control plane writes.
+    let without_mesh = (!facts.meshes.contains(&mesh)).then(|| unsupported(format!("mesh {mesh:?} does not exist")));
+    let invalid = without_mesh.or_else(|| check(&rules).err());
     let conf = json!({"rules": rules});
     let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &conf);
     let mut ports_left = STORED_LEN_MAX / (TARGET_LEN + stored_len(&conf));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::kinds::destination_ports::PORTS_MAX;
 
 use super::route_objects::{HttpRouteView, MeshServiceView};
-use crate::objects::{ObjectMeta, ServiceSpec, ServiceView};
+use crate::objects::{ObjectMeta, ServicePortView, ServiceSpec, ServiceView};
 
 /// What decides the outcome of routes that refer to a service. Its labels and its status change often, and do not.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct RouteTarget {
 impl RouteTarget {
     /// That of a Service.
     pub fn of_service(ServiceView { metadata, spec, .. }: &ServiceView) -> Self {
-        let ports = spec.ports.iter().take(PORTS_MAX + 1).map(|port| (port.port.into(), port.section_name())).collect();
+        let ports = routed_ports(spec).map(|port| (port.port.into(), port.section_name())).collect();
         Self { display_name: metadata.name.clone(), is_headless: spec.cluster_ip == "None", ports }
     }
 
@@ -32,15 +32,21 @@ impl RouteTarget {
 
 /// A copy of what routes read of a Service; `None` if it has too many ports for a MeshService.
 pub fn read_by_routes(ServiceView { metadata, spec, .. }: &ServiceView) -> Option<ServiceView> {
-    (spec.ports.len() <= PORTS_MAX).then(|| ServiceView {
+    let ports: Vec<_> = routed_ports(spec).cloned().collect();
+    (ports.len() <= PORTS_MAX).then(|| ServiceView {
         metadata: ObjectMeta {
             name: metadata.name.clone(),
             namespace: metadata.namespace.clone(),
             ..Default::default()
         },
-        spec: ServiceSpec { ports: spec.ports.clone(), cluster_ip: spec.cluster_ip.clone(), ..Default::default() },
+        spec: ServiceSpec { ports, cluster_ip: spec.cluster_ip.clone(), ..Default::default() },
         ..Default::default()
     })
+}
+
+/// The ports that routes can name, and at most one too many. Only those for TCP count against the limit, as in a MeshService.
+fn routed_ports(spec: &ServiceSpec) -> impl Iterator<Item = &ServicePortView> {
+    spec.ports.iter().filter(|port| spec.ports.len() <= PORTS_MAX || port.is_tcp()).take(PORTS_MAX + 1)
 }
 
 impl HttpRouteView {

@@ -33,6 +33,7 @@ fn outcome(route: &Value) -> HttpRouteOutcome {
         grants: &objects(json!([{"metadata": {"namespace": "bank"}, "spec": {
             "from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
             "to": [{"group": "", "kind": "Service", "name": "open"}]}}])),
+        meshes: &["default"],
     };
     let outcome = http_route(&read(route).unwrap(), &BTreeMap::new(), "kuma-system", &facts, NOW);
     for route in &outcome.routes {
@@ -169,7 +170,7 @@ fn routes_of_other_namespaces_do_not_take_names_of_the_owners_routes() {
     let service = json!([{"metadata": {"name": "s", "namespace": "shop-prod"},
         "spec": {"clusterIP": "10.0.0.1", "ports": [{"port": 80}]}}]);
     let services = objects(service);
-    let facts = RouteFacts { services: &services, mesh_services: &[], grants: &[] };
+    let facts = RouteFacts { services: &services, mesh_services: &[], grants: &[], meshes: &["default"] };
     let name = |namespace: &str, name: &str| {
         let parent = json!({"group": "", "kind": "Service", "name": "s", "namespace": "shop-prod"});
         let route = json!({"metadata": {"name": name, "namespace": namespace}, "spec": {"parentRefs": [parent]}});
@@ -239,4 +240,21 @@ fn a_route_depends_on_its_parents_backends_and_mirrors() {
     let rules = json!([{"filters": [mirror], "backendRefs": [{"name": "next"}]}]);
     let route: HttpRouteView = read(&route(json!([web()]), rules)).unwrap();
     assert_eq!(route.references(), [("bank", "db"), ("shop", "next"), ("shop", "web")].into());
+}
+
+#[test]
+fn a_route_of_a_mesh_that_does_not_exist_is_not_accepted() {
+    let outcome = outcome(&json!({"metadata": {"name": "r", "namespace": "shop", "labels": {"kuma.io/mesh": "other"}},
+        "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}]}}));
+    assert!(outcome.routes.is_empty());
+    assert!(outcome.parents[0].to_string().contains(r#"mesh \"other\" does not exist"#), "{}", outcome.parents[0]);
+}
+
+#[test]
+fn only_tcp_ports_count_against_the_limit_of_a_service() {
+    for (protocol, expected) in [("UDP", Some(1)), ("TCP", None)] {
+        let ports = (1..=300).map(|port| json!({"port": port, "protocol": if port == 80 { "TCP" } else { protocol }}));
+        let service = read(&json!({"metadata": {}, "spec": {"ports": ports.collect::<Vec<_>>()}})).unwrap();
+        assert_eq!(read_by_routes(&service).map(|service| service.spec.ports.len()), expected);
+    }
 }
