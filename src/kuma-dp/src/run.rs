@@ -69,7 +69,9 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
         settings.dataplane_runtime.system_ca_path = machine::system_ca_path();
     }
     if settings.dataplane_runtime.max_connections.is_none() {
-        settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, machine::memory_bytes());
+        let configured = Some(settings.dataplane_runtime.max_memory_bytes).filter(|bytes| *bytes > 0);
+        let memory = configured.into_iter().chain(machine::memory_bytes()).min();
+        settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, memory);
     }
     let control_plane = &mut settings.control_plane;
     if control_plane.ca_cert.is_empty() && !control_plane.ca_cert_file.is_empty() {
