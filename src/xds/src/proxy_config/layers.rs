@@ -97,6 +97,21 @@ impl TypeConfig {
         self.0.iter().find_map(|layer| layer.get(name))
     }
 
+    /// The same as [`Self::get`] for names in ascending order. Neighbours need no search.
+    pub(crate) fn get_in_order<'a>(&'a self) -> impl FnMut(&str) -> Option<&'a VersionedResource> {
+        let mut layers = self.0.each_ref().map(Layer::entries);
+        move |name| {
+            layers.iter_mut().find_map(|rest| {
+                if *rest.first()?.resource.name < *name {
+                    *rest = rest.split_at(rest.partition_point(|entry| *entry.resource.name < *name)).1;
+                }
+                let (found, after) = rest.split_first().filter(|(entry, _)| *entry.resource.name == *name)?;
+                *rest = after;
+                Some(found)
+            })
+        }
+    }
+
     /// All resources, ordered by name.
     pub fn iter(&self) -> impl Iterator<Item = &VersionedResource> {
         let last_first = self.0.iter().rev().flat_map(|layer| &*layer.0);
@@ -198,6 +213,17 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn names_in_order_are_found_as_single_ones(
+            config in config(),
+            names in prop::collection::btree_set("n1?[0-9]", 0..20),
+        ) {
+            let mut get = config.get_in_order();
+            for name in &names {
+                prop_assert_eq!(get(name), config.get(name));
+            }
+        }
+
         #[test]
         fn layers_are_as_one_map(config in config()) {
             let flat = flat(&config);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::proxy_config::{ContentHash, TypeConfig};
+use crate::proxy_config::{ContentHash, TypeConfig, VersionedResource};
 
 /// What a proxy has of one resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +15,12 @@ pub(super) enum ProxyHas {
     UnknownVersion,
     /// It has this version.
     Version(ContentHash),
+}
+
+impl ProxyHas {
+    fn of(entry: Option<&VersionedResource>) -> Self {
+        entry.map_or(Self::Nothing, |entry| Self::Version(entry.version))
+    }
 }
 
 /// What a proxy has of one type.
@@ -62,15 +68,21 @@ impl KnownVersions {
         if config.is_same(&self.base) {
             return;
         }
-        for name in config.listed_differently(&self.base) {
-            let has = self.get(name);
-            if has == wanted(config, name) {
-                self.except.remove(name);
-            } else {
-                self.except.insert(Arc::clone(name), has);
+        let former = std::mem::replace(&mut self.base, config.clone());
+        let (mut of_former, mut of_config) = (former.get_in_order(), config.get_in_order());
+        let mut added = Vec::new();
+        for name in config.listed_differently(&former) {
+            let has = self.except.remove(name).unwrap_or_else(|| ProxyHas::of(of_former(name)));
+            if has != ProxyHas::of(of_config(name)) {
+                added.push((Arc::clone(name), has));
             }
         }
-        self.base = config.clone();
+        // A map is built faster from a sorted list than by insertions.
+        if self.except.is_empty() {
+            self.except = added.into_iter().collect();
+        } else {
+            self.except.extend(added);
+        }
     }
 
     /// The differences from the configuration of the last [`Self::compare_with`]: names in order, and what the proxy
@@ -87,7 +99,7 @@ impl KnownVersions {
 
 /// What a proxy has that runs exactly this configuration.
 fn wanted(config: &TypeConfig, name: &str) -> ProxyHas {
-    config.get(name).map_or(ProxyHas::Nothing, |entry| ProxyHas::Version(entry.version))
+    ProxyHas::of(config.get(name))
 }
 
 #[cfg(test)]
@@ -96,7 +108,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::proxy_config::{EncodedResource, ResourceType, VersionedResource};
+    use crate::proxy_config::{EncodedResource, ResourceType};
 
     fn entry((name, version): (u8, u64)) -> VersionedResource {
         let resource = EncodedResource {

@@ -44,11 +44,12 @@ impl TypeState {
             return Difference::default();
         }
         let (mut upserts, mut removals) = (Vec::new(), Vec::new());
+        let mut get = config.get_in_order();
         for (name, has) in self.known.differences() {
             let held_back = self.rejected.get(name).filter(|refused| !refused.is_retried);
             let is_held_back =
                 |entry: &VersionedResource| held_back.is_some_and(|r| r.rejection.version == entry.version);
-            match config.get(name) {
+            match get(name) {
                 Some(entry) if self.subscription.wants(name) && !is_held_back(entry) => {
                     upserts.push(entry.clone());
                 }
