@@ -1,5 +1,6 @@
 //! What has to be done beside writing resources: objects of users are marked, and sidecars end.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,17 @@ pub(crate) enum Action {
     EndSidecar(Arc<Resource>),
     /// Replace the taints of a Node that still has this version.
     Taint { node: String, version: String, taints: Vec<Value> },
+}
+
+/// Names only the object, for the log: its content can be large.
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Annotate { namespace, name, .. } => write!(f, "annotate Service {namespace}/{name}"),
+            Self::EndSidecar(dataplane) => write!(f, "end the sidecar of {}", dataplane.key.name),
+            Self::Taint { node, .. } => write!(f, "change the taints of Node {node}"),
+        }
+    }
 }
 
 /// Why it was not done.

@@ -173,14 +173,10 @@ impl Runner<'_> {
     /// Takes up what failed and is due again.
     fn repeat(&mut self) {
         let now = Instant::now();
-        let due = self.later.iter().filter(|(work, (at, _))| *at <= now && !self.work.contains(work));
-        let due: Vec<_> = due.map(|(work, _)| work.clone()).collect();
-        for work in due {
+        for (work, (at, _)) in self.later.iter_mut().filter(|(_, (at, _))| *at <= now) {
             // Until it has failed again, it is not due.
-            if let Some((at, _)) = self.later.get_mut(&work) {
-                *at = now + FAR;
-            }
-            self.work.insert(work);
+            *at = now + FAR;
+            self.work.insert(work.clone());
         }
     }
 

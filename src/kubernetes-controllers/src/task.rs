@@ -110,7 +110,7 @@ impl TaskContext {
         }
         for action in &plan.actions {
             if let Err(fault) = self.do_action(action).await {
-                tracing::warn!(?action, reason = %fault, "could not do what an object needs, will retry");
+                tracing::warn!(%action, reason = %fault, "could not do what an object needs, will retry");
                 outcome = Outcome::Failed(fault.retry_after());
             }
         }
