@@ -11,16 +11,22 @@ use tokio::sync::Semaphore;
 static LOOKUPS: Lookups = Lookups::at_most(128);
 
 /// How many lookups may run at a time, in all meshes together.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct LookupShares {
-    dataplanes: SharesByKey<(), 32>,
+    dataplanes: Arc<Semaphore>,
     zones: SharesByKey<Arc<str>, 4>,
+}
+
+impl Default for LookupShares {
+    fn default() -> Self {
+        Self { dataplanes: Arc::new(Semaphore::new(32)), zones: SharesByKey::default() }
+    }
 }
 
 impl LookupShares {
     /// The share for the addresses of a zone, or else for those of all Dataplanes.
     pub(crate) fn of(&self, zone: Option<&Arc<str>>) -> Arc<Semaphore> {
-        zone.map_or_else(|| self.dataplanes.of(&()), |zone| self.zones.of(zone))
+        zone.map_or_else(|| Arc::clone(&self.dataplanes), |zone| self.zones.of(zone))
     }
 }
 

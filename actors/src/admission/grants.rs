@@ -298,7 +298,7 @@ fn spiffe_id(state: &State, mesh: &str, zone: &str, labels: &Labels) -> Option<S
     if provider.is_some_and(|provider| provider.kind == ProviderType::Spire) {
         return None;
     }
-    mesh_ca::spiffe_id(identity, labels, zone).ok()
+    mesh_identity::spiffe_id(identity, labels, zone).ok()
 }
 
 /// The identity that a MeshIdentity without templates gives to a dataplane with these labels.

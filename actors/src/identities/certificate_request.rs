@@ -100,7 +100,7 @@ fn is_ready(identity: &Resource) -> bool {
 fn spire(identity: &Resource, dataplane: &Resource, zone: &str) -> Result<Option<WorkloadIdentity>, String> {
     let provider = identity.spec::<MeshIdentity>().and_then(|spec| spec.provider.as_ref());
     let Some(provider) = provider.filter(|provider| provider.kind == ProviderType::Spire) else { return Ok(None) };
-    let spiffe_id = mesh_ca::spiffe_id(identity, &dataplane.meta.labels, zone).map_err(|e| e.to_string())?;
+    let spiffe_id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, zone).map_err(|e| e.to_string())?;
     let timeout = provider.spire.as_ref().and_then(|spire| spire.agent.as_ref()?.timeout.as_ref());
     let connect_timeout = timeout.map_or(SPIRE_TIMEOUT, |timeout| timeout.to_std());
     let source = IdentitySource::Spire { connect_timeout };
@@ -114,7 +114,7 @@ fn wanted(
     dataplane: &Resource,
     settings: &ActorSettings,
 ) -> Result<CertificateRequest, String> {
-    let id = mesh_ca::spiffe_id(identity, &dataplane.meta.labels, &settings.zone).map_err(|e| e.to_string())?;
+    let id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, &settings.zone).map_err(|e| e.to_string())?;
     let spiffe_id = SpiffeId::parse(&id).map_err(|e| e.to_string())?;
     let pair = mesh_ca::load(state, identity, bundled, &settings.local_sources).map_err(|e| e.to_string())?;
     let expiry = bundled.certificate_parameters.as_ref().and_then(|parameters| parameters.expiry.as_ref());

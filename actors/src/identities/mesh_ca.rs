@@ -1,5 +1,4 @@
-//! The certificate authority (CA) of a MeshIdentity, and the SPIFFE IDs that the identity gives to
-//! dataplanes.
+//! The certificate authority (CA) of a MeshIdentity.
 
 use identity::x509::CertificatePair;
 use model::kinds::data_source::DataSourceType;
@@ -7,10 +6,8 @@ use model::kinds::mesh_identity::{Bundled, MeshIdentity, ProviderType};
 use model::kinds::mesh_trust::MeshTrustStatus;
 use model::kinds::references::{Material, SourceField, authority_secrets, is_own_secret, source_fields};
 use model::kinds::secret::Secret;
-use model::labels::NAMESPACE;
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
-use model::spiffe::{self, SpiffeTemplateError};
-use model::{Key, Kri, Labels, Resource};
+use model::{Key, Kri, Resource};
 use store::State;
 
 use crate::local_sources::{FILE_LEN_MAX, LocalSources};
@@ -37,38 +34,6 @@ pub(crate) enum MeshCaError {
     /// A data source cannot be used.
     #[error("{field}: {reason}")]
     Source { field: &'static str, reason: String },
-}
-
-/// The trust domain of a MeshIdentity.
-///
-/// # Errors
-/// When its template is invalid.
-pub(crate) fn trust_domain(identity: &Resource, local_zone: &str) -> Result<String, SpiffeTemplateError> {
-    let template = identity
-        .spec::<MeshIdentity>()
-        .and_then(|spec| spec.spiffe_id.as_ref())
-        .and_then(|id| id.trust_domain.as_deref());
-    spiffe::trust_domain(template, &identity.key.mesh, &identity.meta.labels, local_zone)
-}
-
-/// The SPIFFE ID of a dataplane with these labels.
-///
-/// # Errors
-/// When a template is invalid, or its result is not a SPIFFE ID.
-pub(crate) fn spiffe_id(
-    identity: &Resource,
-    dataplane: &Labels,
-    local_zone: &str,
-) -> Result<String, SpiffeTemplateError> {
-    let domain = trust_domain(identity, local_zone)?;
-    let path =
-        identity.spec::<MeshIdentity>().and_then(|spec| spec.spiffe_id.as_ref()).and_then(|id| id.path.as_deref());
-    let environment_default = if dataplane.contains_key(NAMESPACE) {
-        spiffe::DEFAULT_PATH_KUBERNETES
-    } else {
-        spiffe::DEFAULT_PATH_UNIVERSAL
-    };
-    Ok(spiffe::spiffe_id(&domain, path.unwrap_or(environment_default), dataplane)?.as_str().to_owned())
 }
 
 /// The settings of the bundled provider; `None` for other providers.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::Dataplane;
-use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
+use model::kinds::mesh_identity::{self, MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
 use model::kinds::mesh_service::{
     DataplaneProxies, MeshService, MeshServiceStatus, MeshServiceTls, ServiceIdentity, ServiceIdentityType,
     ServiceState, TlsStatus,
@@ -92,7 +92,7 @@ impl<'a> MeshIdentities<'a> {
         for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
             let Some(spec) = identity.spec::<MeshIdentity>() else { continue };
             for dataplane in dataplanes.iter().filter(|d| spec.specificity(&d.meta.labels).is_some()) {
-                if let Ok(id) = mesh_ca::spiffe_id(identity, &dataplane.meta.labels, self.zone) {
+                if let Ok(id) = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, self.zone) {
                     ids.insert(id);
                 }
             }
@@ -120,8 +120,10 @@ impl<'a> MeshIdentities<'a> {
         self.identities.iter().filter(|identity| is_new_service || identity.key == best.key).any(|identity| {
             let Some(spec) = identity.spec::<MeshIdentity>() else { return false };
             let is_spire = spec.provider.as_ref().is_some_and(|p| p.kind == ProviderType::Spire);
-            let is_trusted =
-                || mesh_ca::trust_domain(identity, self.zone).is_ok_and(|domain| self.trust_domains.contains(&domain));
+            let is_trusted = || {
+                mesh_identity::trust_domain(identity, self.zone)
+                    .is_ok_and(|domain| self.trust_domains.contains(&domain))
+            };
             spec.specificity(&dataplane.meta.labels).is_some()
                 && self.is_ready(identity, false)
                 && (is_spire || is_trusted())

@@ -14,9 +14,11 @@ use super::rules::{MUST_BE_DEFINED, not_negative, one_of};
 use super::selector::LabelSelector;
 use super::text_enum::text_enum;
 use crate::codec::Codec;
+use crate::labels::NAMESPACE;
 use crate::meta::Labels;
 use crate::resource::Resource;
 use crate::schema::{self, Schema};
+use crate::spiffe::{self, SpiffeTemplateError};
 use crate::templates::go_template::GoTemplate;
 use crate::violation::Violations;
 
@@ -55,6 +57,34 @@ pub fn best_match<'a>(
         Some(((spec.provider.is_some(), spec.specificity(dataplane)?, Reverse(&resource.key.name)), resource))
     });
     matching.max_by_key(|(rank, _)| *rank).map(|(_, resource)| resource)
+}
+
+/// The trust domain of a MeshIdentity.
+///
+/// # Errors
+/// When its template is invalid.
+pub fn trust_domain(identity: &Resource, local_zone: &str) -> Result<String, SpiffeTemplateError> {
+    let template = identity
+        .spec::<MeshIdentity>()
+        .and_then(|spec| spec.spiffe_id.as_ref())
+        .and_then(|id| id.trust_domain.as_deref());
+    spiffe::trust_domain(template, &identity.key.mesh, &identity.meta.labels, local_zone)
+}
+
+/// The SPIFFE ID of a dataplane with these labels.
+///
+/// # Errors
+/// When a template is invalid, or its result is not a SPIFFE ID.
+pub fn spiffe_id(identity: &Resource, dataplane: &Labels, local_zone: &str) -> Result<String, SpiffeTemplateError> {
+    let domain = trust_domain(identity, local_zone)?;
+    let path =
+        identity.spec::<MeshIdentity>().and_then(|spec| spec.spiffe_id.as_ref()).and_then(|id| id.path.as_deref());
+    let environment_default = if dataplane.contains_key(NAMESPACE) {
+        spiffe::DEFAULT_PATH_KUBERNETES
+    } else {
+        spiffe::DEFAULT_PATH_UNIVERSAL
+    };
+    Ok(spiffe::spiffe_id(&domain, path.unwrap_or(environment_default), dataplane)?.as_str().to_owned())
 }
 
 /// The dataplanes of an identity.

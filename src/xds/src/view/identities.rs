@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::kinds::dataplane::{ListenerState, ListenerType};
-use model::kinds::mesh_identity::{MeshIdentity, best_match};
+use model::kinds::mesh_identity::{best_match, spiffe_id};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
-use model::{Labels, Resource, spiffe};
+use model::{Labels, Resource};
 use pem::{EncodeConfig, LineEnding, Pem};
 
 use super::dataplanes::DataplaneEntry;
@@ -27,23 +27,6 @@ pub(super) type Identities = OrdMap<Arc<str>, Arc<Resource>>;
 /// The MeshIdentity that applies to a dataplane with these labels.
 pub(super) fn identity_of<'a>(identities: &'a Identities, labels: &Labels) -> Option<&'a Arc<Resource>> {
     best_match(identities.values(), labels)
-}
-
-/// The SPIFFE ID of a dataplane; `None` when a template is invalid.
-pub(super) fn spiffe_id(identity: &Resource, dataplane: &DataplaneEntry, settings: &ViewSettings) -> Option<String> {
-    let spec = identity.spec::<MeshIdentity>()?;
-    let templates = spec.spiffe_id.as_ref();
-    let trust_domain = spiffe::trust_domain(
-        templates.and_then(|t| t.trust_domain.as_deref()),
-        &identity.key.mesh,
-        &identity.meta.labels,
-        &settings.zone,
-    )
-    .ok()?;
-    let is_pod = dataplane.labels.contains_key("k8s.kuma.io/namespace");
-    let default = if is_pod { spiffe::DEFAULT_PATH_KUBERNETES } else { spiffe::DEFAULT_PATH_UNIVERSAL };
-    let path = templates.and_then(|t| t.path.as_deref()).unwrap_or(default);
-    spiffe::spiffe_id(&trust_domain, path, &dataplane.labels).ok().map(|id| id.to_string())
 }
 
 /// A MeshTrust whose bundles were read. Envoy gets all CAs in one secret, and would reject all of them for one that it cannot
@@ -110,7 +93,7 @@ pub(super) fn zone_egresses<'a>(
     for entry in dataplanes {
         let Some(networking) = &entry.spec.networking else { continue };
         let identity = identity_of(identities, &entry.labels);
-        let spiffe_id = identity.and_then(|identity| spiffe_id(identity, entry, settings));
+        let spiffe_id = identity.and_then(|identity| spiffe_id(identity, &entry.labels, &settings.zone).ok());
         for listener in &networking.listeners {
             if listener.kind == ListenerType::ZoneEgress && listener.state == ListenerState::Ready {
                 egresses.push(ZoneEgress {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
+use model::kinds::mesh_identity;
 use model::kinds::mesh_service::MeshService;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
@@ -178,7 +179,7 @@ impl MeshView {
 
     /// The SPIFFE ID of a dataplane, whether its MeshIdentity is ready or not.
     pub fn spiffe_id_of(&self, dataplane: &DataplaneEntry) -> Option<String> {
-        identities::spiffe_id(self.identity_of(dataplane)?, dataplane, &self.settings)
+        mesh_identity::spiffe_id(self.identity_of(dataplane)?, &dataplane.labels, &self.settings.zone).ok()
     }
 
     /// The CAs (PEM) by trust domain.
