@@ -147,6 +147,7 @@ struct Requests {
 impl Requests {
     /// Answers a request, and adds its connection to the extensions.
     async fn answer(self, mut request: Request<Incoming>) -> Result<Response, Infallible> {
+        self.client.request_turn().await;
         let extensions = request.extensions_mut();
         extensions.insert(self.connection);
         if let Some(name) = self.server_name {

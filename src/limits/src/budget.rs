@@ -1,6 +1,8 @@
 //! A rate limit for the work that one client causes: a token bucket whose tokens are seconds. It gains one each second.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,6 +16,8 @@ const BURST: Duration = Duration::from_secs(15);
 const COST_MAX: Duration = Duration::from_secs(5);
 /// A client may use one of so many parts of a thread.
 const THREAD_PARTS: u32 = 10;
+/// The cost of one received byte: after a burst of 120 MB, a client can send 8 MB a second.
+const BYTE_COST: Duration = Duration::from_nanos(125);
 
 /// The bucket of one client, as the time at which it is full again. Clones share it.
 #[derive(Clone, Debug)]
@@ -36,6 +40,25 @@ impl Budget {
     /// Counts work that has kept a thread busy since `started`.
     pub fn charge_work(&self, started: Instant) {
         self.charge(COST_MAX.min(started.elapsed() * THREAD_PARTS));
+    }
+
+    /// Counts bytes that were received.
+    pub fn charge_bytes(&self, len: usize) {
+        self.charge(BYTE_COST * u32::try_from(len).unwrap_or(u32::MAX));
+    }
+
+    /// Waits for the budget and lets other tasks run. Then runs `work`, and counts the time in which it keeps its thread busy.
+    pub async fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        self.available().await;
+        tokio::task::yield_now().await;
+        let mut work = pin!(work);
+        poll_fn(|cx| {
+            let started = Instant::now();
+            let polled = work.as_mut().poll(cx);
+            self.charge_work(started);
+            polled
+        })
+        .await
     }
 
     /// Waits until the bucket is not empty. Cancel-safe.
@@ -93,5 +116,13 @@ mod tests {
             assert_eq!(started.elapsed(), (step * second).saturating_sub(BURST));
         }
         assert!(lock(&budgets.0).budgets.len() < 20, "full budgets are forgotten");
+    }
+
+    #[tokio::test]
+    async fn work_is_charged_and_lets_others_run() {
+        let (budget, other) = (Budget::default(), tokio::spawn(async {}));
+        let started = Instant::now();
+        budget.run(async { while started.elapsed() < Duration::from_millis(100) {} }).await;
+        assert!(other.is_finished() && !budget.missing().is_zero());
     }
 }

@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use metrics::{Counter, Gauge, counter, gauge};
 
-pub use self::client::{AuthenticatedStream, Client};
+pub use self::client::{AuthenticatedStream, Client, Requester};
 use crate::log_limit::LogLimit;
-use crate::shares::Shares;
 use crate::stream::LimitedStream;
-use crate::turn::{ADDRESSES_AT_A_TIME, TURNS_BY_ADDRESS};
+use crate::turn::TurnQueue;
 use crate::unread::Unread;
 use crate::waiting::{Source, Waiting};
 
@@ -69,8 +68,7 @@ struct Inner {
     connections: Mutex<Connections>,
     messages: Mutex<Waiting>,
     answers: Arc<Mutex<Unread>>,
-    /// Strangers wait here before they read.
-    turns: Shares<TURNS_BY_ADDRESS>,
+    turns: TurnQueue,
     metrics: Metrics,
     warnings: LogLimit,
 }
@@ -137,7 +135,7 @@ impl Gate {
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
         let (connections, messages, answers) = (Mutex::default(), Mutex::default(), Arc::default());
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
-        let turns = Shares::for_addresses(ADDRESSES_AT_A_TIME);
+        let turns = TurnQueue::default();
         Self(Arc::new(Inner { server, limits, connections, messages, answers, turns, metrics, warnings }))
     }
 

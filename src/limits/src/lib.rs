@@ -9,7 +9,7 @@
 //! [`Client::authenticated`] the limits no longer apply, and neither do they while the connection has an
 //! [`AuthenticatedStream`].
 //!
-//! Connections read in turns, so that no client keeps the threads of a server for itself.
+//! Connections read and send requests in turns, so that no client keeps the threads of a server for itself.
 
 mod budget;
 mod gate;
@@ -26,7 +26,7 @@ mod unread;
 mod waiting;
 
 pub use budget::{Budget, Budgets};
-pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Unauthenticated};
+pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Requester, Unauthenticated};
 pub use json::parsed_json_len;
 pub use log_limit::LogLimit;
 pub use lookups::Lookups;

@@ -49,13 +49,9 @@ impl<const PERMITS: usize> Shares<PERMITS> {
 
     /// Waits for permits: at most `PERMITS`.
     pub async fn take(&'static self, client: &Client, count: u32) -> Share {
-        Share { _permits: self.permits(client, count).await }
-    }
-
-    pub(crate) async fn permits(&self, client: &Client, count: u32) -> [Option<SemaphorePermit<'_>>; 2] {
         // The semaphores are never closed.
         let own = self.by_address.of(client).acquire_many(count).await.ok();
-        [own, self.all.acquire_many(count).await.ok()]
+        Share { _permits: [own, self.all.acquire_many(count).await.ok()] }
     }
 }
 

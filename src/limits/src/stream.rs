@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::gate::Client;
-use crate::turn::{NextTurn, Pace, TURN_BYTES};
+use crate::turn::{NextTurn, TURN_BYTES};
 
 /// When a connection is closed.
 enum End {
@@ -24,8 +24,8 @@ enum End {
 enum Turn {
     /// It has its turn, in which it has read so many bytes.
     Reading(usize),
-    /// A stranger had nothing to read. Its next byte shows that it needs a turn.
-    Idle,
+    /// Its turn has ended after so many bytes, because it had nothing to read. Its next byte shows that it needs another.
+    Idle(usize),
     /// It waits. That byte is kept until then.
     Waiting(NextTurn, Option<u8>),
 }
@@ -48,7 +48,7 @@ impl<S> std::fmt::Debug for LimitedStream<S> {
 impl<S> LimitedStream<S> {
     pub(crate) fn new(inner: S, client: Client) -> Self {
         let end = End::When(Box::pin(client.clone().closed()));
-        Self { inner, client, end, turn: Turn::Idle }
+        Self { inner, client, end, turn: Turn::Idle(0) }
     }
 
     pub fn client(&self) -> &Client {
@@ -86,15 +86,15 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
         let Self { inner, client, turn, .. } = &mut *self;
         while buf.remaining() > 0 {
             match turn {
-                Turn::Idle if client.is_stranger() => {
+                Turn::Idle(len) if client.is_queued() => {
                     let mut byte = [0];
                     let mut first = ReadBuf::new(&mut byte);
                     ready!(Pin::new(&mut *inner).poll_read(cx, &mut first))?;
                     let Some(byte) = first.filled().first() else { break };
-                    *turn = Turn::Waiting(Pace::Stranger.next_turn(client), Some(*byte));
+                    *turn = Turn::Waiting(Box::pin(client.pace().wait(*len)), Some(*byte));
                 }
-                Turn::Idle => *turn = Turn::Reading(0),
-                Turn::Reading(TURN_BYTES..) => *turn = Turn::Waiting(client.pace().next_turn(client), None),
+                Turn::Idle(len) => *turn = Turn::Reading(*len),
+                Turn::Reading(len @ TURN_BYTES..) => *turn = Turn::Waiting(Box::pin(client.pace().wait(*len)), None),
                 Turn::Waiting(next, first) => {
                     ready!(next.as_mut().poll(cx));
                     let first = first.take();
@@ -108,8 +108,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
                     let before = buf.filled().len();
                     let read = Pin::new(inner).poll_read(cx, buf);
                     *len += buf.filled().len() - before;
-                    if read.is_pending() && client.is_stranger() {
-                        *turn = Turn::Idle;
+                    if read.is_pending() && client.is_queued() {
+                        *turn = Turn::Idle(*len);
                     }
                     return read;
                 }

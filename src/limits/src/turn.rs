@@ -1,58 +1,50 @@
-//! When a connection may read. What a server reads can cost it much more than it costs the sender: a TLS handshake, or
-//! thousands of empty HTTP/2 frames. So connections read in turns, and other tasks run between them.
+//! When a connection may go on. What a client sends can cost the server much more than the sender: a TLS handshake,
+//! thousands of empty HTTP/2 frames, hundreds of tiny requests. So each read and each request waits for a turn, and other
+//! tasks run between turns.
+
+mod queue;
 
 use std::pin::Pin;
-use std::time::Duration;
 
 use tokio::task::yield_now;
-use tokio_util::task::AbortOnDropHandle;
 
+pub(crate) use self::queue::{Owner, TurnQueue};
 use crate::budget::Budget;
-use crate::gate::Client;
 
-/// A turn ends after so many bytes.
+/// A turn ends when so many bytes were read.
 pub(crate) const TURN_BYTES: usize = 16 << 10;
-/// What a whole turn costs a proxy or a zone. After a burst of 120 MB, it can send 8 MB a second.
-const TURN_COST: Duration = Duration::from_millis(2);
-/// How many turns strangers of one address get while the other tasks of the server run once.
-pub(crate) const TURNS_BY_ADDRESS: usize = 2;
-/// How many addresses get these turns at the same time.
-pub(crate) const ADDRESSES_AT_A_TIME: usize = 2;
+/// A request, or a turn with fewer bytes, counts as so many.
+const TURN_BYTES_MIN: usize = 512;
 
 /// Waits for the next turn.
 pub(crate) type NextTurn = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// What a connection waits for before it reads.
-#[derive(Clone, Debug)]
+/// What a connection waits for.
+#[derive(Debug)]
 pub(crate) enum Pace {
-    /// The strangers of other addresses, and all other tasks. Its turn also ends when it has nothing to read.
-    Stranger,
+    /// The other strangers and users of its server. Its turn also ends when it has nothing to read.
+    Queue(TurnQueue, Owner),
     /// The budget of its proxy or zone.
     Budget(Budget),
-    /// Only the tasks that are ready: it belongs to a replica or a user.
+    /// Only the tasks that are ready: it belongs to a replica or an administrator.
     Trusted,
 }
 
 impl Pace {
-    pub(crate) fn next_turn(self, client: &Client) -> NextTurn {
+    /// Waits after a turn in which so many bytes were read.
+    pub(crate) async fn wait(self, read_len: usize) {
+        let cost = read_len.max(TURN_BYTES_MIN);
         match self {
-            Self::Stranger => {
-                // A server may stop reading while it waits for something else. In a task, the permits do not stop with it.
-                let turn = AbortOnDropHandle::new(tokio::spawn(stranger_turn(client.clone())));
-                Box::pin(async { drop(turn.await) })
-            }
-            Self::Budget(budget) => Box::pin(async move {
-                budget.spend(TURN_COST).await;
+            Self::Queue(queue, owner) => queue.wait(owner, cost).await,
+            Self::Budget(budget) => {
+                budget.charge_bytes(cost);
+                budget.available().await;
                 yield_now().await;
-            }),
-            Self::Trusted => Box::pin(yield_now()),
+            }
+            Self::Trusted if read_len > 0 => yield_now().await,
+            Self::Trusted => {}
         }
     }
-}
-
-async fn stranger_turn(client: Client) {
-    let _permits = client.turns().permits(&client, 1).await;
-    yield_now().await;
 }
 
 #[cfg(test)]
@@ -60,63 +52,87 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex, repeat};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, Repeat, duplex, repeat};
     use tokio::time::Instant;
 
     use super::*;
-    use crate::{Budgets, Gate, GateLimits};
+    use crate::{Budgets, Gate, GateLimits, LimitedStream, Requester};
 
-    /// Opens connections from one address that always have data. Returns the count of their reads.
-    async fn flood(gate: &Gate, connections: usize) -> Arc<AtomicUsize> {
-        let reads = Arc::new(AtomicUsize::new(0));
-        for _ in 0..connections {
-            let (mut stream, reads) = (gate.admit(repeat(0), [10, 0, 0, 1].into()).unwrap(), Arc::clone(&reads));
-            tokio::spawn(async move {
-                while stream.read_exact(&mut vec![0; TURN_BYTES]).await.is_ok() {
-                    reads.fetch_add(1, Ordering::Relaxed);
-                }
-            });
+    fn connect(gate: &Gate, host: u8) -> LimitedStream<Repeat> {
+        gate.admit(repeat(0), [10, 0, 0, host].into()).unwrap()
+    }
+
+    /// Connections that always have data.
+    struct Flood(Arc<AtomicUsize>);
+
+    impl Flood {
+        async fn start(streams: impl Iterator<Item = LimitedStream<Repeat>>) -> Self {
+            let (reads, mut count) = (Arc::new(AtomicUsize::new(0)), 0);
+            for mut stream in streams {
+                let reads = Arc::clone(&reads);
+                tokio::spawn(async move {
+                    while stream.read_exact(&mut vec![0; TURN_BYTES]).await.is_ok() {
+                        reads.fetch_add(1, Ordering::Relaxed);
+                    }
+                });
+                count += 1;
+            }
+            while reads.load(Ordering::Relaxed) < 3 * count {
+                yield_now().await;
+            }
+            Self(reads)
         }
-        while reads.load(Ordering::Relaxed) < connections {
-            yield_now().await;
+
+        /// How many turns it gets until `other` is done.
+        async fn turns_during(&self, other: impl Future) -> usize {
+            let before = self.0.load(Ordering::Relaxed);
+            other.await;
+            self.0.load(Ordering::Relaxed) - before
         }
-        reads
     }
 
     #[tokio::test]
-    async fn many_connections_of_a_stranger_keep_nobody_waiting() {
-        let gate = Gate::new("test", GateLimits::default());
-        let reads = flood(&gate, 500).await;
-        let mut user = gate.admit(repeat(0), [10, 0, 0, 1].into()).unwrap();
-        user.client().trust();
-        let before = reads.load(Ordering::Relaxed);
-        for _ in 0..10 {
-            user.read_exact(&mut vec![0; TURN_BYTES]).await.unwrap();
+    async fn many_connections_of_others_keep_nobody_waiting() {
+        let user = |name: &str| Some(Requester::User(name.into()));
+        for (case, addresses, flooder, host, requester, len) in [
+            ("another address", 1, None, 255, None, 5 * TURN_BYTES),
+            ("a new client at the same address", 1, None, 0, None, 100),
+            ("a user at the same address", 1, None, 0, user("john"), 5 * TURN_BYTES),
+            ("a flood from many addresses", 250, None, 255, None, 100),
+            ("a flood of a user", 250, user("evil"), 0, user("john"), 5 * TURN_BYTES),
+        ] {
+            let gate = Gate::new("test", GateLimits::default());
+            let connect_as = |host, requester: Option<Requester>| {
+                let stream = connect(&gate, host);
+                requester.into_iter().for_each(|requester| stream.client().identify(requester));
+                stream
+            };
+            let flood = Flood::start((0..500).map(|n| connect_as((n % addresses) as u8, flooder.clone()))).await;
+            let turns = flood.turns_during(connect_as(host, requester).read_exact(&mut vec![0; len])).await;
+            assert!(turns < 60, "{case}: waited for {turns} turns");
         }
-        assert!(reads.load(Ordering::Relaxed) - before < 50, "a user at the same address");
-
-        // Addresses share their queues by chance.
-        let mut shortest = usize::MAX;
-        for host in 2..10 {
-            let before = reads.load(Ordering::Relaxed);
-            gate.admit(repeat(0), [10, 0, 0, host].into()).unwrap().read_u16().await.unwrap();
-            shortest = shortest.min(reads.load(Ordering::Relaxed) - before);
-        }
-        assert!(shortest < 20, "a stranger at another address waited for {shortest} reads");
     }
 
     #[tokio::test]
     async fn a_stranger_cannot_save_a_turn_for_later() {
         let gate = Gate::new("test", GateLimits::default());
-        let (server, mut client) = duplex(8);
+        let (server, mut client) = duplex(TURN_BYTES);
         let mut server = gate.admit(server, [10, 0, 0, 1].into()).unwrap();
-        client.write_all(b"a").await.unwrap();
-        assert_eq!(server.read_u8().await.unwrap(), b'a');
-        let reads = flood(&gate, 100).await;
-        let before = reads.load(Ordering::Relaxed);
-        let (read, _) = tokio::join!(biased; server.read_u16(), client.write_all(b"bc"));
-        assert_eq!(read.unwrap().to_be_bytes(), *b"bc");
-        assert!(reads.load(Ordering::Relaxed) - before > 50, "it waits behind the others of its address");
+        client.write_all(&[0; TURN_BYTES - 1]).await.unwrap();
+        server.read_exact(&mut [0; TURN_BYTES - 1]).await.unwrap();
+        let flood = Flood::start((0..100).map(|_| connect(&gate, 1))).await;
+        let later = async { tokio::join!(biased; server.read_u8(), client.write_all(b"x")) };
+        assert!(flood.turns_during(later).await > 50, "it waits behind the others of its address");
+    }
+
+    #[tokio::test]
+    async fn each_request_takes_a_turn_unless_an_administrator_sent_the_last_one() {
+        let gate = Gate::new("test", GateLimits::default());
+        let flood = Flood::start((0..100).map(|_| connect(&gate, 1))).await;
+        let stream = connect(&gate, 1);
+        stream.client().identify(Requester::Administrator);
+        assert_eq!(flood.turns_during(stream.client().request_turn()).await, 0);
+        assert_ne!(flood.turns_during(stream.client().request_turn()).await, 0);
     }
 
     #[tokio::test(start_paused = true)]
@@ -124,12 +140,12 @@ mod tests {
         let (gate, budgets) = (Gate::new("test", GateLimits::default()), Budgets::default());
         let started = Instant::now();
         for _ in 0..20 {
-            let mut stream = gate.admit(repeat(0), [10, 0, 0, 1].into()).unwrap();
+            let mut stream = connect(&gate, 1);
             let _stream = stream.client().authenticated_stream(budgets.of("web"));
             for _ in 0..500 {
                 stream.read_exact(&mut [0; TURN_BYTES]).await.unwrap();
             }
         }
-        assert_eq!(started.elapsed().as_secs_f32().round(), 5.0, "20 s for 10,000 turns, less the burst");
+        assert_eq!(started.elapsed().as_secs_f32().round(), 5.0, "20 s for 164 MB, less the burst");
     }
 }

@@ -10,7 +10,7 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::Response;
 use http::Method;
 use identity::User;
-use limits::Client;
+use limits::{Client, Requester};
 use tower_http::CompressionLevel;
 use tower_http::compression::CompressionLayer;
 
@@ -111,7 +111,8 @@ async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, ne
         }
     };
     if let Some(client) = request.extensions().get::<Client>().filter(|_| !user.is_anonymous()) {
-        client.trust();
+        let is_admin = api.settings.access.admin_resources.admits(&user);
+        client.identify(if is_admin { Requester::Administrator } else { Requester::User(user.name.as_str().into()) });
     }
     request.extensions_mut().insert(user);
     next.run(request).await

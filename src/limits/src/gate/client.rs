@@ -1,7 +1,7 @@
 //! The client of a connection that has passed a gate: whether it has authenticated, and its limits until then.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -9,13 +9,21 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Closed, Gate, GateLimits, Inner, Unauthenticated, lock};
 use crate::budget::Budget;
-use crate::shares::Shares;
-use crate::turn::{Pace, TURNS_BY_ADDRESS};
+use crate::turn::{Owner, Pace};
 use crate::unread::Kept;
 use crate::waiting::{Source, Ticket, Waiting};
 
 /// Answers up to this length do not count as long, in bytes.
 const ANSWER_LEN_SHORT: usize = 16 << 10;
+
+/// Who has sent a request with valid credentials.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Requester {
+    /// All connections of the user with this name share their turns.
+    User(Arc<str>),
+    /// An administrator waits for no turn.
+    Administrator,
+}
 
 /// The client of a connection, as seen by requests. Clones are the same client.
 #[derive(Clone, Debug)]
@@ -32,8 +40,8 @@ pub(super) struct Connection {
     proofs: AtomicUsize,
     /// See [`Client::limit_requests`].
     requests: AtomicUsize,
-    /// See [`Client::trust`].
-    is_trusted: AtomicBool,
+    /// See [`Client::identify`].
+    requester: Mutex<Option<Requester>>,
     /// That of the stream which has authenticated last.
     budget: Mutex<Option<Budget>>,
 }
@@ -50,8 +58,8 @@ impl Default for Client {
 
 impl Client {
     pub(super) fn new(gate: Gate, source: Source, ticket: Ticket, end: CancellationToken) -> Self {
-        let (proofs, requests, is_trusted, budget) = Default::default();
-        Self(Arc::new(Connection { gate, source, ticket, end, proofs, requests, is_trusted, budget }))
+        let (proofs, requests, requester, budget) = Default::default();
+        Self(Arc::new(Connection { gate, source, ticket, end, proofs, requests, requester, budget }))
     }
 
     /// Records that the client has authenticated for the whole connection. The limits no longer apply to it.
@@ -61,10 +69,16 @@ impl Client {
         }
     }
 
-    /// Records that a user has sent a request. The connection no longer waits for strangers before it reads. It still gives
-    /// way to newer connections.
-    pub fn trust(&self) {
-        self.0.is_trusted.store(true, Ordering::Relaxed);
+    /// Records who has sent the current request. Until the next request has its turn, the connection does not wait with the
+    /// strangers of its address. It still gives way to newer connections.
+    pub fn identify(&self, requester: Requester) {
+        *lock(&self.0.requester) = Some(requester);
+    }
+
+    /// Waits until a request may be handled. One read can bring hundreds of them.
+    pub async fn request_turn(&self) {
+        self.pace().wait(0).await;
+        *lock(&self.0.requester) = None;
     }
 
     /// Records that a stream has authenticated. After the last such stream the connection gives way to newer ones again.
@@ -92,20 +106,20 @@ impl Client {
         self.0.proofs.load(Ordering::Acquire) > 0
     }
 
-    pub(crate) fn is_stranger(&self) -> bool {
-        !self.is_authenticated() && !self.0.is_trusted.load(Ordering::Relaxed)
+    pub(crate) fn is_queued(&self) -> bool {
+        !self.is_authenticated() && *lock(&self.0.requester) != Some(Requester::Administrator)
     }
 
     pub(crate) fn pace(&self) -> Pace {
-        if self.is_stranger() {
-            Pace::Stranger
-        } else {
-            lock(&self.0.budget).clone().map_or(Pace::Trusted, Pace::Budget)
+        if self.is_authenticated() {
+            return lock(&self.0.budget).clone().map_or(Pace::Trusted, Pace::Budget);
         }
-    }
-
-    pub(crate) fn turns(&self) -> &Shares<TURNS_BY_ADDRESS> {
-        &self.0.gate.0.turns
+        let owner = match lock(&self.0.requester).clone() {
+            Some(Requester::Administrator) => return Pace::Trusted,
+            Some(Requester::User(name)) => Owner::User(name),
+            None => Owner::Address(self.address()),
+        };
+        Pace::Queue(self.0.gate.0.turns.clone(), owner)
     }
 
     /// Its address, for logs. Of an IPv6 address only the first 64 bits are known.
