@@ -68,8 +68,9 @@ impl GlobalContext {
         let admitted = self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls);
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
         let budget = self.budgets.of(&credential.zone);
-        let stream = call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream(budget)));
-        call.extensions_mut().insert(ZoneCredential { _stream: stream, ..credential });
+        let stream =
+            call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream(budget.clone())));
+        call.extensions_mut().insert(ZoneCredential { budget, _stream: stream, ..credential });
         Ok(call)
     }
 

@@ -10,6 +10,7 @@ use tonic::service::{Interceptor, Routes};
 use tonic::{Request, Status};
 
 use super::admission::ZoneCredential;
+use super::admission::metered::Metered;
 use super::connected_zones::ConnectedZones;
 use super::context::GlobalContext;
 use super::insight::GlobalInstances;
@@ -33,8 +34,8 @@ pub fn services(
 
 /// Those for zones of Kuma.
 pub(crate) fn kds_services(context: &Arc<GlobalContext>) -> Routes {
-    Routes::new(admitted(context, kds_sync_service::service(Arc::clone(context))))
-        .add_service(admitted(context, kds_admin_service::service(Arc::clone(context))))
+    Routes::new(admitted(context, Metered(kds_sync_service::service(Arc::clone(context)))))
+        .add_service(admitted(context, Metered(kds_admin_service::service(Arc::clone(context)))))
 }
 
 /// A service that only admitted zones reach.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use identity::token::TokenError;
 use jiff::Timestamp;
-use limits::OpenCalls;
+use limits::{Budget, OpenCalls};
 use model::names;
 use store::State;
 use tonic::Status;
@@ -129,7 +129,7 @@ impl ZoneAuthentication {
         }
         check(&zone, token.as_deref(), state, Timestamp::now())?;
         let call = calls.open(&zone).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { zone, token, _call: Arc::new(call), _stream: None })
+        Ok(ZoneCredential { zone, token, budget: Budget::default(), _call: Arc::new(call), _stream: None })
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use identity::token::{self, KeyRing, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
-use limits::{AuthenticatedStream, OpenCall};
+use limits::{AuthenticatedStream, Budget, OpenCall};
 use model::registry::GLOBAL_SECRET;
 use store::{KindFilter, State, Store};
 
@@ -21,6 +21,8 @@ const TIMER_MAX: Duration = Duration::from_secs(3600);
 pub(crate) struct ZoneCredential {
     pub(crate) zone: String,
     pub(crate) token: Option<String>,
+    /// For the work that the zone causes.
+    pub(crate) budget: Budget,
     pub(crate) _call: Arc<OpenCall>,
     /// Keeps the connection of the call authenticated.
     pub(crate) _stream: Option<Arc<AuthenticatedStream>>,

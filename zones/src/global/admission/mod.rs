@@ -2,6 +2,7 @@
 
 mod authentication;
 mod credential;
+pub(super) mod metered;
 mod refusals;
 
 pub use authentication::{ZoneAuthentication, ZoneRefused};
