@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kubernetes::controllers::{
     DataplaneFacts, DataplaneFault, DataplaneSettings, Derived, DerivedObject, KnownOwners, MeshServiceFacts,
-    MeshZoneAddressFacts, UnknownOwner, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services,
+    MeshServices, MeshZoneAddressFacts, UnknownOwner, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services,
     mesh_zone_address, missing_annotations, workload,
 };
 use kubernetes::objects::ObjectMeta;
@@ -19,6 +19,9 @@ use crate::compare::Wanted;
 use crate::events::Report;
 use crate::view::ClusterView;
 use crate::work::Work;
+
+/// A task has so many writes at most. Then other work has its turn.
+const CHANGES_MAX: usize = 4;
 
 /// One write.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,6 +47,8 @@ impl Change {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Plan {
     pub(crate) changes: Vec<Change>,
+    /// MeshServices that are yet to be compared with the stored ones.
+    pub(crate) further: MeshServices,
     /// Why nothing can be done now.
     pub(crate) fault: Option<Report>,
     /// Why a resource that follows from the object cannot be stored.
@@ -57,9 +62,16 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
+    fn report_invalid(&mut self) {
+        if let Some((note, (kind, object))) = self.invalid.take().and_then(|note| Some((note, self.source.clone()?))) {
+            let (reason, action, reporter) = ("InvalidKumaResource", "FailedToGenerate", "k8s.kuma.io/controller");
+            self.fault = Some(Report { kind, object, is_warning: true, reason, action, note, reporter });
+        }
+    }
+
     /// Whether there is nothing to do, but for telling a fault.
     pub(crate) fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.actions.is_empty()
+        self.changes.is_empty() && self.actions.is_empty() && self.further.names().next().is_none()
     }
 }
 
@@ -88,9 +100,41 @@ impl Planner<'_> {
             Work::Workload { namespace, name } => self.workload(namespace, name),
             Work::Node { name } => self.node(name),
         };
-        if let Some((note, (kind, object))) = plan.invalid.take().and_then(|note| Some((note, plan.source.clone()?))) {
-            let (reason, action, reporter) = ("InvalidKumaResource", "FailedToGenerate", "k8s.kuma.io/controller");
-            plan.fault = Some(Report { kind, object, is_warning: true, reason, action, note, reporter });
+        plan.report_invalid();
+        plan
+    }
+
+    /// Takes what one task does out of a plan.
+    pub(crate) fn next_part(&self, plan: &mut Plan) -> Plan {
+        let mut part = if plan.changes.is_empty() {
+            let wanted: Vec<_> = plan.further.by_ref().take(CHANGES_MAX).collect();
+            let stored = wanted.iter().flat_map(|object| self.managed(object)).collect::<Vec<_>>();
+            self.exactly(wanted, &stored)
+        } else {
+            let changes = plan.changes.drain(..CHANGES_MAX.min(plan.changes.len())).collect();
+            Plan { changes, ..Plan::default() }
+        };
+        (part.fault, part.actions) = (plan.fault.take(), std::mem::take(&mut plan.actions));
+        part.source = if plan.is_empty() { plan.source.take() } else { plan.source.clone() };
+        part.report_invalid();
+        part
+    }
+
+    /// The stored resource that stands for an object, if the controllers made it.
+    fn managed(&self, object: &DerivedObject) -> Option<&Arc<Resource>> {
+        self.named(object.kind, &format!("{}.{}", object.name, object.namespace)).find(|stored| is_managed(stored))
+    }
+
+    /// Deletes the MeshServices that are not wanted, and plans the first one. If that cannot be stored, neither can the
+    /// others: they have the same labels and ports.
+    fn mesh_services(&self, mut wanted: MeshServices, stored: &[&Arc<Resource>]) -> Plan {
+        let first = wanted.next().into_iter().collect();
+        let mut plan = self.exactly(first, stored);
+        if plan.invalid.is_none() {
+            let names: BTreeSet<_> = wanted.names().collect();
+            let is_wanted = |key: &Key| key.name.rsplit_once('.').is_some_and(|(name, _)| names.contains(name));
+            plan.changes.retain(|change| !matches!(change, Change::Delete(key) if is_wanted(key)));
+            plan.further = wanted;
         }
         plan
     }
@@ -166,10 +210,7 @@ impl Planner<'_> {
             endpoint_slices: &space.slices,
             pods: &space.pods,
         };
-        let mut plan = match mesh_services(service, &facts) {
-            Derived::Unchanged => Plan::default(),
-            Derived::Exactly(wanted) => self.exactly(wanted, &services),
-        };
+        let mut plan = self.mesh_services(mesh_services(service, &facts), &services);
         let facts = MeshZoneAddressFacts {
             zone: self.zone,
             namespace_labels: &metadata.labels,
@@ -233,9 +274,10 @@ impl Planner<'_> {
     }
 
     /// The resources with a name, of which there is one at most.
-    fn named(&self, kind: Kind, name: &str) -> impl Iterator<Item = &Arc<Resource>> {
+    fn named(&self, kind: Kind, name: &str) -> impl Iterator<Item = &Arc<Resource>> + use<'_> {
+        let name = name.to_owned();
         let meshes = self.state.of_kind(MESH).map(|mesh| &mesh.key.name);
-        meshes.filter_map(move |mesh| self.state.get(&Key::new(kind, mesh, name)))
+        meshes.filter_map(move |mesh| self.state.get(&Key::new(kind, mesh, &name)))
     }
 
     /// Creates and changes what is wanted, and deletes the rest.

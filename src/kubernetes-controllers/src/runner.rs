@@ -1,6 +1,7 @@
 //! Follows the cluster and the store, and does the work that their changes cause, while this control plane leads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
-use crate::plan::{Planner, is_managed};
+use crate::plan::{Plan, Planner, is_managed};
 use crate::queue::FairQueue;
 use crate::sidecars::Sidecars;
 use crate::task::{Outcome, Task, TaskContext};
@@ -57,10 +58,10 @@ pub async fn run(
 ) {
     let lead = |_| {
         let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-        let (work, busy, later, faults) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
+        let (work, queue, busy, later, faults) = Default::default();
         let context =
             TaskContext { api: api.clone(), sidecars: Arc::clone(&sidecars), instance: settings.instance.clone() };
-        Runner { context, store: &store, settings: &settings, view, work, busy, later, faults }.run()
+        Runner { context, store: &store, settings: &settings, view, work, queue, busy, later, faults }.run()
     };
     let routes = |now| gateway_api::run(&api, &store, &settings, now);
     let definitions = |_| network_definitions::run(&api, settings.has_cni_plugin);
@@ -81,12 +82,21 @@ struct Runner<'a> {
     view: ClusterView,
     /// To be done, and not yet in the queue: it is new, or being done once more.
     work: BTreeSet<Work>,
-    /// Being done.
-    busy: BTreeSet<Work>,
+    queue: FairQueue<Work>,
+    /// Being done, part by part.
+    busy: BTreeMap<Work, Progress>,
     /// Failed: when it is due again.
     later: BTreeMap<Work, (Instant, Backoff)>,
     /// What users were told of work that cannot be done.
     faults: BTreeMap<Work, String>,
+}
+
+/// Work that has begun.
+struct Progress {
+    /// What is left when the running task has ended.
+    rest: Plan,
+    /// That of the last part that was not done.
+    outcome: Outcome,
 }
 
 impl Runner<'_> {
@@ -96,18 +106,18 @@ impl Runner<'_> {
         tokio::pin!(watches);
         let kinds = GENERATED.into_iter().chain([MESH]).collect();
         let mut stored = self.store.watch(None, KindFilter::Only(kinds));
-        let (mut tasks, mut queue) = (FuturesUnordered::new(), FairQueue::default());
+        let mut tasks = FuturesUnordered::new();
         // Nothing is decided before everything is known: what is not there yet would be deleted.
-        let mut unknown = COLLECTIONS;
+        let mut known = HashSet::new();
         let mut changes = Vec::new();
         loop {
             let due = self.later.values().map(|(at, _)| *at).min();
-            let has_room = unknown == 0 && tasks.len() < self.settings.concurrency;
+            let has_room = known.len() == COLLECTIONS && tasks.len() < self.settings.concurrency;
             tokio::select! {
                 () = &mut watches => return,
                 _ = news.recv_many(&mut changes, NEWS_MAX) => {
                     for change in changes.drain(..) {
-                        unknown -= usize::from(unknown > 0 && change.is_whole());
+                        known.extend(change.is_whole().then(|| discriminant(&change)));
                         self.view.take(change, &mut self.work);
                     }
                 }
@@ -117,15 +127,14 @@ impl Runner<'_> {
                 },
                 Some((work, outcome)) = tasks.next(), if !tasks.is_empty() => self.finish(work, outcome),
                 () = until(due), if due.is_some() => self.repeat(),
-                () = tokio::task::yield_now(), if has_room && !queue.is_empty() => {}
+                () = tokio::task::yield_now(), if has_room && !self.queue.is_empty() => {}
             }
-            queue.extend(self.work.extract_if(.., |work| !self.busy.contains(work)));
+            self.queue.extend(self.work.extract_if(.., |work| !self.busy.contains_key(work)));
             // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
             if has_room
-                && let Some(work) = queue.pop()
+                && let Some(work) = self.queue.pop()
                 && let Some(task) = self.begin(&work)
             {
-                self.busy.insert(work.clone());
                 let context = self.context.clone();
                 tasks.push(async move { (work, context.perform(task).await) });
             }
@@ -136,8 +145,13 @@ impl Runner<'_> {
     fn begin(&mut self, work: &Work) -> Option<Task> {
         let state = self.store.snapshot();
         let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
-        let plan = Planner { view: &self.view, state: &state, settings, zone }.plan(work);
-        if let Some(owner) = plan.unknown_owner {
+        let planner = Planner { view: &self.view, state: &state, settings, zone };
+        if let Some(progress) = self.busy.get_mut(work) {
+            return Some(Task::Write(Box::new(planner.next_part(&mut progress.rest))));
+        }
+        let mut plan = planner.plan(work);
+        if let Some(owner) = plan.unknown_owner.take() {
+            self.busy.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
             return Some(Task::FindOwner(owner));
         }
         let note = plan.fault.as_ref().map(|fault| fault.note.clone());
@@ -151,12 +165,21 @@ impl Runner<'_> {
             self.later.remove(work);
             return None;
         }
-        Some(Task::Write(Box::new(plan)))
+        let part = planner.next_part(&mut plan);
+        self.busy.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
+        Some(Task::Write(Box::new(part)))
     }
 
     fn finish(&mut self, work: Work, outcome: Outcome) {
-        self.busy.remove(&work);
-        match outcome {
+        let Some(mut progress) = self.busy.remove(&work) else { return };
+        if !matches!(outcome, Outcome::Done) {
+            progress.outcome = outcome;
+        }
+        if !progress.rest.is_empty() {
+            self.busy.insert(work.clone(), progress);
+            return self.queue.extend([work]);
+        }
+        match progress.outcome {
             Outcome::Done => drop(self.later.remove(&work)),
             Outcome::Found(owner) => {
                 self.view.learn_owner(*owner);

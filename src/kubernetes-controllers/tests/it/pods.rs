@@ -102,3 +102,39 @@ async fn the_sidecar_of_a_finished_job_is_asked_to_end_until_it_answers() {
         assert_eq!(asked.recv().await.as_deref(), Some("report.shop"));
     }
 }
+
+#[tokio::test]
+async fn headless_services_with_many_pods_keep_no_other_work_waiting() {
+    const SERVICES: usize = 10;
+    const PODS: usize = 25;
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let mut endpoints = Vec::new();
+    for n in 0..PODS {
+        let (name, address) = (format!("web-{n}"), format!("10.0.1.{n}"));
+        let target =
+            json!({"kind": "Pod", "name": name, "uid": pod(&cluster, &name, &address).await["metadata"]["uid"]});
+        endpoints.push(json!({"addresses": [address], "targetRef": target}));
+    }
+    let services = "/api/v1/namespaces/shop/services";
+    for name in (0..SERVICES).map(|n| format!("peers-{n}")) {
+        let spec = json!({"clusterIP": "None", "selector": {"app": "none"}, "ports": [{"port": 80}]});
+        request(&cluster, Method::POST, services, json!({"metadata": {"name": name}, "spec": spec})).await;
+        let slice = json!({"metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
+            "addressType": "IPv4", "endpoints": endpoints});
+        request(&cluster, Method::POST, "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices", slice).await;
+    }
+    // It is last in the queue.
+    let last = json!({"metadata": {"name": "zzz"}, "spec": {"selector": {"app": "none"}, "ports": [{"port": 80}]}});
+    request(&cluster, Method::POST, services, last).await;
+
+    let (store, _) = start(&cluster).await;
+    until(&cluster, &format!("{KUMA}/meshservices"), &format!("/items/{}/kind", SERVICES * PODS), json!("MeshService"))
+        .await;
+    let all = request(&cluster, Method::GET, &format!("{KUMA}/meshservices"), Value::Null).await;
+    let mut all = all["items"].as_array().unwrap().clone();
+    all.sort_by_key(|item| item["metadata"]["resourceVersion"].as_str().unwrap().parse::<u64>().unwrap());
+    let place = all.iter().position(|item| item["metadata"]["name"] == "zzz").unwrap();
+    assert!(place < SERVICES * PODS / 3, "it was written after {place} others");
+    store.close().await;
+}

@@ -1,17 +1,19 @@
 //! Services are MeshServices; headless ones have one for each Pod.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::protocol::Protocol;
 use model::{Labels, labels, registry};
 use serde_json::{Value, json};
 
-use super::derived::{Derived, DerivedObject, owner, set_managed, without_computed};
+use super::derived::{DerivedObject, owner, set_managed, without_computed};
 use super::headless_names::headless_name;
 use super::inbounds::known_protocol;
 use crate::annotations::{self, Annotations, GATEWAY, SIDECAR_INJECTION, ZONE_PROXY_TYPE};
-use crate::objects::{EndpointSliceView, ObjectMeta, PodView, PortRef, ServiceView, SliceEndpoint, TargetObject};
+use crate::objects::{
+    EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServiceView, SliceEndpoint, TargetObject,
+};
 
 /// Labels of a Pod by which StatefulSets number them.
 const POD_NUMBERS: [&str; 2] = ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"];
@@ -29,28 +31,70 @@ pub struct MeshServiceFacts<'a> {
     pub pods: &'a [PodView],
 }
 
+/// The MeshServices of one Service. Each has its labels and ports, and there can be thousands, so they are made one by one.
+#[derive(Clone, Debug, Default)]
+pub struct MeshServices {
+    shared: Option<DerivedObject>,
+    own: VecDeque<OwnFields>,
+}
+
+/// What differs between the MeshServices of a Service.
+#[derive(Clone, Debug)]
+struct OwnFields {
+    name: String,
+    labels: Labels,
+    owner: OwnerReference,
+    selector: Value,
+    vips: Vec<Value>,
+}
+
+impl MeshServices {
+    /// The names of those that are left, without the namespace.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.own.iter().map(|own| own.name.as_str())
+    }
+}
+
+impl Iterator for MeshServices {
+    type Item = DerivedObject;
+
+    fn next(&mut self) -> Option<DerivedObject> {
+        let OwnFields { name, labels, owner, selector, vips } = self.own.pop_front()?;
+        let shared = if self.own.is_empty() { self.shared.take() } else { self.shared.clone() };
+        let mut object = DerivedObject { name, owner: Some(owner), status: Some(json!({"vips": vips})), ..shared? };
+        object.labels.extend(labels);
+        object.spec["selector"] = selector;
+        Some(object)
+    }
+}
+
+/// Pods by name.
+type Pods<'a> = BTreeMap<&'a str, &'a PodView>;
+
 /// The MeshServices of a Service: in namespaces with sidecars, and where it names its mesh itself.
-pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Derived {
+pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> MeshServices {
     let meta = &service.metadata;
     let is_true = |labels, key| Annotations(labels).enabled(key).ok().flatten() == Some(true);
     let is_in_mesh = meta.labels.contains_key(labels::MESH) || is_true(&facts.namespace.labels, SIDECAR_INJECTION);
     let mesh = annotations::mesh_of(&meta.labels, &facts.namespace.labels);
     if !is_in_mesh || !facts.meshes.contains(mesh) || is_true(&meta.annotations, annotations::IGNORE) {
-        return Derived::NONE;
+        return MeshServices::default();
     }
     // A MeshService that stayed would keep an address that Kubernetes gives to somebody else.
     if meta.annotations.contains_key(GATEWAY) {
-        return Derived::NONE;
+        return MeshServices::default();
     }
     let endpoints = endpoints(service, facts.endpoint_slices);
-    if meta.labels.contains_key(ZONE_PROXY_TYPE) || leads_to_gateway(&endpoints, facts.pods) {
-        return Derived::NONE;
+    let pods: Pods<'_> = facts.pods.iter().map(|pod| (pod.metadata.name.as_str(), pod)).collect();
+    if meta.labels.contains_key(ZONE_PROXY_TYPE) || leads_to_gateway(&endpoints, &pods) {
+        return MeshServices::default();
     }
-    match service.spec.cluster_ip.as_str() {
-        "" => Derived::NONE,
-        "None" => Derived::Exactly(headless(service, mesh, &endpoints, facts.pods)),
-        ip => Derived::Exactly(with_address(service, mesh, ip, &endpoints).into_iter().collect()),
-    }
+    let (own, is_headless) = match service.spec.cluster_ip.as_str() {
+        "" => return MeshServices::default(),
+        "None" => (headless(service, &endpoints, &pods), "true"),
+        ip => (with_address(service, ip, &endpoints).into_iter().collect(), "false"),
+    };
+    MeshServices { shared: Some(common(service, mesh, is_headless)), own }
 }
 
 fn endpoints<'a>(service: &ServiceView, slices: &'a [EndpointSliceView]) -> Vec<&'a SliceEndpoint> {
@@ -58,18 +102,14 @@ fn endpoints<'a>(service: &ServiceView, slices: &'a [EndpointSliceView]) -> Vec<
 }
 
 /// Whether the first Pod behind a Service is a delegated gateway: those are no part of the mesh.
-fn leads_to_gateway(endpoints: &[&SliceEndpoint], pods: &[PodView]) -> bool {
-    let mut targets = endpoints.iter().filter_map(|endpoint| find_pod(endpoint.pod()?, pods));
+fn leads_to_gateway(endpoints: &[&SliceEndpoint], pods: &Pods<'_>) -> bool {
+    let mut targets = endpoints.iter().filter_map(|endpoint| pods.get(endpoint.pod()?.name.as_str()));
     targets.next().is_some_and(|pod| pod.metadata.annotations.contains_key(GATEWAY))
-}
-
-fn find_pod<'a>(target: &TargetObject, pods: &'a [PodView]) -> Option<&'a PodView> {
-    pods.iter().find(|pod| pod.metadata.name == target.name)
 }
 
 /// The MeshService of a Service with an address. Without a selector, only the endpoints tell what is behind it: one
 /// Pod can be named; several, or addresses outside of the mesh, are left to Kubernetes.
-fn with_address(service: &ServiceView, mesh: &str, ip: &str, endpoints: &[&SliceEndpoint]) -> Option<DerivedObject> {
+fn with_address(service: &ServiceView, ip: &str, endpoints: &[&SliceEndpoint]) -> Option<OwnFields> {
     let namespace = &service.metadata.namespace;
     let selector = if service.spec.selector.is_empty() {
         let names: Option<BTreeSet<_>> = endpoints.iter().map(|endpoint| Some(&endpoint.pod()?.name)).collect();
@@ -82,21 +122,17 @@ fn with_address(service: &ServiceView, mesh: &str, ip: &str, endpoints: &[&Slice
         wanted.insert(labels::NAMESPACE.to_owned(), namespace.clone());
         json!({"dataplaneLabels": {"matchLabels": wanted}})
     };
-    let mut object = common(service, mesh, "false");
-    object.name = service.metadata.name.clone();
-    object.owner = Some(owner("Service", &service.metadata));
-    object.spec["selector"] = selector;
-    object.status = Some(json!({"vips": [{"ip": ip}]}));
-    Some(object)
+    let (name, owner) = (service.metadata.name.clone(), owner("Service", &service.metadata));
+    Some(OwnFields { name, labels: Labels::new(), owner, selector, vips: vec![json!({"ip": ip})] })
 }
 
 /// The MeshServices of a headless Service: one a Pod, with all of its addresses. Users can write endpoints with the
 /// addresses of others, whose requests must not come here.
-fn headless(service: &ServiceView, mesh: &str, endpoints: &[&SliceEndpoint], pods: &[PodView]) -> Vec<DerivedObject> {
+fn headless(service: &ServiceView, endpoints: &[&SliceEndpoint], pods: &Pods<'_>) -> VecDeque<OwnFields> {
     let mut targets: BTreeMap<&str, (&TargetObject, Vec<Value>)> = BTreeMap::new();
     for (endpoint, target) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.pod()?))) {
         let (_, vips) = targets.entry(&target.name).or_insert_with(|| (target, Vec::new()));
-        let is_own = |ip: &&String| find_pod(target, pods).is_some_and(|pod| pod.status.has_address(ip));
+        let is_own = |ip: &&String| pods.get(target.name.as_str()).is_some_and(|pod| pod.status.has_address(ip));
         for vip in endpoint.addresses.iter().filter(is_own).map(|address| json!({"ip": address})) {
             if !vips.contains(&vip) {
                 vips.push(vip);
@@ -104,17 +140,16 @@ fn headless(service: &ServiceView, mesh: &str, endpoints: &[&SliceEndpoint], pod
         }
     }
     let of_pod = |(target, vips): (&TargetObject, Vec<Value>)| {
-        let mut object = common(service, mesh, "true");
-        let labels = find_pod(target, pods).map(|pod| &pod.metadata.labels);
+        let labels = pods.get(target.name.as_str()).map(|pod| &pod.metadata.labels);
         let numbers = POD_NUMBERS.iter().filter_map(|key| labels?.get_key_value(*key));
-        object.labels.extend(numbers.map(|(key, value)| (key.clone(), value.clone())));
-        object.name = headless_name(&target.name, &service.metadata.name, &service.metadata.namespace);
         let pod = ObjectMeta { name: target.name.clone(), uid: target.uid.clone(), ..ObjectMeta::default() };
-        object.owner = Some(owner("Pod", &pod));
-        let dataplane = format!("{}.{}", target.name, service.metadata.namespace);
-        object.spec["selector"] = json!({"dataplaneRef": {"name": dataplane}});
-        object.status = Some(json!({"vips": vips}));
-        object
+        OwnFields {
+            name: headless_name(&target.name, &service.metadata.name, &service.metadata.namespace),
+            labels: numbers.map(|(key, value)| (key.clone(), value.clone())).collect(),
+            owner: owner("Pod", &pod),
+            selector: json!({"dataplaneRef": {"name": format!("{}.{}", target.name, service.metadata.namespace)}}),
+            vips,
+        }
     };
     targets.into_values().filter(|(_, vips)| !vips.is_empty()).map(of_pod).collect()
 }

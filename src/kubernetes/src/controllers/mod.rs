@@ -19,7 +19,7 @@ mod zone_proxies;
 pub use dataplane::{DataplaneFacts, DataplaneFault, DataplaneSettings, dataplane, dataplane_object};
 pub use derived::{Derived, DerivedObject};
 pub use finished_pod::is_only_sidecar_left;
-pub use mesh_service::{MeshServiceFacts, mesh_services};
+pub use mesh_service::{MeshServiceFacts, MeshServices, mesh_services};
 pub use mesh_zone_address::{MeshZoneAddressFacts, mesh_zone_address};
 pub use node_taint::CniPods;
 pub use owners::{KnownOwners, TopOwner, UnknownOwner, top_owner};

@@ -132,13 +132,13 @@ fn endpoints_do_not_give_a_pod_addresses_of_others() {
         endpoint_slices: &[read(&slice).unwrap()],
         pods: &[read(&pod).unwrap()],
     };
-    let Derived::Exactly(objects) = mesh_services(&service[0], &facts) else { panic!("unchanged") };
+    let objects: Vec<_> = mesh_services(&service[0], &facts).collect();
     let vips: Vec<_> = objects.iter().map(|object| object.status.clone().unwrap()["vips"].clone()).collect();
     assert_eq!(vips, [json!([{"ip": "10.0.0.1"}, {"ip": "fd00::1"}])]);
     for phase in ["Succeeded", "Failed"] {
         let mut ended = facts.pods.to_vec();
         phase.clone_into(&mut ended[0].status.phase);
-        assert_eq!(mesh_services(&service[0], &MeshServiceFacts { pods: &ended, ..facts }), Derived::NONE);
+        assert_eq!(mesh_services(&service[0], &MeshServiceFacts { pods: &ended, ..facts }).count(), 0);
     }
 }
 
@@ -161,7 +161,7 @@ fn a_service_without_a_selector_stands_for_its_only_pod_or_is_left_to_kubernetes
             endpoint_slices: &[read(&slice).unwrap()],
             pods: &[],
         };
-        let Derived::Exactly(objects) = mesh_services(&service[0], &facts) else { panic!("unchanged") };
+        let objects: Vec<_> = mesh_services(&service[0], &facts).collect();
         assert_eq!(objects.first().map(|object| object.spec["selector"].clone()), expected);
     }
 }

@@ -162,7 +162,7 @@ fn services_are_mesh_services() {
             endpoint_slices: &of_kind(&objects, "EndpointSlice"),
             pods: &of_kind(&objects, "Pod"),
         };
-        let derived = mesh_services(&of_kind(&objects, "Service").remove(0), &facts);
+        let derived = Derived::Exactly(mesh_services(&of_kind(&objects, "Service").remove(0), &facts).collect());
         compare(derived, &objects, "MeshService", golden)
     });
 }
