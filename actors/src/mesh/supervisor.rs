@@ -69,7 +69,7 @@ fn start(shared: &Arc<SharedContext>, meshes: &mut BTreeMap<Arc<str>, Cancellati
 
 async fn keep_running(shared: Arc<SharedContext>, mesh: Arc<str>, deleted: CancellationToken) {
     info!(%mesh, "mesh started");
-    restart(&mesh, &deleted, || {
+    restart(&mesh, &deleted, &shared.draining, || {
         let (actor, ended) = MeshActor::start(&shared, &mesh);
         (move || actor.do_send(MeshDeleted), ended)
     })
@@ -81,6 +81,7 @@ async fn keep_running(shared: Arc<SharedContext>, mesh: Arc<str>, deleted: Cance
 async fn restart<Stop: FnOnce()>(
     mesh: &str,
     deleted: &CancellationToken,
+    draining: &CancellationToken,
     mut start: impl FnMut() -> (Stop, oneshot::Receiver<()>),
 ) {
     let mut pause = RESTART_PAUSE;
@@ -89,6 +90,10 @@ async fn restart<Stop: FnOnce()>(
         tokio::select! {
             _ = ended => {}
             () = deleted.cancelled() => return stop(),
+        }
+        // All actors end with the process.
+        if draining.is_cancelled() {
+            return;
         }
         metrics::counter!(crate::metrics::PANICS, "actor" => "mesh").increment(1);
         error!(mesh, "the actor of the mesh panicked and is restarted");
@@ -140,7 +145,8 @@ mod tests {
         let (neighbour, _lives) = mortal(&arbiters);
         let (heard, mut words) = mpsc::unbounded_channel();
         let (deleted, mut starts) = (CancellationToken::new(), 0);
-        let supervision = restart("m", &deleted, || {
+        let draining = CancellationToken::new();
+        let supervision = restart("m", &deleted, &draining, || {
             let (actor, ended) = mortal(&arbiters);
             starts += 1;
             actor.do_send(Greet(heard.clone(), if starts == 1 { "die" } else { "again" }));
