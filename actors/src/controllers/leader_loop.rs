@@ -245,8 +245,8 @@ impl Leader {
     }
 
     async fn commit(&mut self, txn: Txn, now: Timestamp, deadline: Option<Timestamp>) -> PassOutcome {
-        let store = &*self.store;
-        let committed = self.refused.commit_pass(txn, now, store.atomicity(), |part| store.commit(part)).await;
+        let (store, state) = (&*self.store, self.store.snapshot());
+        let committed = self.refused.commit_pass(txn, &state, now, store.atomicity(), |part| store.commit(part)).await;
         let deadline = deadline.into_iter().chain(self.refused.deadline()).min();
         match committed {
             Ok(()) => PassOutcome::Done(deadline),

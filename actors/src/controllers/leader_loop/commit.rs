@@ -4,20 +4,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use model::labels::{NAMESPACE, ZONE};
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Timestamp};
-use store::{Atomicity, CommitError, Op, Txn};
+use store::{Atomicity, CommitError, Op, State, Txn};
 
 /// The time between two attempts to write refused resources.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// Resources whose change was refused. A refusal can take a second, so passes leave them out. After a pause they are tried
-/// again, until the first of them is refused.
+/// again, until the first of them is refused. Zones and namespaces take turns.
 #[derive(Debug, Default)]
 pub(super) struct RefusedResources {
     /// How often each was refused.
     counts: BTreeMap<Key, u32>,
     retry_at: Timestamp,
+    /// Whose resource ended the last attempt.
+    last_author: Author,
+}
+
+/// The zone and the namespace of a resource.
+type Author = [Option<String>; 2];
+
+fn author(state: &State, key: &Key) -> Author {
+    let label = |name| Some(state.get(key)?.label(name)?.to_owned());
+    let is_local = state.get(key).is_some_and(|resource| resource.is_local());
+    // Another zone chooses the namespaces of its resources.
+    [label(ZONE), label(NAMESPACE).filter(|_| is_local)]
 }
 
 impl RefusedResources {
@@ -38,6 +51,7 @@ impl RefusedResources {
     pub(super) async fn commit_pass<T, F>(
         &mut self,
         txn: Txn,
+        state: &State,
         now: Timestamp,
         atomicity: Atomicity,
         mut commit: impl FnMut(Txn) -> F,
@@ -62,22 +76,31 @@ impl RefusedResources {
         }
         if is_due {
             self.retry_at = now.saturating_add(RETRY_PAUSE).unwrap_or(now);
-            self.retry(refused_before, commit).await?;
+            self.retry(refused_before, state, commit).await?;
         }
         Ok(())
     }
 
-    /// Those that were refused least often come first.
-    async fn retry<T, F>(&mut self, txn: Txn, mut commit: impl FnMut(Txn) -> F) -> Result<(), CommitError>
+    /// Of each author, those that were refused least often come first.
+    async fn retry<T, F>(
+        &mut self,
+        txn: Txn,
+        state: &State,
+        mut commit: impl FnMut(Txn) -> F,
+    ) -> Result<(), CommitError>
     where
         F: Future<Output = Result<T, CommitError>>,
     {
         let mut retries: Vec<_> = parts(txn).into_iter().filter_map(|(key, part)| Some((key?, part))).collect();
-        retries.sort_by_key(|(key, _)| self.counts.get(key).copied());
+        retries.sort_by_cached_key(|(key, _)| {
+            let author = author(state, key);
+            (author <= self.last_author, author, self.counts.get(key).copied())
+        });
         for (key, part) in retries {
             match commit(part).await {
                 Ok(_) => drop(self.counts.remove(&key)),
                 Err(error @ (CommitError::Refused(_) | CommitError::Guard(_))) => {
+                    self.last_author = author(state, &key);
                     self.refused(Some(key), &error);
                     break;
                 }
@@ -144,7 +167,7 @@ fn parts(txn: Txn) -> BTreeMap<Option<Key>, Txn> {
 
 #[cfg(test)]
 mod tests {
-    use model::registry::MESH_SERVICE;
+    use model::registry::{MESH, MESH_SERVICE};
     use store::GuardFailure;
 
     use super::*;
@@ -157,6 +180,17 @@ mod tests {
     async fn pass(refused: &mut RefusedResources, second: i64, names: &[&str], large: &[&str]) -> (bool, Vec<String>) {
         let add = |txn: Txn, name: &&str| txn.require_version(key(name), 1).delete(key(name));
         let txn = names.iter().fold(Txn::new().require_term(7), add);
+        let mut state = State::default();
+        for name in names {
+            let labels = [(ZONE.to_owned(), if *name == "web" { "west" } else { "east" }.to_owned())].into();
+            let spec = MESH_SERVICE.codec.admit(serde_json::json!({})).unwrap();
+            let mesh = Txn::new().put(
+                Key::global(MESH, "default"),
+                [].into(),
+                MESH.codec.admit(serde_json::json!({})).unwrap(),
+            );
+            state.apply(&mesh.put(key(name), labels, spec), Timestamp::UNIX_EPOCH, 0).unwrap();
+        }
         let mut attempts = Vec::new();
         let commit = |part: Txn| {
             let names: Vec<_> = part.ops.iter().map(|op| &*op.key().name).collect();
@@ -169,7 +203,7 @@ mod tests {
             })
         };
         let now = Timestamp::from_second(second).unwrap();
-        (refused.commit_pass(txn, now, Atomicity::Resource, commit).await.is_ok(), attempts)
+        (refused.commit_pass(txn, &state, now, Atomicity::Resource, commit).await.is_ok(), attempts)
     }
 
     #[tokio::test]
@@ -197,5 +231,13 @@ mod tests {
             assert_eq!(pass(refused, second, names, large).await.1, expected, "second {second}");
         }
         assert_eq!(refused.deadline(), None, "a resource that needs no change is forgotten");
+    }
+
+    #[tokio::test]
+    async fn refused_resources_of_one_zone_do_not_delay_the_retries_of_another() {
+        let (refused, all) = (&mut RefusedResources::default(), ["a", "b", "c", "web"]);
+        pass(refused, 0, &all, &all).await;
+        assert_eq!(pass(refused, 10, &all, &all[..3]).await.1, ["a"]);
+        assert_eq!(pass(refused, 20, &all, &all[..3]).await.1, ["web", "b"]);
     }
 }
