@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use limits::{Client, LogLimit, Unauthenticated};
+use limits::{Client, LogLimit, Requester, Unauthenticated};
 use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
@@ -48,6 +48,10 @@ where
         Ok(Err(error)) => return refuse(&out, "", error).await,
         Err(why) => return end(&out, unauthenticated(why)).await,
     };
+    if !matches!(token, HeaderToken::Invalid) {
+        // Its first request is large, and need not wait behind those of strangers.
+        client.identify(Requester::User(token.proxy().unwrap_or_default().into()));
+    }
     if let Some(proxy) = token.proxy() {
         shared.budget_of(proxy).spend(CHANGE_COST).await;
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
+use hyper::Version;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -147,7 +148,11 @@ struct Requests {
 impl Requests {
     /// Answers a request, and adds its connection to the extensions.
     async fn answer(self, mut request: Request<Incoming>) -> Result<Response, Infallible> {
-        self.client.request_turn().await;
+        if request.version() == Version::HTTP_2 {
+            self.client.count_request();
+        } else {
+            self.client.request_turn().await;
+        }
         let extensions = request.extensions_mut();
         extensions.insert(self.connection);
         if let Some(name) = self.server_name {

@@ -68,7 +68,9 @@ struct Inner {
     connections: Mutex<Connections>,
     messages: Mutex<Waiting>,
     answers: Arc<Mutex<Unread>>,
-    turns: TurnQueue,
+    stranger_turns: TurnQueue,
+    /// Apart from those of strangers, who can have many addresses.
+    user_turns: TurnQueue,
     metrics: Metrics,
     warnings: LogLimit,
 }
@@ -135,8 +137,18 @@ impl Gate {
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
         let (connections, messages, answers) = (Mutex::default(), Mutex::default(), Arc::default());
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
-        let turns = TurnQueue::default();
-        Self(Arc::new(Inner { server, limits, connections, messages, answers, turns, metrics, warnings }))
+        let (stranger_turns, user_turns) = Default::default();
+        Self(Arc::new(Inner {
+            server,
+            limits,
+            connections,
+            messages,
+            answers,
+            stranger_turns,
+            user_turns,
+            metrics,
+            warnings,
+        }))
     }
 
     pub fn limits(&self) -> &GateLimits {

@@ -91,10 +91,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
                     let mut first = ReadBuf::new(&mut byte);
                     ready!(Pin::new(&mut *inner).poll_read(cx, &mut first))?;
                     let Some(byte) = first.filled().first() else { break };
-                    *turn = Turn::Waiting(Box::pin(client.pace().wait(*len)), Some(*byte));
+                    *turn = Turn::Waiting(client.read_turn(*len), Some(*byte));
                 }
                 Turn::Idle(len) => *turn = Turn::Reading(*len),
-                Turn::Reading(len @ TURN_BYTES..) => *turn = Turn::Waiting(Box::pin(client.pace().wait(*len)), None),
+                Turn::Reading(len @ TURN_BYTES..) => *turn = Turn::Waiting(client.read_turn(*len), None),
                 Turn::Waiting(next, first) => {
                     ready!(next.as_mut().poll(cx));
                     let first = first.take();

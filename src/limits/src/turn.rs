@@ -13,8 +13,10 @@ use crate::budget::Budget;
 
 /// A turn ends when so many bytes were read.
 pub(crate) const TURN_BYTES: usize = 16 << 10;
-/// A request, or a turn with fewer bytes, counts as so many.
+/// A turn with fewer bytes counts as so many.
 const TURN_BYTES_MIN: usize = 512;
+/// A request counts as so many bytes.
+pub(crate) const REQUEST_BYTES: usize = 4096;
 
 /// Waits for the next turn.
 pub(crate) type NextTurn = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -22,7 +24,7 @@ pub(crate) type NextTurn = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// What a connection waits for.
 #[derive(Debug)]
 pub(crate) enum Pace {
-    /// The other strangers and users of its server. Its turn also ends when it has nothing to read.
+    /// The other strangers of its server, or the other users. Its turn also ends when it has nothing to read.
     Queue(TurnQueue, Owner),
     /// The budget of its proxy or zone.
     Budget(Budget),
@@ -31,9 +33,9 @@ pub(crate) enum Pace {
 }
 
 impl Pace {
-    /// Waits after a turn in which so many bytes were read.
-    pub(crate) async fn wait(self, read_len: usize) {
-        let cost = read_len.max(TURN_BYTES_MIN);
+    /// Waits after a turn that counts as so many bytes.
+    pub(crate) async fn wait(self, len: usize) {
+        let cost = len.max(TURN_BYTES_MIN);
         match self {
             Self::Queue(queue, owner) => queue.wait(owner, cost).await,
             Self::Budget(budget) => {
@@ -41,7 +43,7 @@ impl Pace {
                 budget.available().await;
                 yield_now().await;
             }
-            Self::Trusted if read_len > 0 => yield_now().await,
+            Self::Trusted if len >= TURN_BYTES => yield_now().await,
             Self::Trusted => {}
         }
     }
@@ -99,6 +101,7 @@ mod tests {
             ("a new client at the same address", 1, None, 0, None, 100),
             ("a user at the same address", 1, None, 0, user("john"), 5 * TURN_BYTES),
             ("a flood from many addresses", 250, None, 255, None, 100),
+            ("a user, and a flood from many addresses", 250, None, 255, user("john"), 5 * TURN_BYTES),
             ("a flood of a user", 250, user("evil"), 0, user("john"), 5 * TURN_BYTES),
         ] {
             let gate = Gate::new("test", GateLimits::default());
@@ -133,6 +136,15 @@ mod tests {
         stream.client().identify(Requester::Administrator);
         assert_eq!(flood.turns_during(stream.client().request_turn()).await, 0);
         assert_ne!(flood.turns_during(stream.client().request_turn()).await, 0);
+    }
+
+    #[tokio::test]
+    async fn requests_that_do_not_wait_delay_the_next_read() {
+        let gate = Gate::new("test", GateLimits::default());
+        let flood = Flood::start((0..10).map(|_| connect(&gate, 1))).await;
+        let mut stream = connect(&gate, 2);
+        (0..400).for_each(|_| stream.client().count_request());
+        assert!(flood.turns_during(stream.read_u8()).await > 40);
     }
 
     #[tokio::test(start_paused = true)]

@@ -6,7 +6,6 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 use model::kinds::zone_insight::{HealthCheck, KdsStream, KdsStreams, ZoneInsight};
-use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
@@ -20,7 +19,6 @@ use wire::zone_link::request::Question;
 use wire::zone_link::{Answer, answer};
 
 use super::admission::ZoneCredential;
-use super::admission::metered;
 use super::connected_zones::AskedQuestion;
 use super::context::GlobalContext;
 use super::insight::{self, Missing};
@@ -43,7 +41,7 @@ struct AdminService {
 type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
 impl AdminService {
-    async fn open<Q: AdminRequest, R: AdminResponse + Message>(
+    async fn open<Q: AdminRequest, R: AdminResponse>(
         &self,
         request: Request<Streaming<R>>,
         set: impl Fn(&mut KdsStreams, Option<KdsStream>),
@@ -54,10 +52,9 @@ impl AdminService {
         note_stream(&self.context, &credential.zone, set, Timestamp::now()).await?;
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         let context = Arc::clone(&self.context);
-        let responses = metered::messages(request.into_inner(), credential.budget.clone());
         tokio::spawn(async move {
             tokio::select! {
-                () = ask::<Q, R>(questions, responses, &requests) => {}
+                () = ask::<Q, R>(questions, request.into_inner(), &requests) => {}
                 // The zone may have gone.
                 why = context.end(&credential) => drop(requests.send(Err(why)).await),
             }
@@ -69,7 +66,7 @@ impl AdminService {
 /// Asks a zone until its stream ends.
 async fn ask<Q: AdminRequest, R: AdminResponse>(
     mut questions: mpsc::Receiver<AskedQuestion>,
-    mut responses: BoxStream<'static, Result<R, Status>>,
+    mut responses: Streaming<R>,
     requests: &mpsc::Sender<Result<Q, Status>>,
 ) {
     let mut open = Questions::default();

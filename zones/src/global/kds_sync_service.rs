@@ -17,7 +17,6 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use wire::kds::kds_sync_service_server::{KdsSyncService, KdsSyncServiceServer};
 use wire::kds::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 
-use super::admission::metered;
 use super::admission::{ZoneAuthentication, ZoneCredential, ZoneRefused};
 use super::context::GlobalContext;
 use super::insight::{self, Missing};
@@ -97,7 +96,7 @@ impl KdsSyncService for SyncService {
         let zone = KdsZone::connect(&self.context, &credential, about).await?;
         // After the connection was written: a replica that has that is up to date.
         let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), self.context.store.snapshot());
-        let requests = stream::iter([Ok(first)]).chain(metered::messages(requests, credential.budget.clone()));
+        let requests = stream::iter([Ok(first)]).chain(requests);
         let (responses, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         tokio::spawn(send_resources(Arc::clone(&self.context), credential, zone, publisher, requests, responses));
         Ok(Response::new(ReceiverStream::new(receiver).boxed()))
@@ -202,7 +201,6 @@ async fn take_resources(
     requests: mpsc::Sender<Result<DeltaDiscoveryRequest, Status>>,
 ) {
     let zone = credential.zone.as_str();
-    let responses = metered::messages(responses, credential.budget.clone());
     let inbox = Inbox::new(Arc::clone(&context.store), Sender::Zone { name: zone.into() });
     let inbox = inbox.limited_to(context.settings.zone_size_max);
     let subscriber = Subscriber::new(zone, Direction::ToGlobal);

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Closed, Gate, GateLimits, Inner, Unauthenticated, lock};
 use crate::budget::Budget;
-use crate::turn::{Owner, Pace};
+use crate::turn::{NextTurn, Owner, Pace, REQUEST_BYTES};
 use crate::unread::Kept;
 use crate::waiting::{Source, Ticket, Waiting};
 
@@ -19,7 +19,7 @@ const ANSWER_LEN_SHORT: usize = 16 << 10;
 /// Who has sent a request with valid credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Requester {
-    /// All connections of the user with this name share their turns.
+    /// All connections of the user or token with this name share their turns.
     User(Arc<str>),
     /// An administrator waits for no turn.
     Administrator,
@@ -40,6 +40,8 @@ pub(super) struct Connection {
     proofs: AtomicUsize,
     /// See [`Client::limit_requests`].
     requests: AtomicUsize,
+    /// See [`Client::count_request`].
+    requests_of_turn: AtomicUsize,
     /// See [`Client::identify`].
     requester: Mutex<Option<Requester>>,
     /// That of the stream which has authenticated last.
@@ -58,8 +60,8 @@ impl Default for Client {
 
 impl Client {
     pub(super) fn new(gate: Gate, source: Source, ticket: Ticket, end: CancellationToken) -> Self {
-        let (proofs, requests, requester, budget) = Default::default();
-        Self(Arc::new(Connection { gate, source, ticket, end, proofs, requests, requester, budget }))
+        let (proofs, requests, requests_of_turn, requester, budget) = Default::default();
+        Self(Arc::new(Connection { gate, source, ticket, end, proofs, requests, requests_of_turn, requester, budget }))
     }
 
     /// Records that the client has authenticated for the whole connection. The limits no longer apply to it.
@@ -75,10 +77,22 @@ impl Client {
         *lock(&self.0.requester) = Some(requester);
     }
 
-    /// Waits until a request may be handled. One read can bring hundreds of them.
+    /// Waits until an HTTP/1 request may be handled. One read can bring hundreds of them.
     pub async fn request_turn(&self) {
-        self.pace().wait(0).await;
+        self.pace().wait(REQUEST_BYTES).await;
         *lock(&self.0.requester) = None;
+    }
+
+    /// Counts an HTTP/2 request, so that the next read waits longer. The request itself does not wait: the decoded headers
+    /// of all streams would fill the memory.
+    pub fn count_request(&self) {
+        self.0.requests_of_turn.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Waits after a turn in which so many bytes were read.
+    pub(crate) fn read_turn(&self, len: usize) -> NextTurn {
+        let requests = self.0.requests_of_turn.swap(0, Ordering::Relaxed);
+        Box::pin(self.pace().wait(len + requests * REQUEST_BYTES))
     }
 
     /// Records that a stream has authenticated. After the last such stream the connection gives way to newer ones again.
@@ -110,16 +124,16 @@ impl Client {
         !self.is_authenticated() && *lock(&self.0.requester) != Some(Requester::Administrator)
     }
 
-    pub(crate) fn pace(&self) -> Pace {
+    fn pace(&self) -> Pace {
         if self.is_authenticated() {
             return lock(&self.0.budget).clone().map_or(Pace::Trusted, Pace::Budget);
         }
-        let owner = match lock(&self.0.requester).clone() {
-            Some(Requester::Administrator) => return Pace::Trusted,
-            Some(Requester::User(name)) => Owner::User(name),
-            None => Owner::Address(self.address()),
-        };
-        Pace::Queue(self.0.gate.0.turns.clone(), owner)
+        let Inner { stranger_turns, user_turns, .. } = &*self.0.gate.0;
+        match lock(&self.0.requester).clone() {
+            Some(Requester::Administrator) => Pace::Trusted,
+            Some(Requester::User(name)) => Pace::Queue(user_turns.clone(), Owner::User(name)),
+            None => Pace::Queue(stranger_turns.clone(), Owner::Address(self.address())),
+        }
     }
 
     /// Its address, for logs. Of an IPv6 address only the first 64 bits are known.
