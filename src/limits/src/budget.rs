@@ -1,8 +1,6 @@
 //! A rate limit for the work that one client causes: a token bucket whose tokens are seconds. It gains one each second.
 
 use std::collections::BTreeMap;
-use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -47,18 +45,14 @@ impl Budget {
         self.charge(BYTE_COST * u32::try_from(len).unwrap_or(u32::MAX));
     }
 
-    /// Waits for the budget and lets other tasks run. Then runs `work`, and counts the time in which it keeps its thread busy.
-    pub async fn run<T>(&self, work: impl Future<Output = T>) -> T {
-        self.available().await;
+    /// Lets other tasks run and waits for the budget. Then does a short step, and counts its time.
+    pub async fn run<T>(&self, step: impl FnOnce() -> T) -> T {
         tokio::task::yield_now().await;
-        let mut work = pin!(work);
-        poll_fn(|cx| {
-            let started = Instant::now();
-            let polled = work.as_mut().poll(cx);
-            self.charge_work(started);
-            polled
-        })
-        .await
+        self.available().await;
+        let started = Instant::now();
+        let result = step();
+        self.charge_work(started);
+        result
     }
 
     /// Waits until the bucket is not empty. Cancel-safe.
@@ -122,7 +116,7 @@ mod tests {
     async fn work_is_charged_and_lets_others_run() {
         let (budget, other) = (Budget::default(), tokio::spawn(async {}));
         let started = Instant::now();
-        budget.run(async { while started.elapsed() < Duration::from_millis(100) {} }).await;
+        budget.run(|| while started.elapsed() < Duration::from_millis(100) {}).await;
         assert!(other.is_finished() && !budget.missing().is_zero());
     }
 }

@@ -9,8 +9,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::service::{Interceptor, Routes};
 use tonic::{Request, Status};
 
-use super::admission::ZoneCredential;
-use super::admission::metered::Metered;
+use super::admission::{Unpacking, ZoneCredential};
 use super::connected_zones::ConnectedZones;
 use super::context::GlobalContext;
 use super::insight::GlobalInstances;
@@ -34,8 +33,15 @@ pub fn services(
 
 /// Those for zones of Kuma.
 pub(crate) fn kds_services(context: &Arc<GlobalContext>) -> Routes {
-    Routes::new(admitted(context, Metered(kds_sync_service::service(Arc::clone(context)))))
-        .add_service(admitted(context, Metered(kds_admin_service::service(Arc::clone(context)))))
+    let message_len_max = context.settings.message_len_max;
+    Routes::new(admitted(
+        context,
+        Unpacking { service: kds_sync_service::service(Arc::clone(context)), message_len_max },
+    ))
+    .add_service(admitted(
+        context,
+        Unpacking { service: kds_admin_service::service(Arc::clone(context)), message_len_max },
+    ))
 }
 
 /// A service that only admitted zones reach.

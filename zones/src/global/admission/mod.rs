@@ -2,9 +2,10 @@
 
 mod authentication;
 mod credential;
-pub(super) mod metered;
 mod refusals;
+mod unpacking;
 
 pub use authentication::{ZoneAuthentication, ZoneRefused};
 pub(crate) use credential::ZoneCredential;
 pub(crate) use refusals::Refusals;
+pub(crate) use unpacking::Unpacking;
