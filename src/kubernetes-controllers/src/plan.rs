@@ -1,6 +1,6 @@
 //! What has to be written for a piece of work: a function of the objects and of the stored resources.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kubernetes::controllers::{
@@ -9,6 +9,7 @@ use kubernetes::controllers::{
     mesh_zone_address, missing_annotations, workload,
 };
 use kubernetes::objects::ObjectMeta;
+use model::kinds::mesh_service::MeshServiceStatus;
 use model::labels::{MANAGED_BY, SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Key, Kind, Resource};
@@ -128,12 +129,18 @@ impl Planner<'_> {
     /// Deletes the MeshServices that are not wanted, and plans the first one. If that cannot be stored, neither can the
     /// others: they have the same labels and ports.
     fn mesh_services(&self, mut wanted: MeshServices, stored: &[&Arc<Resource>]) -> Plan {
+        let by_name: BTreeMap<_, _> = stored.iter().map(|service| (short_name(&service.key), service)).collect();
+        // A change of the Service starts over. Outdated addresses come first, and then the MeshServices that are missing.
+        wanted.sort_by_key(|name, vips| match by_name.get(name).map(|service| service.status::<MeshServiceStatus>()) {
+            Some(Some(status)) if status.vips.iter().map(|vip| &vip.ip).eq(vips) => 2,
+            Some(_) => 0,
+            None => 1,
+        });
         let first = wanted.next().into_iter().collect();
         let mut plan = self.exactly(first, stored);
         if plan.invalid.is_none() {
             let names: BTreeSet<_> = wanted.names().collect();
-            let is_wanted = |key: &Key| key.name.rsplit_once('.').is_some_and(|(name, _)| names.contains(name));
-            plan.changes.retain(|change| !matches!(change, Change::Delete(key) if is_wanted(key)));
+            plan.changes.retain(|change| !matches!(change, Change::Delete(key) if names.contains(short_name(key))));
             plan.further = wanted;
         }
         plan
@@ -305,6 +312,11 @@ impl Planner<'_> {
         all.append(&mut changes);
         Plan { changes: all, invalid, ..Plan::default() }
     }
+}
+
+/// The name of a resource without its namespace.
+fn short_name(key: &Key) -> &str {
+    key.name.rsplit_once('.').map_or(&key.name, |(name, _)| name)
 }
 
 /// Whether the controllers of this cluster made it of a Service or a workload. Copies from other zones have the same label.

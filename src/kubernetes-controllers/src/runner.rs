@@ -58,10 +58,10 @@ pub async fn run(
 ) {
     let lead = |_| {
         let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-        let (work, queue, busy, later, faults) = Default::default();
+        let (work, urgent, queue, busy, later, faults) = Default::default();
         let context =
             TaskContext { api: api.clone(), sidecars: Arc::clone(&sidecars), instance: settings.instance.clone() };
-        Runner { context, store: &store, settings: &settings, view, work, queue, busy, later, faults }.run()
+        Runner { context, store: &store, settings: &settings, view, work, urgent, queue, busy, later, faults }.run()
     };
     let routes = |now| gateway_api::run(&api, &store, &settings, now);
     let definitions = |_| network_definitions::run(&api, settings.has_cni_plugin);
@@ -82,6 +82,8 @@ struct Runner<'a> {
     view: ClusterView,
     /// To be done, and not yet in the queue: it is new, or being done once more.
     work: BTreeSet<Work>,
+    /// Those of them that end an address, which Kubernetes can give to somebody else.
+    urgent: BTreeSet<Work>,
     queue: FairQueue<Work>,
     /// Being done, part by part.
     busy: BTreeMap<Work, Progress>,
@@ -118,6 +120,7 @@ impl Runner<'_> {
                 _ = news.recv_many(&mut changes, NEWS_MAX) => {
                     for change in changes.drain(..) {
                         known.extend(change.is_whole().then(|| discriminant(&change)));
+                        self.urgent.extend(self.view.released_address(&change));
                         self.view.take(change, &mut self.work);
                     }
                 }
@@ -130,6 +133,7 @@ impl Runner<'_> {
                 () = tokio::task::yield_now(), if has_room && !self.queue.is_empty() => {}
             }
             self.queue.extend(self.work.extract_if(.., |work| !self.busy.contains_key(work)));
+            self.queue.hurry(self.urgent.extract_if(.., |work| !self.busy.contains_key(work)).collect());
             // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
             if has_room
                 && let Some(work) = self.queue.pop()
@@ -175,7 +179,8 @@ impl Runner<'_> {
         if !matches!(outcome, Outcome::Done) {
             progress.outcome = outcome;
         }
-        if !progress.rest.is_empty() {
+        // If its objects have changed meanwhile, it is planned again.
+        if !progress.rest.is_empty() && !self.work.contains(&work) {
             self.busy.insert(work.clone(), progress);
             return self.queue.extend([work]);
         }

@@ -91,6 +91,18 @@ impl ClusterView {
         }
     }
 
+    /// The work for a Service that loses its cluster IP by this change, which has not been taken yet.
+    pub(crate) fn released_address(&self, news: &ClusterNews) -> Option<Work> {
+        let (service, new_ip) = match news {
+            ClusterNews::Services(Sight::Changed(Arriving(service))) => (service, service.spec.cluster_ip.as_str()),
+            ClusterNews::Services(Sight::Gone(Arriving(service))) => (service, ""),
+            _ => return None,
+        };
+        let ObjectMeta { namespace, name, .. } = &service.metadata;
+        let old = self.namespaces.get(namespace)?.services.iter().find(|old| old.metadata.name == *name)?;
+        (!["", "None", new_ip].contains(&old.spec.cluster_ip.as_str())).then(|| Work::service(namespace, name))
+    }
+
     fn take_objects<T: HasMetadata>(
         &mut self,
         sight: Sight<Arriving<T>>,
@@ -199,4 +211,30 @@ impl ClusterView {
 
 fn id(metadata: &ObjectMeta) -> (String, String) {
     (metadata.namespace.clone(), metadata.name.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_the_end_of_a_cluster_ip_is_urgent() {
+        let service = |ip: &str| {
+            let object = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": {"clusterIP": ip}});
+            Arriving(serde_json::from_value(object).unwrap())
+        };
+        for (old, new, is_urgent) in [
+            ("10.0.0.1", None, true),
+            ("10.0.0.1", Some(""), true),
+            ("10.0.0.1", Some("10.0.0.1"), false),
+            ("None", None, false),
+        ] {
+            let mut view = ClusterView::new(Vec::new(), None);
+            view.take(ClusterNews::Services(Sight::Changed(service(old))), &mut BTreeSet::new());
+            let sight = new.map_or_else(|| Sight::Gone(service(old)), |ip| Sight::Changed(service(ip)));
+            assert_eq!(view.released_address(&ClusterNews::Services(sight)).is_some(), is_urgent, "{old} {new:?}");
+        }
+    }
 }

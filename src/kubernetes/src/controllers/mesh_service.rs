@@ -45,13 +45,18 @@ struct OwnFields {
     labels: Labels,
     owner: OwnerReference,
     selector: Value,
-    vips: Vec<Value>,
+    vips: Vec<String>,
 }
 
 impl MeshServices {
     /// The names of those that are left, without the namespace.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.own.iter().map(|own| own.name.as_str())
+    }
+
+    /// Orders them by a key of their name and addresses.
+    pub fn sort_by_key<K: Ord>(&mut self, key: impl Fn(&str, &[String]) -> K) {
+        self.own.make_contiguous().sort_by_cached_key(|own| key(&own.name, &own.vips));
     }
 }
 
@@ -60,6 +65,7 @@ impl Iterator for MeshServices {
 
     fn next(&mut self) -> Option<DerivedObject> {
         let OwnFields { name, labels, owner, selector, vips } = self.own.pop_front()?;
+        let vips: Vec<_> = vips.iter().map(|ip| json!({"ip": ip})).collect();
         let shared = if self.own.is_empty() { self.shared.take() } else { self.shared.clone() };
         let mut object = DerivedObject { name, owner: Some(owner), status: Some(json!({"vips": vips})), ..shared? };
         object.labels.extend(labels);
@@ -123,23 +129,23 @@ fn with_address(service: &ServiceView, ip: &str, endpoints: &[&SliceEndpoint]) -
         json!({"dataplaneLabels": {"matchLabels": wanted}})
     };
     let (name, owner) = (service.metadata.name.clone(), owner("Service", &service.metadata));
-    Some(OwnFields { name, labels: Labels::new(), owner, selector, vips: vec![json!({"ip": ip})] })
+    Some(OwnFields { name, labels: Labels::new(), owner, selector, vips: vec![ip.to_owned()] })
 }
 
 /// The MeshServices of a headless Service: one a Pod, with all of its addresses. Users can write endpoints with the
 /// addresses of others, whose requests must not come here.
 fn headless(service: &ServiceView, endpoints: &[&SliceEndpoint], pods: &Pods<'_>) -> VecDeque<OwnFields> {
-    let mut targets: BTreeMap<&str, (&TargetObject, Vec<Value>)> = BTreeMap::new();
+    let mut targets: BTreeMap<&str, (&TargetObject, Vec<String>)> = BTreeMap::new();
     for (endpoint, target) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.pod()?))) {
         let (_, vips) = targets.entry(&target.name).or_insert_with(|| (target, Vec::new()));
         let is_own = |ip: &&String| pods.get(target.name.as_str()).is_some_and(|pod| pod.status.has_address(ip));
-        for vip in endpoint.addresses.iter().filter(is_own).map(|address| json!({"ip": address})) {
-            if !vips.contains(&vip) {
-                vips.push(vip);
+        for vip in endpoint.addresses.iter().filter(is_own) {
+            if !vips.contains(vip) {
+                vips.push(vip.clone());
             }
         }
     }
-    let of_pod = |(target, vips): (&TargetObject, Vec<Value>)| {
+    let of_pod = |(target, vips): (&TargetObject, Vec<String>)| {
         let labels = pods.get(target.name.as_str()).map(|pod| &pod.metadata.labels);
         let numbers = POD_NUMBERS.iter().filter_map(|key| labels?.get_key_value(*key));
         let pod = ObjectMeta { name: target.name.clone(), uid: target.uid.clone(), ..ObjectMeta::default() };

@@ -260,6 +260,20 @@ fn an_address_leads_to_one_service() {
 }
 
 #[test]
+fn the_address_of_a_former_pod_does_not_lead_to_a_new_one_of_its_name() {
+    let mut world = World::new(&[dataplane("web", "10.0.0.1"), dataplane("db", "10.0.0.2")]);
+    for (vip, has_endpoint) in [("10.0.0.2", true), ("10.0.0.9", false), ("fd00::2", true)] {
+        let mut headless = service("db", "db", vip);
+        headless["labels"][model::labels::IS_HEADLESS_SERVICE] = json!("true");
+        headless["spec"]["selector"] = json!({"dataplaneRef": {"name": "db"}});
+        world.put(&headless);
+        let config = world.config("web").unwrap();
+        let mut bodies = config.of(crate::ResourceType::Endpoint).iter().map(|entry| &entry.resource.body);
+        assert_eq!(bodies.any(|body| String::from_utf8_lossy(body).contains("10.0.0.2")), has_endpoint, "{vip}");
+    }
+}
+
+#[test]
 fn a_zone_ingress_does_not_connect_to_zone_ingresses() {
     let ingress = |name: &str, address: &str| {
         let listener = json!({"type": "ZoneIngress", "address": address, "port": 8080});

@@ -1,6 +1,7 @@
 //! The virtual addresses of the destinations of a mesh.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::labels::IS_HEADLESS_SERVICE;
@@ -74,6 +75,18 @@ pub(crate) fn vip_outbounds(destination: &Destination, ports: &[Port]) -> impl I
 
 fn is_headless(service: &Destination) -> bool {
     service.labels.get(IS_HEADLESS_SERVICE).is_some_and(|label| label == "true")
+}
+
+/// Whether a headless service stands for a former Pod: the Pod of that name has another address now. The old one may belong to
+/// somebody else already, whose calls must not go there.
+pub(super) fn is_of_former_pod(service: &Destination, entry: &DataplaneEntry) -> bool {
+    if !is_headless(service) {
+        return false;
+    }
+    let Ok(address) = entry.spec.address().parse::<IpAddr>() else { return false };
+    let vips = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
+    let mut of_family = vips.filter(|vip| vip.is_ipv4() == address.is_ipv4()).peekable();
+    of_family.peek().is_some() && of_family.all(|vip| vip != address)
 }
 
 impl MeshView {
