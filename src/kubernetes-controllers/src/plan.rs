@@ -9,6 +9,7 @@ use kubernetes::controllers::{
     mesh_zone_address, missing_annotations, workload,
 };
 use kubernetes::objects::ObjectMeta;
+use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::MeshServiceStatus;
 use model::labels::{MANAGED_BY, SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
@@ -169,7 +170,12 @@ impl Planner<'_> {
             owners: KnownOwners { replica_sets: &space.replica_sets, jobs: &space.jobs },
         };
         let source = Some(("Pod", pod.metadata.clone()));
+        let is_outdated = |stored: &&Arc<Resource>| {
+            stored.spec::<Dataplane>().is_some_and(|own| !pod.status.has_address(own.address()))
+        };
         match dataplane(pod, &facts, self.settings) {
+            // It is that of a former Pod of this name. Its deletion brings this work again.
+            Ok(Derived::Unchanged) | Err(_) if stored.iter().any(is_outdated) => self.exactly(Vec::new(), &stored),
             Ok(Derived::Unchanged) => Plan::default(),
             Ok(Derived::Exactly(wanted)) => {
                 let finished = stored.iter().filter(|_| is_only_sidecar_left(pod));

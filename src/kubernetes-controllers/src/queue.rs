@@ -10,14 +10,23 @@ pub(crate) trait OfNamespace: Clone + Ord {
 /// An item waits once, however often it is added.
 #[derive(Debug)]
 pub(crate) struct FairQueue<T> {
-    waiting: BTreeSet<T>,
-    by_namespace: BTreeMap<String, VecDeque<T>>,
+    waiting: BTreeMap<T, Place>,
+    by_namespace: BTreeMap<String, BTreeMap<Place, T>>,
     turns: VecDeque<String>,
+    /// How many places were given.
+    count: u64,
+}
+
+/// The order within a namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Urgent(u64),
+    Usual(u64),
 }
 
 impl<T> Default for FairQueue<T> {
     fn default() -> Self {
-        Self { waiting: BTreeSet::new(), by_namespace: BTreeMap::new(), turns: VecDeque::new() }
+        Self { waiting: BTreeMap::new(), by_namespace: BTreeMap::new(), turns: VecDeque::new(), count: 0 }
     }
 }
 
@@ -29,7 +38,7 @@ impl<T: OfNamespace> FairQueue<T> {
     pub(crate) fn pop(&mut self) -> Option<T> {
         let namespace = self.turns.pop_front()?;
         let items = self.by_namespace.get_mut(&namespace)?;
-        let item = items.pop_front()?;
+        let (_, item) = items.pop_first()?;
         if items.is_empty() {
             self.by_namespace.remove(&namespace);
         } else {
@@ -39,26 +48,32 @@ impl<T: OfNamespace> FairQueue<T> {
         Some(item)
     }
 
-    /// Adds items before the others of their namespaces.
+    /// Adds items before the usual ones of their namespaces, and after those that were urgent before.
     pub(crate) fn hurry(&mut self, items: BTreeSet<T>) {
-        self.extend(items.iter().cloned());
-        for namespace in items.iter().map(T::namespace).collect::<BTreeSet<_>>() {
-            if let Some(own) = self.by_namespace.get_mut(namespace) {
-                own.make_contiguous().sort_by_key(|item| !items.contains(item));
-            }
+        items.into_iter().for_each(|item| self.add(item, Place::Urgent));
+    }
+
+    fn add(&mut self, item: T, place: fn(u64) -> Place) {
+        self.count += 1;
+        let (place, former) = (place(self.count), self.waiting.get(&item).copied());
+        if former.is_some_and(|former| former < place) {
+            return;
         }
+        let own = self.by_namespace.entry(item.namespace().to_owned()).or_default();
+        if own.is_empty() {
+            self.turns.push_back(item.namespace().to_owned());
+        }
+        if let Some(former) = former {
+            own.remove(&former);
+        }
+        own.insert(place, item.clone());
+        self.waiting.insert(item, place);
     }
 }
 
 impl<T: OfNamespace> Extend<T> for FairQueue<T> {
     fn extend<I: IntoIterator<Item = T>>(&mut self, items: I) {
-        for item in items.into_iter().filter(|item| self.waiting.insert(item.clone())) {
-            let own = self.by_namespace.entry(item.namespace().to_owned()).or_default();
-            if own.is_empty() {
-                self.turns.push_back(item.namespace().to_owned());
-            }
-            own.push_back(item);
-        }
+        items.into_iter().for_each(|item| self.add(item, Place::Usual));
     }
 }
 
@@ -77,7 +92,9 @@ mod tests {
         let mut queue = FairQueue::default();
         queue.extend(["evil_c", "evil_a", "evil_c", "evil_b", "shop_a"]);
         queue.hurry(["evil_b"].into());
-        assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<Vec<_>>(), ["evil_b", "shop_a", "evil_c", "evil_a"]);
+        queue.hurry(["evil_a", "evil_b"].into());
+        queue.extend(["evil_b"]);
+        assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<Vec<_>>(), ["evil_b", "shop_a", "evil_a", "evil_c"]);
         assert!(queue.is_empty());
     }
 }

@@ -120,8 +120,7 @@ impl Runner<'_> {
                 _ = news.recv_many(&mut changes, NEWS_MAX) => {
                     for change in changes.drain(..) {
                         known.extend(change.is_whole().then(|| discriminant(&change)));
-                        self.urgent.extend(self.view.released_address(&change));
-                        self.view.take(change, &mut self.work);
+                        self.view.take(change, &mut self.work, &mut self.urgent);
                     }
                 }
                 event = stored.next() => match event {

@@ -62,12 +62,14 @@ impl ClusterView {
     }
 
     /// Takes what a watch tells, and notes what has to be looked at.
-    pub(crate) fn take(&mut self, news: ClusterNews, work: &mut BTreeSet<Work>) {
+    /// `urgent` gets the work that ends an address.
+    pub(crate) fn take(&mut self, news: ClusterNews, work: &mut BTreeSet<Work>, urgent: &mut BTreeSet<Work>) {
         match news {
             ClusterNews::Pods(sight) => {
                 let cni_pods = self.cni_pods.take();
                 let concerns = |space: &NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_pod(space, old, new, work);
+                    urgent.extend(work::of_released_pod_address(old, new));
                     if let Some(cni_pods) = &cni_pods {
                         work::of_cni_pod(cni_pods, old, new, work);
                     }
@@ -79,6 +81,7 @@ impl ClusterView {
                 let ignored = std::mem::take(&mut self.ignored_selector_labels);
                 let concerns = |space: &NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_service(space, old, new, &ignored, work);
+                    urgent.extend(work::of_released_cluster_ip(old, new));
                 };
                 self.take_objects(sight, |space| &mut space.services, concerns, work);
                 self.ignored_selector_labels = ignored;
@@ -91,23 +94,11 @@ impl ClusterView {
         }
     }
 
-    /// The work for a Service that loses its cluster IP by this change, which has not been taken yet.
-    pub(crate) fn released_address(&self, news: &ClusterNews) -> Option<Work> {
-        let (service, new_ip) = match news {
-            ClusterNews::Services(Sight::Changed(Arriving(service))) => (service, service.spec.cluster_ip.as_str()),
-            ClusterNews::Services(Sight::Gone(Arriving(service))) => (service, ""),
-            _ => return None,
-        };
-        let ObjectMeta { namespace, name, .. } = &service.metadata;
-        let old = self.namespaces.get(namespace)?.services.iter().find(|old| old.metadata.name == *name)?;
-        (!["", "None", new_ip].contains(&old.spec.cluster_ip.as_str())).then(|| Work::service(namespace, name))
-    }
-
     fn take_objects<T: HasMetadata>(
         &mut self,
         sight: Sight<Arriving<T>>,
         list: fn(&mut NamespaceView) -> &mut Vec<T>,
-        concerns: impl Fn(&NamespaceView, Option<&T>, Option<&T>, &mut BTreeSet<Work>),
+        mut concerns: impl FnMut(&NamespaceView, Option<&T>, Option<&T>, &mut BTreeSet<Work>),
         work: &mut BTreeSet<Work>,
     ) {
         let mut replace = |space: &mut NamespaceView, name: &str, new: Option<T>| {
@@ -211,30 +202,4 @@ impl ClusterView {
 
 fn id(metadata: &ObjectMeta) -> (String, String) {
     (metadata.namespace.clone(), metadata.name.clone())
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_the_end_of_a_cluster_ip_is_urgent() {
-        let service = |ip: &str| {
-            let object = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": {"clusterIP": ip}});
-            Arriving(serde_json::from_value(object).unwrap())
-        };
-        for (old, new, is_urgent) in [
-            ("10.0.0.1", None, true),
-            ("10.0.0.1", Some(""), true),
-            ("10.0.0.1", Some("10.0.0.1"), false),
-            ("None", None, false),
-        ] {
-            let mut view = ClusterView::new(Vec::new(), None);
-            view.take(ClusterNews::Services(Sight::Changed(service(old))), &mut BTreeSet::new());
-            let sight = new.map_or_else(|| Sight::Gone(service(old)), |ip| Sight::Changed(service(ip)));
-            assert_eq!(view.released_address(&ClusterNews::Services(sight)).is_some(), is_urgent, "{old} {new:?}");
-        }
-    }
 }

@@ -16,7 +16,6 @@ use model::{Kri, Labels};
 use super::MeshView;
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
-use super::vips::is_of_former_pod;
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality};
 use crate::proxy_config::digest::{InputsHash, digest};
 
@@ -120,7 +119,7 @@ impl MeshView {
             let (spiffe_ids, endpoints, local) = match &destination.details {
                 Details::Service { selector, tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
-                    let endpoints = self.local_endpoints(destination, selector, port);
+                    let endpoints = self.local_endpoints(selector, port, destination.ports.len());
                     (ids, Arc::clone(&endpoints), endpoints)
                 }
                 Details::Service { spiffe_ids, .. } => {
@@ -143,16 +142,15 @@ impl MeshView {
     }
 
     /// Ready inbounds of the dataplanes that a service selects.
-    fn local_endpoints(&self, service: &Destination, selector: &MeshServiceSelector, port: &Port) -> Arc<EndpointSet> {
+    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port, ports: usize) -> Arc<EndpointSet> {
         let Some(target) = &port.target else { return EndpointSet::new(Vec::new()) };
-        let selected = self.selected_dataplanes(selector).into_iter();
-        let found = selected.filter(|entry| !is_of_former_pod(service, entry)).flat_map(|entry| {
+        let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
             let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints);
             let ready = inbounds.filter(|(inbound, _)| inbound.is_ready() && inbound.is_target_port(target));
             ready
                 .take(INBOUNDS_OF_PORT_MAX)
                 .filter_map(|(inbound, known)| known.get_or_init(|| endpoint_of(entry, inbound)).as_ref())
-                .map(|known| for_ports(known, service.ports.len()))
+                .map(|known| for_ports(known, ports))
         });
         let (endpoints, hashes): (Vec<_>, Vec<_>) = found.unzip();
         Arc::new(EndpointSet { endpoints, hash: digest(hashes) })

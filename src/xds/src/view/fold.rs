@@ -14,6 +14,7 @@ use super::dataplanes::DataplaneEntry;
 use super::destinations::{Destination, Details};
 use super::endpoints::{DestinationEndpoints, secrets_of};
 use super::identities::{Trust, identity_of, trusted_cas, zone_egresses};
+use super::vips::is_headless;
 use super::{MeshView, Touched};
 
 pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
@@ -104,11 +105,16 @@ impl<'a> Fold<'a> {
             }
         }
         self.view.dataplanes.touch_direct_access(&mut self.touched);
+        let headless = self.view.destinations.of_dataplane(&key.name).filter(|service| is_headless(service));
+        let headless: Vec<_> = headless.filter_map(|service| self.view.resources.get(&service.key)).cloned().collect();
+        for service in &headless {
+            self.destination(&service.key, Some(service), Some(service));
+        }
     }
 
     fn destination(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {
         let read = after.and_then(|resource| match Destination::read(resource) {
-            Ok(destination) => Some(Arc::new(destination)),
+            Ok(destination) => Some(Arc::new(self.view.with_confirmed_addresses(destination))),
             Err(why) => {
                 self.view.faults.insert(key.clone(), why);
                 None

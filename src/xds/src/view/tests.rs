@@ -50,6 +50,14 @@ fn zone_proxies() -> Vec<Vec<Value>> {
     ]
 }
 
+/// The MeshService of a headless Service for one Pod.
+fn of_pod(name: &str, address: &str) -> Value {
+    let mut headless = service(&format!("{name}-0"), name, address);
+    headless["labels"][model::labels::IS_HEADLESS_SERVICE] = json!("true");
+    headless["spec"]["selector"] = json!({"dataplaneRef": {"name": name}});
+    headless
+}
+
 fn backends() -> Vec<Vec<Value>> {
     let mut backend_down = dataplane("backend", "10.0.1.1");
     backend_down["spec"]["networking"]["inbound"][0]["state"] = json!("NotReady");
@@ -64,6 +72,7 @@ fn backends() -> Vec<Vec<Value>> {
         vec![dataplane("db", "10.0.2.1"), dataplane("db", "not-an-address")],
         vec![service("backend", "backend", "241.0.0.1"), backend_tcp, backend_plain, backend_other],
         vec![service("db", "db", "241.0.0.2")],
+        vec![of_pod("backend", "10.0.1.1"), of_pod("backend", "10.0.1.2")],
     ]
 }
 
@@ -260,16 +269,14 @@ fn an_address_leads_to_one_service() {
 }
 
 #[test]
-fn the_address_of_a_former_pod_does_not_lead_to_a_new_one_of_its_name() {
-    let mut world = World::new(&[dataplane("web", "10.0.0.1"), dataplane("db", "10.0.0.2")]);
-    for (vip, has_endpoint) in [("10.0.0.2", true), ("10.0.0.9", false), ("fd00::2", true)] {
-        let mut headless = service("db", "db", vip);
-        headless["labels"][model::labels::IS_HEADLESS_SERVICE] = json!("true");
-        headless["spec"]["selector"] = json!({"dataplaneRef": {"name": "db"}});
-        world.put(&headless);
-        let config = world.config("web").unwrap();
-        let mut bodies = config.of(crate::ResourceType::Endpoint).iter().map(|entry| &entry.resource.body);
-        assert_eq!(bodies.any(|body| String::from_utf8_lossy(body).contains("10.0.0.2")), has_endpoint, "{vip}");
+fn the_address_of_a_former_pod_has_no_listener() {
+    let mut world = World::new(&[dataplane("web", "10.0.0.1"), of_pod("db", "10.0.0.2")]);
+    let has_listener =
+        |world: &mut World| world.names("web", crate::ResourceType::Listener).iter().any(|name| name.contains("db-0"));
+    assert!(!has_listener(&mut world), "without a Dataplane");
+    for (address, expected) in [("10.0.0.2", true), ("10.0.0.9", false), ("fd00::2", true)] {
+        world.put(&dataplane("db", address));
+        assert_eq!(has_listener(&mut world), expected, "{address}");
     }
 }
 

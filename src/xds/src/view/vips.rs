@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::labels::IS_HEADLESS_SERVICE;
 
-use super::destinations::{Destination, Port};
+use super::destinations::{Destination, Details, Port};
 use super::{DataplaneEntry, MeshView};
 use crate::generators::outbound::OutboundListener;
 use crate::proxy_config::PolicyFault;
@@ -73,23 +73,31 @@ pub(crate) fn vip_outbounds(destination: &Destination, ports: &[Port]) -> impl I
     })
 }
 
-fn is_headless(service: &Destination) -> bool {
+pub(super) fn is_headless(service: &Destination) -> bool {
     service.labels.get(IS_HEADLESS_SERVICE).is_some_and(|label| label == "true")
 }
 
-/// Whether a headless service stands for a former Pod: the Pod of that name has another address now. The old one may belong to
-/// somebody else already, whose calls must not go there.
-pub(super) fn is_of_former_pod(service: &Destination, entry: &DataplaneEntry) -> bool {
-    if !is_headless(service) {
-        return false;
-    }
-    let Ok(address) = entry.spec.address().parse::<IpAddr>() else { return false };
-    let vips = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
-    let mut of_family = vips.filter(|vip| vip.is_ipv4() == address.is_ipv4()).peekable();
-    of_family.peek().is_some() && of_family.all(|vip| vip != address)
-}
-
 impl MeshView {
+    /// A headless service has its addresses only while the Dataplane of its Pod confirms them. The address of a former Pod may
+    /// belong to somebody else already, whose calls must not be taken.
+    pub(super) fn with_confirmed_addresses(&self, mut service: Destination) -> Destination {
+        let Details::Service { selector, .. } = &service.details else { return service };
+        let Some(pod) = selector.dataplane_ref.as_ref().filter(|_| service.is_local && is_headless(&service)) else {
+            return service;
+        };
+        let address = self.dataplanes.get(&pod.name).and_then(|entry| entry.spec.address().parse::<IpAddr>().ok());
+        let is_confirmed = address.is_some_and(|address| {
+            // A Dataplane has only the first address of a dual-stack Pod.
+            let vips = service.vips.iter().filter_map(|vip| vip.parse::<IpAddr>().ok());
+            let mut of_family = vips.filter(|vip| vip.is_ipv4() == address.is_ipv4()).peekable();
+            of_family.peek().is_none() || of_family.any(|vip| vip == address)
+        });
+        if !is_confirmed {
+            service.vips.clear();
+        }
+        service
+    }
+
     /// Envoy refuses a second listener for an address, and several headless Services can lead to the same port of a Pod.
     /// The first one counts, but a cluster IP comes before the address of a Pod.
     pub(crate) fn one_for_each_address(&self, list: Vec<OutboundListener>) -> Outbounds {
