@@ -50,7 +50,8 @@ where
     };
     if !matches!(token, HeaderToken::Invalid) {
         // Its first request is large, and need not wait behind those of strangers.
-        client.identify(Requester::User(token.proxy().unwrap_or_default().into()));
+        let name = token.proxy().map_or_else(|| client.address().to_string(), str::to_owned);
+        client.identify(Requester::User(name.into()));
     }
     if let Some(proxy) = token.proxy() {
         shared.budget_of(proxy).spend(CHANGE_COST).await;

@@ -28,12 +28,25 @@ pub(crate) struct TurnQueue(Arc<Mutex<Queue>>);
 
 #[derive(Debug, Default)]
 struct Queue {
-    waiting: BTreeMap<Place, oneshot::Sender<()>>,
-    /// How many turns each owner waits for.
-    counts: BTreeMap<Owner, u64>,
-    /// The place of the last turn that began, and the number for the next one that waits.
-    now: Place,
+    /// Each owner that waits stands here once, so it cannot have many turns fall due together.
+    order: BTreeMap<Place, Owner>,
+    owners: BTreeMap<Owner, OwnTurns>,
+    /// The virtual time of the last turn that began.
+    now: u64,
+    /// How many turns were asked for.
+    count: u64,
     is_served: bool,
+}
+
+/// The turns that one owner waits for.
+#[derive(Debug)]
+struct OwnTurns {
+    /// Its place among the owners.
+    place: Place,
+    /// Each with its cost.
+    waiting: BTreeMap<Place, (u64, oneshot::Sender<()>)>,
+    /// The virtual time among its own turns.
+    now: u64,
 }
 
 /// Leaves the queue when it is dropped.
@@ -49,11 +62,7 @@ impl TurnQueue {
         let (begin, begun) = oneshot::channel();
         let (place, was_served) = {
             let mut queue = lock(&self.0);
-            let count = *queue.counts.entry(owner.clone()).and_modify(|count| *count += 1).or_insert(1);
-            let place = (queue.now.0.saturating_add(count * cost as u64), queue.now.1);
-            queue.now.1 += 1;
-            queue.waiting.insert(place, begin);
-            (place, std::mem::replace(&mut queue.is_served, true))
+            (queue.add(&owner, cost as u64, begin), std::mem::replace(&mut queue.is_served, true))
         };
         if !was_served {
             tokio::spawn(self.clone().serve());
@@ -71,10 +80,8 @@ impl TurnQueue {
 
     fn begin_turns(&self) -> bool {
         let mut queue = lock(&self.0);
-        queue.is_served = !queue.waiting.is_empty();
-        for _ in 0..TURNS_AT_ONCE {
-            let Some(((due, _), begin)) = queue.waiting.pop_first() else { break };
-            queue.now.0 = due;
+        queue.is_served = !queue.order.is_empty();
+        for begin in std::iter::from_fn(|| queue.pop()).take(TURNS_AT_ONCE) {
             // Its connection may have ended just now.
             begin.send(()).unwrap_or_default();
         }
@@ -82,13 +89,44 @@ impl TurnQueue {
     }
 }
 
+impl Queue {
+    /// Returns the place of the turn among those of its owner.
+    fn add(&mut self, owner: &Owner, cost: u64, begin: oneshot::Sender<()>) -> Place {
+        self.count += 1;
+        let own = self.owners.entry(owner.clone()).or_insert_with(|| {
+            let place = (self.now + cost, self.count);
+            self.order.insert(place, owner.clone());
+            OwnTurns { place, waiting: BTreeMap::new(), now: 0 }
+        });
+        // Times the number of those that wait: with equal costs, this is the end of the queue.
+        let place = (own.now + cost * (own.waiting.len() as u64 + 1), self.count);
+        own.waiting.insert(place, (cost, begin));
+        place
+    }
+
+    fn pop(&mut self) -> Option<oneshot::Sender<()>> {
+        let ((due, _), owner) = self.order.pop_first()?;
+        let own = self.owners.get_mut(&owner)?;
+        let ((own_due, _), (_, begin)) = own.waiting.pop_first()?;
+        (self.now, own.now) = (due, own_due);
+        if let Some((&(_, number), (cost, _))) = own.waiting.first_key_value() {
+            own.place = (due + cost, number);
+            self.order.insert(own.place, owner);
+        } else {
+            self.owners.remove(&owner);
+        }
+        Some(begin)
+    }
+}
+
 impl Drop for Waiter {
     fn drop(&mut self) {
-        let mut queue = lock(&self.queue.0);
-        queue.waiting.remove(&self.place);
-        match queue.counts.get_mut(&self.owner) {
-            Some(count) if *count > 1 => *count -= 1,
-            _ => drop(queue.counts.remove(&self.owner)),
+        let Queue { order, owners, .. } = &mut *lock(&self.queue.0);
+        let Some(own) = owners.get_mut(&self.owner) else { return };
+        own.waiting.remove(&self.place);
+        if own.waiting.is_empty() {
+            order.remove(&own.place);
+            owners.remove(&self.owner);
         }
     }
 }
@@ -106,12 +144,28 @@ mod tests {
         tokio::select! {
             biased;
             () = wait() => panic!("others run first"),
-            () = async { assert!(!lock(&queue.0).waiting.is_empty()) } => {}
+            () = async { assert!(!lock(&queue.0).order.is_empty()) } => {}
         }
-        assert!(lock(&queue.0).waiting.is_empty());
+        assert!(lock(&queue.0).order.is_empty());
         wait().await;
         tokio::time::sleep(Duration::from_secs(1)).await;
         let left = lock(&queue.0);
-        assert!(left.counts.is_empty() && !left.is_served);
+        assert!(left.owners.is_empty() && !left.is_served);
+    }
+
+    #[test]
+    fn turns_of_one_owner_do_not_fall_due_together() {
+        let (mut queue, mut receivers) = (Queue::default(), Vec::new());
+        let costs = (1..=1000).map(|n| ("evil", 600_000 / n));
+        let mut add = |queue: &mut Queue, (name, cost): (&str, u64)| {
+            let (begin, begun) = oneshot::channel();
+            queue.add(&Owner::User(name.into()), cost, begin);
+            receivers.push(begun);
+        };
+        costs.for_each(|turn| add(&mut queue, turn));
+        queue.pop();
+        add(&mut queue, ("john", 512));
+        queue.pop();
+        assert!(!queue.owners.contains_key(&Owner::User("john".into())));
     }
 }
