@@ -1,8 +1,9 @@
 //! Admits a stream and starts its actor.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use http::HeaderMap;
+use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
 use limits::{Client, LogLimit, Requester, Unauthenticated};
 use model::Timestamp;
@@ -20,6 +21,9 @@ use crate::proxy_id::ProxyId;
 
 /// Maximum size of a request in bytes: enough for the initial versions of 50,000 resources.
 const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
+
+/// About the memory of a stream that has sent nothing, in bytes.
+const STREAM_BYTES: usize = 16 << 10;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
@@ -42,6 +46,7 @@ where
         Ok(presented) => presented,
         Err(error) => return refuse(&out, "", error).await,
     };
+    drop(headers);
     // Requests can be large, so none is decoded while the cluster is asked about the token.
     let token = match client.in_time(HeaderToken::check(&shared, &presented)).await {
         Ok(Ok(token)) => token,
@@ -85,6 +90,15 @@ where
     // receive the reason when they are rejected.
     let is_stranger = matches!(token, HeaderToken::Invalid);
     let length_max = if is_stranger { client.message_bytes() } else { REQUEST_LEN_MAX };
+    // One token can open many streams, and finish no request.
+    let reservation = (!is_stranger).then(|| Arc::new(client.reserve(STREAM_BYTES)));
+    let counted = reservation.as_ref().map_or_else(Weak::new, Arc::downgrade);
+    let body = body.map_frame(move |frame| {
+        if let (Some(reservation), Some(data)) = (counted.upgrade(), frame.data_ref()) {
+            reservation.grow(data.len());
+        }
+        frame
+    });
     let mut requests = Streaming::new_request(BoundedDecoder::default(), body, None, Some(length_max));
     let read = requests.message();
     let first = if is_stranger { client.first_message(read).await } else { client.in_time(read).await };

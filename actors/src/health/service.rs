@@ -100,7 +100,10 @@ async fn serve(
     if let Some(call) = &call {
         shared.budget_of(call.caller()).spend(MESSAGE_COST).await;
     }
-    let Some(first) = client.in_time(requests.message()).await.map_err(unauthenticated)?? else {
+    // Only the streams of a token with a name are limited otherwise.
+    let read = requests.message();
+    let first = if call.is_some() { client.in_time(read).await } else { client.first_message(read).await };
+    let Some(first) = first.map_err(unauthenticated)?? else {
         return Ok(());
     };
     let Some(RequestType::HealthCheckRequest(request)) = first.request_type else {

@@ -5,7 +5,7 @@ use axum::response::Response;
 use http::StatusCode;
 use limits::Client;
 
-/// Counts a complete answer for a stranger until it is read, see [`Client::keep`]. An answer that is still being made
+/// Counts a complete answer until it is read, see [`Client::keep`]. An answer that is still being made
 /// stays as it is. This must happen before an answer is compressed.
 pub async fn keep(client: &Client, response: Response) -> Response {
     if response.body().size_hint().exact().is_none() {

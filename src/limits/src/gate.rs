@@ -12,7 +12,7 @@ pub use self::client::{AuthenticatedStream, Client, Requester};
 use crate::log_limit::LogLimit;
 use crate::stream::LimitedStream;
 use crate::turn::TurnQueue;
-use crate::unread::Unread;
+use crate::unread::{LEN_MAX_OF_STRANGERS, LEN_MAX_OF_USERS, Unread};
 use crate::waiting::{Source, Waiting};
 
 /// The limits of a server for clients that have not authenticated.
@@ -67,7 +67,8 @@ struct Inner {
     limits: GateLimits,
     connections: Mutex<Connections>,
     messages: Mutex<Waiting>,
-    answers: Arc<Mutex<Unread>>,
+    stranger_memory: Arc<Mutex<Unread>>,
+    user_memory: Arc<Mutex<Unread>>,
     stranger_turns: TurnQueue,
     /// Apart from those of strangers, who can have many addresses.
     user_turns: TurnQueue,
@@ -135,7 +136,9 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Gate {
     /// `server` is the label of its metrics.
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
-        let (connections, messages, answers) = (Mutex::default(), Mutex::default(), Arc::default());
+        let (connections, messages) = (Mutex::default(), Mutex::default());
+        let [stranger_memory, user_memory] =
+            [LEN_MAX_OF_STRANGERS, LEN_MAX_OF_USERS].map(|len| Arc::new(Mutex::new(Unread::at_most(len))));
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
         let (stranger_turns, user_turns) = Default::default();
         Self(Arc::new(Inner {
@@ -143,7 +146,8 @@ impl Gate {
             limits,
             connections,
             messages,
-            answers,
+            stranger_memory,
+            user_memory,
             stranger_turns,
             user_turns,
             metrics,

@@ -35,3 +35,4 @@ pub use open_files::raise_open_files;
 pub use parsing::ParsingRoom;
 pub use shares::{Share, Shares, SharesByKey};
 pub use stream::LimitedStream;
+pub use unread::Reservation;

@@ -1,4 +1,4 @@
-//! Long answers that strangers have not read yet.
+//! Memory that clients keep in use: long answers that they have not read, and requests that they have not finished.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
@@ -6,18 +6,21 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
-use crate::gate::lock;
+use crate::gate::{Closed, Gate, lock};
 use crate::waiting::Source;
 
-/// So many bytes of them are kept for each server.
-const UNREAD_LEN_MAX: usize = 64 << 20;
+/// So many bytes are kept for the strangers of a server.
+pub(crate) const LEN_MAX_OF_STRANGERS: usize = 64 << 20;
+/// The same for its users, and proxies that have a valid token and are not admitted yet.
+pub(crate) const LEN_MAX_OF_USERS: usize = 256 << 20;
 
-/// Long answers that strangers have not read yet, by age.
-#[derive(Debug, Default)]
+/// Such answers and requests, by age.
+#[derive(Debug)]
 pub(crate) struct Unread {
     answers: BTreeMap<u64, Answer>,
     /// Bytes of all answers.
     len: usize,
+    len_max: usize,
     next: u64,
 }
 
@@ -30,10 +33,14 @@ struct Answer {
 }
 
 impl Unread {
+    pub(crate) fn at_most(len_max: usize) -> Self {
+        Self { answers: BTreeMap::new(), len: 0, len_max, next: 0 }
+    }
+
     /// Adds an answer and returns its number. As long as there is too much, the connection with the oldest answer of the
     /// address with the most bytes is closed. `closed` is called for each.
     pub(crate) fn enter(&mut self, source: Source, len: usize, end: CancellationToken, closed: impl Fn()) -> u64 {
-        while self.len + len > UNREAD_LEN_MAX && self.end_oldest() {
+        while self.len + len > self.len_max && self.end_oldest() {
             closed();
         }
         let number = self.next;
@@ -41,6 +48,15 @@ impl Unread {
         self.len += len;
         self.answers.insert(number, Answer { source, len, end });
         number
+    }
+
+    fn grow(&mut self, number: u64, len: usize, closed: impl Fn()) {
+        let Some(answer) = self.answers.get_mut(&number) else { return };
+        answer.len += len;
+        self.len += len;
+        while self.len > self.len_max && self.end_oldest() {
+            closed();
+        }
     }
 
     /// Removes an answer that was read, or whose connection has ended.
@@ -65,35 +81,48 @@ impl Unread {
     }
 }
 
-/// A long answer that is counted until it is dropped.
-pub(crate) struct Kept {
-    answer: Bytes,
+/// Memory that is counted until this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct Reservation {
+    gate: Gate,
     all: Arc<Mutex<Unread>>,
     number: u64,
 }
 
-impl Kept {
+impl Reservation {
     pub(crate) fn new(
-        answer: Bytes,
+        gate: &Gate,
         all: &Arc<Mutex<Unread>>,
         source: Source,
+        len: usize,
         end: &CancellationToken,
-        closed: impl Fn(),
     ) -> Self {
-        let number = lock(all).enter(source, answer.len(), end.clone(), closed);
-        Self { answer, all: Arc::clone(all), number }
+        let number = lock(all).enter(source, len, end.clone(), || gate.count(Closed::Displaced));
+        Self { gate: gate.clone(), all: Arc::clone(all), number }
     }
+
+    /// Counts so many more bytes.
+    pub fn grow(&self, len: usize) {
+        lock(&self.all).grow(self.number, len, || self.gate.count(Closed::Displaced));
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        lock(&self.all).leave(self.number);
+    }
+}
+
+/// A long answer that is counted until it is dropped.
+pub(crate) struct Kept {
+    pub(crate) answer: Bytes,
+    pub(crate) _reservation: Reservation,
 }
 
 impl AsRef<[u8]> for Kept {
     fn as_ref(&self) -> &[u8] {
         &self.answer
-    }
-}
-
-impl Drop for Kept {
-    fn drop(&mut self) {
-        lock(&self.all).leave(self.number);
     }
 }
 
@@ -105,7 +134,7 @@ mod tests {
 
     #[test]
     fn who_keeps_most_gives_way() {
-        let mut unread = Unread::default();
+        let mut unread = Unread::at_most(LEN_MAX_OF_STRANGERS);
         let mut enter = |address: &str, len| {
             let end = CancellationToken::new();
             unread.enter(address.parse::<IpAddr>().unwrap().into(), len, end.clone(), || {});

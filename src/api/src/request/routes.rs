@@ -138,7 +138,7 @@ where
         Err(refused) => refused,
     };
     response.extensions_mut().insert(Template(template));
-    if is_user { response } else { http_server::keep(&client, response).await }
+    if client.is_administrator() { response } else { http_server::keep(&client, response).await }
 }
 
 /// Checks the request and reads its body.

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Closed, Gate, GateLimits, Inner, Unauthenticated, lock};
 use crate::budget::Budget;
 use crate::turn::{NextTurn, Owner, Pace, REQUEST_BYTES};
-use crate::unread::Kept;
+use crate::unread::{Kept, Reservation};
 use crate::waiting::{Source, Ticket, Waiting};
 
 /// Answers up to this length do not count as long, in bytes.
@@ -121,7 +121,7 @@ impl Client {
     }
 
     pub(crate) fn is_queued(&self) -> bool {
-        !self.is_authenticated() && *lock(&self.0.requester) != Some(Requester::Administrator)
+        !self.is_authenticated() && !self.is_administrator()
     }
 
     fn pace(&self) -> Pace {
@@ -179,15 +179,25 @@ impl Client {
         }
     }
 
-    /// Keeps an answer for a stranger until it is read. If strangers leave too much unread, the connections of those who
-    /// keep most are closed.
+    /// Keeps an answer until it is read, see [`Self::reserve`].
     pub fn keep(&self, answer: Bytes) -> Bytes {
         if answer.len() <= ANSWER_LEN_SHORT {
             return answer;
         }
-        let Connection { gate, source, end, .. } = &*self.0;
-        let closed = || gate.count(Closed::Displaced);
-        Bytes::from_owner(Kept::new(answer, &gate.0.answers, *source, end, closed))
+        Bytes::from_owner(Kept { _reservation: self.reserve(answer.len()), answer })
+    }
+
+    /// Counts bytes that are kept for this client. If strangers keep too much, the connections of those who keep most are
+    /// closed. Users have a limit of their own.
+    pub fn reserve(&self, len: usize) -> Reservation {
+        let Connection { gate, source, end, requester, .. } = &*self.0;
+        let all = if lock(requester).is_some() { &gate.0.user_memory } else { &gate.0.stranger_memory };
+        Reservation::new(gate, all, *source, len, end)
+    }
+
+    /// Whether an administrator has sent the current request.
+    pub fn is_administrator(&self) -> bool {
+        *lock(&self.0.requester) == Some(Requester::Administrator)
     }
 
     /// Waits until the connection must be closed: it has not authenticated in time, or it must give way to others. The
