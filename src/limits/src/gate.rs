@@ -10,10 +10,13 @@ use metrics::{Counter, Gauge, counter, gauge};
 
 pub use self::client::{AuthenticatedStream, Client, Requester};
 use crate::log_limit::LogLimit;
+use crate::memory::MemoryPool;
 use crate::stream::LimitedStream;
 use crate::turn::TurnQueue;
-use crate::unread::{LEN_MAX_OF_STRANGERS, LEN_MAX_OF_USERS, Unread};
 use crate::waiting::{Source, Waiting};
+
+/// So many bytes of unread answers are kept for the strangers of a server.
+const STRANGER_BYTES: usize = 64 << 20;
 
 /// The limits of a server for clients that have not authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +33,8 @@ pub struct GateLimits {
     pub messages: usize,
     /// Maximum size of such a message, in bytes.
     pub message_bytes: usize,
+    /// Bytes of unread answers and unfinished first requests, for all clients with a valid token together.
+    pub user_bytes: usize,
 }
 
 impl Default for GateLimits {
@@ -42,6 +47,7 @@ impl Default for GateLimits {
             authentication_timeout: Some(Duration::from_secs(30)),
             messages: 1024,
             message_bytes: 256 * 1024,
+            user_bytes: 64 << 20,
         }
     }
 }
@@ -67,13 +73,18 @@ struct Inner {
     limits: GateLimits,
     connections: Mutex<Connections>,
     messages: Mutex<Waiting>,
-    stranger_memory: Arc<Mutex<Unread>>,
-    user_memory: Arc<Mutex<Unread>>,
-    stranger_turns: TurnQueue,
-    /// Apart from those of strangers, who can have many addresses.
-    user_turns: TurnQueue,
+    strangers: Tier,
+    /// Apart from strangers, who can have many addresses.
+    users: Tier,
     metrics: Metrics,
     warnings: LogLimit,
+}
+
+/// What clients of one kind share.
+#[derive(Debug)]
+struct Tier {
+    turns: TurnQueue,
+    memory: MemoryPool,
 }
 
 #[derive(Debug, Default)]
@@ -137,22 +148,10 @@ impl Gate {
     /// `server` is the label of its metrics.
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
         let (connections, messages) = (Mutex::default(), Mutex::default());
-        let [stranger_memory, user_memory] =
-            [LEN_MAX_OF_STRANGERS, LEN_MAX_OF_USERS].map(|len| Arc::new(Mutex::new(Unread::at_most(len))));
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
-        let (stranger_turns, user_turns) = Default::default();
-        Self(Arc::new(Inner {
-            server,
-            limits,
-            connections,
-            messages,
-            stranger_memory,
-            user_memory,
-            stranger_turns,
-            user_turns,
-            metrics,
-            warnings,
-        }))
+        let [strangers, users] = [STRANGER_BYTES, limits.user_bytes]
+            .map(|len| Tier { turns: TurnQueue::default(), memory: MemoryPool::new(len, metrics.displaced.clone()) });
+        Self(Arc::new(Inner { server, limits, connections, messages, strangers, users, metrics, warnings }))
     }
 
     pub fn limits(&self) -> &GateLimits {

@@ -16,13 +16,13 @@ mod gate;
 mod json;
 mod log_limit;
 mod lookups;
+mod memory;
 mod open_calls;
 mod open_files;
 mod parsing;
 mod shares;
 mod stream;
 mod turn;
-mod unread;
 mod waiting;
 
 pub use budget::{Budget, Budgets};
@@ -30,9 +30,9 @@ pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Requester, Unauthe
 pub use json::parsed_json_len;
 pub use log_limit::LogLimit;
 pub use lookups::Lookups;
+pub use memory::Reservation;
 pub use open_calls::{OpenCall, OpenCalls};
 pub use open_files::raise_open_files;
 pub use parsing::ParsingRoom;
 pub use shares::{Share, Shares, SharesByKey};
 pub use stream::LimitedStream;
-pub use unread::Reservation;

@@ -104,6 +104,7 @@ mod tests {
             ("a user, and a flood from many addresses", 250, None, 255, user("john"), 5 * TURN_BYTES),
             ("a flood of a user", 250, user("evil"), 0, user("john"), 5 * TURN_BYTES),
         ] {
+            let due = if flooder.is_none() && requester.is_none() { addresses - 1 } else { 0 };
             let gate = Gate::new("test", GateLimits::default());
             let connect_as = |host, requester: Option<Requester>| {
                 let stream = connect(&gate, host);
@@ -112,7 +113,8 @@ mod tests {
             };
             let flood = Flood::start((0..500).map(|n| connect_as((n % addresses) as u8, flooder.clone()))).await;
             let turns = flood.turns_during(connect_as(host, requester).read_exact(&mut vec![0; len])).await;
-            assert!(turns < 60, "{case}: waited for {turns} turns");
+            // Strangers whose turns are due already come first: at most one of each address.
+            assert!(turns < 60 + due, "{case}: waited for {turns} turns");
         }
     }
 
@@ -159,5 +161,16 @@ mod tests {
             }
         }
         assert_eq!(started.elapsed().as_secs_f32().round(), 5.0, "20 s for 164 MB, less the burst");
+    }
+
+    #[tokio::test]
+    async fn a_trusted_connection_that_always_has_data_lets_others_run() {
+        let mut stream = connect(&Gate::new("test", GateLimits::default()), 1);
+        stream.client().authenticated();
+        let other = tokio::spawn(async {});
+        for _ in 0..2 {
+            stream.read_exact(&mut [0; TURN_BYTES]).await.unwrap();
+        }
+        assert!(other.is_finished());
     }
 }

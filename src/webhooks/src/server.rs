@@ -20,6 +20,8 @@ const LIMITS: GateLimits = GateLimits {
     authentication_timeout: None,
     messages: 128,
     message_bytes: 256 << 10,
+    // No client has a token.
+    user_bytes: 0,
 };
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,6 +10,9 @@ use crate::settings::ClientLimits;
 /// With fewer descriptors than this, the operator is warned.
 const DESCRIPTORS_MIN: u64 = 4096;
 
+/// Memory for unfinished first requests. Thousands of proxies can reconnect together, and each names all its resources.
+const FIRST_REQUEST_BYTES: usize = 256 << 20;
+
 /// Raises the soft limit of file descriptors to the hard limit, and returns it.
 pub(crate) fn raise_descriptors() -> u64 {
     let limit = limits::raise_open_files().unwrap_or(DESCRIPTORS_MIN);
@@ -101,6 +104,7 @@ impl SharedLimits {
             authentication_timeout: authenticates.then_some(settings.authentication_timeout),
             messages: count(settings.messages),
             message_bytes: count(settings.message_bytes),
+            user_bytes: if server == Server::Proxies { FIRST_REQUEST_BYTES } else { GateLimits::default().user_bytes },
         }
     }
 

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
-use super::{Closed, Gate, GateLimits, Inner, Unauthenticated, lock};
+use super::{Closed, Gate, GateLimits, Inner, Tier, Unauthenticated, lock};
 use crate::budget::Budget;
+use crate::memory::{Kept, Reservation};
 use crate::turn::{NextTurn, Owner, Pace, REQUEST_BYTES};
-use crate::unread::{Kept, Reservation};
 use crate::waiting::{Source, Ticket, Waiting};
 
 /// Answers up to this length do not count as long, in bytes.
@@ -128,11 +128,20 @@ impl Client {
         if self.is_authenticated() {
             return lock(&self.0.budget).clone().map_or(Pace::Trusted, Pace::Budget);
         }
-        let Inner { stranger_turns, user_turns, .. } = &*self.0.gate.0;
-        match lock(&self.0.requester).clone() {
-            Some(Requester::Administrator) => Pace::Trusted,
-            Some(Requester::User(name)) => Pace::Queue(user_turns.clone(), Owner::User(name)),
-            None => Pace::Queue(stranger_turns.clone(), Owner::Address(self.address())),
+        if self.is_administrator() {
+            return Pace::Trusted;
+        }
+        let (tier, owner) = self.share();
+        Pace::Queue(tier.turns.clone(), owner)
+    }
+
+    /// Where its turns and its memory count, and for whom.
+    fn share(&self) -> (&Tier, Owner) {
+        let Inner { strangers, users, .. } = &*self.0.gate.0;
+        match &*lock(&self.0.requester) {
+            Some(Requester::User(name)) => (users, Owner::User(Arc::clone(name))),
+            Some(Requester::Administrator) => (users, Owner::Address(self.address())),
+            None => (strangers, Owner::Address(self.address())),
         }
     }
 
@@ -188,11 +197,10 @@ impl Client {
     }
 
     /// Counts bytes that are kept for this client. If strangers keep too much, the connections of those who keep most are
-    /// closed. Users have a limit of their own.
+    /// closed. Users have a limit of their own, and count by name.
     pub fn reserve(&self, len: usize) -> Reservation {
-        let Connection { gate, source, end, requester, .. } = &*self.0;
-        let all = if lock(requester).is_some() { &gate.0.user_memory } else { &gate.0.stranger_memory };
-        Reservation::new(gate, all, *source, len, end)
+        let (tier, owner) = self.share();
+        tier.memory.reserve(owner, len, self.0.end.clone())
     }
 
     /// Whether an administrator has sent the current request.

@@ -75,17 +75,17 @@ async fn a_stranger_sends_few_requests_on_one_connection() {
 #[test]
 fn users_and_tokens_keep_limited_memory_apart_from_strangers() {
     let gate = Gate::new("test", GateLimits::default());
-    let client = |host, is_user| {
-        let client = gate.client([10, 0, 0, host].into()).unwrap();
-        if is_user {
-            client.identify(Requester::User("john".into()));
+    let client = |user: Option<&str>| {
+        let client = gate.client([10, 0, 0, 1].into()).unwrap();
+        if let Some(name) = user {
+            client.identify(Requester::User(name.into()));
         }
         let reservation = client.reserve(1 << 20);
         (client, reservation)
     };
-    let (stranger, honest) = (client(1, false), client(2, true));
-    let greedy: Vec<_> = (0..100).map(|_| client(1, true)).collect();
+    let (stranger, honest) = (client(None), client(Some("john")));
+    let greedy: Vec<_> = (0..100).map(|_| client(Some("evil"))).collect();
     greedy.iter().for_each(|(_, reservation)| reservation.grow(7 << 20));
-    assert!(greedy.iter().filter(|(client, _)| !client.0.end.is_cancelled()).count() <= 32);
+    assert!(greedy.iter().filter(|(client, _)| !client.0.end.is_cancelled()).count() <= 8);
     assert!(!stranger.0.0.end.is_cancelled() && !honest.0.0.end.is_cancelled());
 }

@@ -9,8 +9,11 @@ use tokio::sync::oneshot;
 
 use crate::gate::lock;
 
-/// So many turns begin at once. Then all other tasks run.
-const TURNS_AT_ONCE: usize = 4;
+/// Turns begin together until their costs add up to this, which are 4 long ones. Then all other tasks run.
+const BATCH_COST: u64 = 64 << 10;
+/// The most turns that begin together. With fewer, proxies that connect at once would wait for the updates that the first
+/// of them cause.
+const BATCH_TURNS: u64 = 64;
 
 /// Whose share a turn counts against.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +24,9 @@ pub(crate) enum Owner {
 
 /// The virtual time at which a turn is due, and a number that keeps equal ones in order.
 type Place = (u64, u64);
+
+/// The cost of a turn, and what lets it begin.
+type Turn = (u64, oneshot::Sender<()>);
 
 /// The turns of one server. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -43,8 +49,7 @@ struct Queue {
 struct OwnTurns {
     /// Its place among the owners.
     place: Place,
-    /// Each with its cost.
-    waiting: BTreeMap<Place, (u64, oneshot::Sender<()>)>,
+    waiting: BTreeMap<Place, Turn>,
     /// The virtual time among its own turns.
     now: u64,
 }
@@ -81,7 +86,11 @@ impl TurnQueue {
     fn begin_turns(&self) -> bool {
         let mut queue = lock(&self.0);
         queue.is_served = !queue.order.is_empty();
-        for begin in std::iter::from_fn(|| queue.pop()).take(TURNS_AT_ONCE) {
+        let mut spent = 0;
+        while spent < BATCH_COST
+            && let Some((cost, begin)) = queue.pop()
+        {
+            spent += cost.max(BATCH_COST / BATCH_TURNS);
             // Its connection may have ended just now.
             begin.send(()).unwrap_or_default();
         }
@@ -104,10 +113,10 @@ impl Queue {
         place
     }
 
-    fn pop(&mut self) -> Option<oneshot::Sender<()>> {
+    fn pop(&mut self) -> Option<Turn> {
         let ((due, _), owner) = self.order.pop_first()?;
         let own = self.owners.get_mut(&owner)?;
-        let ((own_due, _), (_, begin)) = own.waiting.pop_first()?;
+        let ((own_due, _), turn) = own.waiting.pop_first()?;
         (self.now, own.now) = (due, own_due);
         if let Some((&(_, number), (cost, _))) = own.waiting.first_key_value() {
             own.place = (due + cost, number);
@@ -115,7 +124,7 @@ impl Queue {
         } else {
             self.owners.remove(&owner);
         }
-        Some(begin)
+        Some(turn)
     }
 }
 
@@ -167,5 +176,17 @@ mod tests {
         add(&mut queue, ("john", 512));
         queue.pop();
         assert!(!queue.owners.contains_key(&Owner::User("john".into())));
+    }
+
+    #[test]
+    fn short_turns_begin_in_larger_batches_than_long_ones() {
+        for (cost, expected) in [(1, 64), (16 << 10, 4), (1 << 20, 1)] {
+            let (queue, owner) = (TurnQueue::default(), Owner::User("john".into()));
+            for _ in 0..100 {
+                lock(&queue.0).add(&owner, cost, oneshot::channel().0);
+            }
+            queue.begin_turns();
+            assert_eq!(100 - lock(&queue.0).owners[&owner].waiting.len(), expected);
+        }
     }
 }
