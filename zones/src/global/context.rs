@@ -65,12 +65,14 @@ impl GlobalContext {
 
     /// Finds out who makes a call, before any message of it is read, and adds the [`ZoneCredential`] to it.
     pub(super) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
-        let admitted = self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls);
+        let admitted =
+            self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls, &self.budgets);
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
-        let budget = self.budgets.of(&credential.zone);
-        let stream =
-            call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream(budget.clone())));
-        call.extensions_mut().insert(ZoneCredential { budget, _stream: stream, ..credential });
+        let stream = call
+            .extensions()
+            .get::<Client>()
+            .map(|client| Arc::new(client.authenticated_stream(credential.budget.clone())));
+        call.extensions_mut().insert(ZoneCredential { _stream: stream, ..credential });
         Ok(call)
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::registry::{SECRET, ZONE};
 use model::{Key, Kind, Resource};
 use prost::Message;
-use store::{CommitError, Op, Put, Revision, State, Store, Txn};
+use store::{CommitError, Op, Revision, State, Store, Txn};
 use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
@@ -336,12 +336,7 @@ impl Inbox {
         let mut parts = vec![ops];
         while let Some(part) = parts.pop() {
             match (self.store.commit(Txn { ops: part.to_vec(), ..self.guarded() }).await, part) {
-                (
-                    Err(CommitError::Refused(why)),
-                    [Op::Put(Put { key, .. }) | Op::PutStatus { key, .. } | Op::Delete(key)],
-                ) => {
-                    self.refuse(&self.sent_id(key), &why);
-                }
+                (Err(CommitError::Refused(why)), [op]) => self.refuse(&self.sent_id(op.key()), &why),
                 (Err(CommitError::Refused(_)), [_, _, ..]) => parts.extend(part.chunks(part.len().div_ceil(2)).rev()),
                 (committed, _) => drop(committed?),
             }

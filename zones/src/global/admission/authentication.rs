@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use identity::token::TokenError;
 use jiff::Timestamp;
-use limits::{Budget, OpenCalls};
+use limits::{Budgets, OpenCalls};
 use model::names;
 use store::State;
 use tonic::Status;
@@ -116,6 +116,7 @@ impl ZoneAuthentication {
         headers: &MetadataMap,
         state: &State,
         calls: &OpenCalls,
+        budgets: &Budgets,
     ) -> Result<ZoneCredential, ZoneRefused> {
         let zone = headers.get(CLIENT_ID).and_then(|value| value.to_str().ok()).filter(|zone| !zone.is_empty());
         let zone = zone.ok_or(ZoneRefused::Nameless)?.to_owned();
@@ -129,7 +130,7 @@ impl ZoneAuthentication {
         }
         check(&zone, token.as_deref(), state, Timestamp::now())?;
         let call = calls.open(&zone).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { zone, token, budget: Budget::default(), _call: Arc::new(call), _stream: None })
+        Ok(ZoneCredential { budget: budgets.of(&zone), zone, token, _call: Arc::new(call), _stream: None })
     }
 }
 
@@ -164,7 +165,8 @@ mod tests {
                 let token = issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap();
                 headers.insert("authorization", format!("Bearer {token}").parse().unwrap());
             }
-            let admitted = authentication.admit(&headers, &store.snapshot(), &OpenCalls::at_most(1));
+            let admitted =
+                authentication.admit(&headers, &store.snapshot(), &OpenCalls::at_most(1), &Budgets::default());
             admitted.map(|credential| credential.zone).map_err(|refused| refused.to_string())
         };
         for authentication in [ZoneAuthentication::ZoneToken, ZoneAuthentication::None] {
