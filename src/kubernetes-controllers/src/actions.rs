@@ -4,14 +4,29 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use kubernetes_api::ApiError;
 use model::Resource;
 use serde_json::{Map, Value, json};
 
-use crate::sidecars::SidecarAway;
 use crate::task::TaskContext;
 
-/// One of them.
+/// Reaches the proxies of Pods.
+#[async_trait]
+pub trait Sidecars: Send + Sync + 'static {
+    /// Asks the proxy of a Dataplane to end, and with it its container.
+    ///
+    /// # Errors
+    /// [`SidecarAway`] when it does not answer. It may have ended already.
+    async fn end(&self, dataplane: &Arc<Resource>) -> Result<(), SidecarAway>;
+}
+
+/// A proxy that could not be asked, and why.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SidecarAway(pub String);
+
+/// Something that an object needs.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     /// Give a Service these annotations, with the value `true`.

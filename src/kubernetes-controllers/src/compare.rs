@@ -9,7 +9,7 @@ use model::{Document, Form, Key, Labels, Resource};
 use serde_json::{Map, Value, json};
 
 /// The size of a generated object with addresses, in bytes. An object at the limit of etcd could be neither changed nor
-/// deleted. The API server keeps the keys of maps a second time, and users may add finalizers.
+/// deleted. The API server keeps the keys of maps a second time.
 const STORED_LEN_MAX: usize = 320 << 10;
 
 /// A resource as it should be stored.

@@ -2,6 +2,7 @@
 //! others. What should exist is decided by the crate `kubernetes`; this one watches, compares and writes.
 
 mod actions;
+mod addresses;
 mod compare;
 mod events;
 mod gateway_api;
@@ -10,11 +11,10 @@ mod objects;
 mod plan;
 mod queue;
 mod runner;
-mod sidecars;
 mod task;
 mod view;
 mod work;
 mod write;
 
+pub use actions::{SidecarAway, Sidecars};
 pub use runner::{KubernetesControllerSettings, run};
-pub use sidecars::{SidecarAway, Sidecars};

@@ -11,7 +11,7 @@ use kubernetes::controllers::{
 use kubernetes::objects::ObjectMeta;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::MeshServiceStatus;
-use model::labels::{MANAGED_BY, SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
+use model::labels::{MANAGED_BY, SERVICE_ACCOUNT, SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Key, Kind, Resource};
 use store::State;
@@ -160,6 +160,13 @@ impl Planner<'_> {
             // Kubernetes would delete it later, and its address may belong to somebody else by then.
             return self.exactly(Vec::new(), &stored);
         };
+        let is_outdated =
+            stored.iter().filter_map(|own| own.spec::<Dataplane>()).any(|own| !pod.status.has_address(own.address()));
+        if pod.status.has_address(&pod.status.pod_ip)
+            && let Some(plan) = self.of_former_pod(&Work::pod(namespace, name), &stored, is_outdated)
+        {
+            return plan;
+        }
         let node = self.view.nodes.iter().find(|node| node.metadata.name == pod.spec.node_name);
         let facts = DataplaneFacts {
             namespace: metadata,
@@ -170,12 +177,9 @@ impl Planner<'_> {
             owners: KnownOwners { replica_sets: &space.replica_sets, jobs: &space.jobs },
         };
         let source = Some(("Pod", pod.metadata.clone()));
-        let is_outdated = |stored: &&Arc<Resource>| {
-            stored.spec::<Dataplane>().is_some_and(|own| !pod.status.has_address(own.address()))
-        };
         match dataplane(pod, &facts, self.settings) {
             // It is that of a former Pod of this name. Its deletion brings this work again.
-            Ok(Derived::Unchanged) | Err(_) if stored.iter().any(is_outdated) => self.exactly(Vec::new(), &stored),
+            Ok(Derived::Unchanged) | Err(_) if is_outdated => self.exactly(Vec::new(), &stored),
             Ok(Derived::Unchanged) => Plan::default(),
             Ok(Derived::Exactly(wanted)) => {
                 let finished = stored.iter().filter(|_| is_only_sidecar_left(pod));
@@ -199,6 +203,23 @@ impl Planner<'_> {
                 ..Plan::default()
             },
         }
+    }
+
+    /// Deletes the MeshServices with former addresses of a Pod. Its Dataplane waits for that, because it would give them listeners.
+    fn of_former_pod(&self, pod: &Work, stored: &[&Arc<Resource>], is_outdated: bool) -> Option<Plan> {
+        let outdated = self.view.addresses.outdated(pod).map(|(key, _)| key);
+        let services: BTreeSet<_> = outdated.filter(|key| key.kind == MESH_SERVICE).collect();
+        if services.is_empty() {
+            return None;
+        }
+        // One write ends the listeners of all of them.
+        let mut plan = if is_outdated || services.len() > CHANGES_MAX {
+            self.exactly(Vec::new(), stored)
+        } else {
+            Plan::default()
+        };
+        plan.changes.extend(services.into_iter().cloned().map(Change::Delete));
+        Some(plan)
     }
 
     fn service(&self, namespace: &str, name: &str) -> Plan {
@@ -326,6 +347,12 @@ fn short_name(key: &Key) -> &str {
 }
 
 /// Whether the controllers of this cluster made it of a Service or a workload. Copies from other zones have the same label.
-pub(crate) fn is_managed(resource: &Resource) -> bool {
+fn is_managed(resource: &Resource) -> bool {
     resource.label(MANAGED_BY) == Some("k8s-controller") && resource.is_local()
+}
+
+/// The same, or of a Pod: only the Dataplanes of Pods have a service account.
+pub(crate) fn is_generated(resource: &Resource) -> bool {
+    let is_of_pod = resource.key.kind == DATAPLANE && resource.label(SERVICE_ACCOUNT).is_some() && resource.is_local();
+    is_of_pod || is_managed(resource)
 }

@@ -1,6 +1,6 @@
 //! Work that waits. Namespaces take turns, so that a busy one keeps no other waiting.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 /// Something that is done for a namespace.
 pub(crate) trait OfNamespace: Clone + Ord {
@@ -17,12 +17,18 @@ pub(crate) struct FairQueue<T> {
     count: u64,
 }
 
-/// The order within a namespace.
+/// What comes first within a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
-    Urgent(u64),
-    Usual(u64),
+pub(crate) enum Urgency {
+    /// It ends something that harms another namespace now.
+    Critical,
+    /// It ends something that may do so.
+    Urgent,
+    Usual,
 }
+
+/// The order within a namespace.
+type Place = (Urgency, u64);
 
 impl<T> Default for FairQueue<T> {
     fn default() -> Self {
@@ -48,14 +54,14 @@ impl<T: OfNamespace> FairQueue<T> {
         Some(item)
     }
 
-    /// Adds items before the usual ones of their namespaces, and after those that were urgent before.
-    pub(crate) fn hurry(&mut self, items: BTreeSet<T>) {
-        items.into_iter().for_each(|item| self.add(item, Place::Urgent));
+    pub(crate) fn contains(&self, item: &T) -> bool {
+        self.waiting.contains_key(item)
     }
 
-    fn add(&mut self, item: T, place: fn(u64) -> Place) {
+    /// Adds an item after those of its namespace that are at least as urgent. One that waits can only move forward.
+    pub(crate) fn add(&mut self, item: T, urgency: Urgency) {
         self.count += 1;
-        let (place, former) = (place(self.count), self.waiting.get(&item).copied());
+        let (place, former) = ((urgency, self.count), self.waiting.get(&item).copied());
         if former.is_some_and(|former| former < place) {
             return;
         }
@@ -73,7 +79,7 @@ impl<T: OfNamespace> FairQueue<T> {
 
 impl<T: OfNamespace> Extend<T> for FairQueue<T> {
     fn extend<I: IntoIterator<Item = T>>(&mut self, items: I) {
-        items.into_iter().for_each(|item| self.add(item, Place::Usual));
+        items.into_iter().for_each(|item| self.add(item, Urgency::Usual));
     }
 }
 
@@ -91,10 +97,13 @@ mod tests {
     fn namespaces_take_turns_with_their_work() {
         let mut queue = FairQueue::default();
         queue.extend(["evil_c", "evil_a", "evil_c", "evil_b", "shop_a"]);
-        queue.hurry(["evil_b"].into());
-        queue.hurry(["evil_a", "evil_b"].into());
+        for item in ["evil_b", "evil_a", "evil_b", "evil_d"] {
+            queue.add(item, Urgency::Urgent);
+        }
+        queue.add("evil_d", Urgency::Critical);
         queue.extend(["evil_b"]);
-        assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<Vec<_>>(), ["evil_b", "shop_a", "evil_a", "evil_c"]);
+        let order: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
+        assert_eq!(order, ["evil_d", "shop_a", "evil_b", "evil_a", "evil_c"]);
         assert!(queue.is_empty());
     }
 }

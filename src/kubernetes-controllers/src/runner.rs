@@ -9,20 +9,20 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use kubernetes::controllers::{CniPods, DataplaneSettings};
 use kubernetes_api::{Backoff, Collection, KubernetesApi, Sight, Watcher};
 use kubernetes_store::KubernetesStore;
-use model::labels::{SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
+use model::labels::WORKLOAD as WORKLOAD_LABEL;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Change as StoredChange, Kind, Resource};
 use store::{Event, KindFilter, Store};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use crate::actions::Sidecars;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
-use crate::plan::{Plan, Planner, is_managed};
+use crate::plan::{Plan, Planner, is_generated};
 use crate::queue::FairQueue;
-use crate::sidecars::Sidecars;
 use crate::task::{Outcome, Task, TaskContext};
 use crate::view::ClusterView;
-use crate::work::Work;
+use crate::work::{Work, source_of};
 use crate::{gateway_api, network_definitions};
 
 /// So many changes of the cluster wait at most; then the API server waits with others.
@@ -58,10 +58,11 @@ pub async fn run(
 ) {
     let lead = |_| {
         let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-        let (work, urgent, queue, busy, later, faults) = Default::default();
+        let (work, queue, running, paused, later, faults) = Default::default();
         let context =
             TaskContext { api: api.clone(), sidecars: Arc::clone(&sidecars), instance: settings.instance.clone() };
-        Runner { context, store: &store, settings: &settings, view, work, urgent, queue, busy, later, faults }.run()
+        let (store, settings) = (&store, &settings);
+        Runner { context, store, settings, view, work, queue, running, paused, later, faults }.run()
     };
     let routes = |now| gateway_api::run(&api, &store, &settings, now);
     let definitions = |_| network_definitions::run(&api, settings.has_cni_plugin);
@@ -82,11 +83,11 @@ struct Runner<'a> {
     view: ClusterView,
     /// To be done, and not yet in the queue: it is new, or being done once more.
     work: BTreeSet<Work>,
-    /// Those of them that end an address, which Kubernetes can give to somebody else.
-    urgent: BTreeSet<Work>,
     queue: FairQueue<Work>,
-    /// Being done, part by part.
-    busy: BTreeMap<Work, Progress>,
+    /// A task does a part of it now.
+    running: BTreeMap<Work, Progress>,
+    /// Its next part is in the queue.
+    paused: BTreeMap<Work, Progress>,
     /// Failed: when it is due again.
     later: BTreeMap<Work, (Instant, Backoff)>,
     /// What users were told of work that cannot be done.
@@ -120,7 +121,7 @@ impl Runner<'_> {
                 _ = news.recv_many(&mut changes, NEWS_MAX) => {
                     for change in changes.drain(..) {
                         known.extend(change.is_whole().then(|| discriminant(&change)));
-                        self.view.take(change, &mut self.work, &mut self.urgent);
+                        self.view.take(change, &mut self.work);
                     }
                 }
                 event = stored.next() => match event {
@@ -131,8 +132,9 @@ impl Runner<'_> {
                 () = until(due), if due.is_some() => self.repeat(),
                 () = tokio::task::yield_now(), if has_room && !self.queue.is_empty() => {}
             }
-            self.queue.extend(self.work.extract_if(.., |work| !self.busy.contains_key(work)));
-            self.queue.hurry(self.urgent.extract_if(.., |work| !self.busy.contains_key(work)).collect());
+            if known.len() == COLLECTIONS {
+                self.enqueue();
+            }
             // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
             if has_room
                 && let Some(work) = self.queue.pop()
@@ -144,17 +146,34 @@ impl Runner<'_> {
         }
     }
 
+    /// Moves new work into the queue, and moves forward what has become more urgent.
+    fn enqueue(&mut self) {
+        let addresses = &mut self.view.addresses;
+        for work in self.work.extract_if(.., |work| !self.running.contains_key(work)) {
+            // Its objects have changed, so it is planned again.
+            self.paused.remove(&work);
+            self.queue.add(work.clone(), addresses.urgency(&work));
+        }
+        for work in addresses.take_reassigned() {
+            if self.queue.contains(&work) {
+                self.queue.add(work.clone(), addresses.urgency(&work));
+            }
+        }
+    }
+
     /// Decides what has to be done now; `None` when nothing has to wait for the API server.
     fn begin(&mut self, work: &Work) -> Option<Task> {
         let state = self.store.snapshot();
         let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
         let planner = Planner { view: &self.view, state: &state, settings, zone };
-        if let Some(progress) = self.busy.get_mut(work) {
-            return Some(Task::Write(Box::new(planner.next_part(&mut progress.rest))));
+        if let Some(mut progress) = self.paused.remove(work) {
+            let part = planner.next_part(&mut progress.rest);
+            self.running.insert(work.clone(), progress);
+            return Some(Task::Write(Box::new(part)));
         }
         let mut plan = planner.plan(work);
         if let Some(owner) = plan.unknown_owner.take() {
-            self.busy.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
+            self.running.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
             return Some(Task::FindOwner(owner));
         }
         let note = plan.fault.as_ref().map(|fault| fault.note.clone());
@@ -169,19 +188,19 @@ impl Runner<'_> {
             return None;
         }
         let part = planner.next_part(&mut plan);
-        self.busy.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
+        self.running.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
         Some(Task::Write(Box::new(part)))
     }
 
     fn finish(&mut self, work: Work, outcome: Outcome) {
-        let Some(mut progress) = self.busy.remove(&work) else { return };
+        let Some(mut progress) = self.running.remove(&work) else { return };
         if !matches!(outcome, Outcome::Done) {
             progress.outcome = outcome;
         }
         // If its objects have changed meanwhile, it is planned again.
         if !progress.rest.is_empty() && !self.work.contains(&work) {
-            self.busy.insert(work.clone(), progress);
-            return self.queue.extend([work]);
+            self.paused.insert(work.clone(), progress);
+            return self.queue.add(work.clone(), self.view.addresses.urgency(&work));
         }
         match progress.outcome {
             Outcome::Done => drop(self.later.remove(&work)),
@@ -211,10 +230,14 @@ impl Runner<'_> {
         match event {
             Event::Snapshot(state) => {
                 self.view.everything(&mut self.work);
-                // Their Services may have been deleted while nobody led, and Kubernetes keeps them if it is asked to.
-                // Dataplanes stay: without an owner they cannot be told from those that somebody wrote.
-                let stored = GENERATED.into_iter().flat_map(|kind| state.of_kind(kind));
-                self.work.extend(stored.filter(|stored| is_managed(stored)).filter_map(|stored| source_of(stored)));
+                self.view.addresses.clear_stored();
+                // Their Pods and Services may have been deleted while nobody led, and Kubernetes keeps them if it is asked to.
+                for stored in
+                    GENERATED.into_iter().flat_map(|kind| state.of_kind(kind)).filter(|stored| is_generated(stored))
+                {
+                    self.view.addresses.take_stored(None, Some(stored));
+                    self.work.extend(source_of(stored));
+                }
             }
             Event::Batch(batch) => batch.changes.iter().for_each(|change| self.take_change(change)),
         }
@@ -229,6 +252,8 @@ impl Runner<'_> {
             }
             return;
         }
+        // A resource can arrive after its Pod or Service has ended.
+        self.work.extend(self.view.addresses.take_stored(before, after));
         let Some((_, namespace)) = change.key.name.rsplit_once('.') else { return };
         let workload = |name: &str| Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() };
         if change.key.kind == DATAPLANE {
@@ -241,16 +266,6 @@ impl Runner<'_> {
         // Somebody deleted what may still be needed.
         self.work.extend(before.filter(|_| after.is_none()).and_then(source_of));
     }
-}
-
-/// The work that creates or deletes a resource.
-fn source_of(resource: &Resource) -> Option<Work> {
-    let (name, namespace) = resource.key.name.rsplit_once('.')?;
-    Some(match resource.key.kind {
-        kind if kind == DATAPLANE => Work::pod(namespace, name),
-        kind if kind == WORKLOAD => Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() },
-        _ => Work::service(namespace, resource.label(SERVICE_NAME).unwrap_or(name)),
-    })
 }
 
 /// Waits for a time; for ever without one.

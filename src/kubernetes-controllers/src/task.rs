@@ -9,9 +9,9 @@ use model::Kind;
 use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};
 use serde_json::Value;
 
+use crate::actions::Sidecars;
 use crate::events::Report;
 use crate::plan::{Change, Plan, PodOwner};
-use crate::sidecars::Sidecars;
 use crate::write::{WriteFault, Written, write};
 
 /// One task.

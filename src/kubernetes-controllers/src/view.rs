@@ -7,6 +7,7 @@ use kubernetes::controllers::CniPods;
 use kubernetes::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
 use kubernetes_api::Sight;
 
+use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::task::FoundOwner;
 use crate::work::{self, Work};
@@ -37,6 +38,7 @@ impl NamespaceView {
 pub(crate) struct ClusterView {
     pub(crate) namespaces: BTreeMap<String, NamespaceView>,
     pub(crate) nodes: Vec<NodeView>,
+    pub(crate) addresses: Addresses,
     /// `injector.ignoredServiceSelectorLabels`.
     ignored_selector_labels: Vec<String>,
     /// Without them, nodes have no taint.
@@ -62,14 +64,14 @@ impl ClusterView {
     }
 
     /// Takes what a watch tells, and notes what has to be looked at.
-    /// `urgent` gets the work that ends an address.
-    pub(crate) fn take(&mut self, news: ClusterNews, work: &mut BTreeSet<Work>, urgent: &mut BTreeSet<Work>) {
+    pub(crate) fn take(&mut self, news: ClusterNews, work: &mut BTreeSet<Work>) {
+        let mut addresses = std::mem::take(&mut self.addresses);
         match news {
             ClusterNews::Pods(sight) => {
                 let cni_pods = self.cni_pods.take();
                 let concerns = |space: &NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_pod(space, old, new, work);
-                    urgent.extend(work::of_released_pod_address(old, new));
+                    addresses.take_pod(old, new);
                     if let Some(cni_pods) = &cni_pods {
                         work::of_cni_pod(cni_pods, old, new, work);
                     }
@@ -81,7 +83,7 @@ impl ClusterView {
                 let ignored = std::mem::take(&mut self.ignored_selector_labels);
                 let concerns = |space: &NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_service(space, old, new, &ignored, work);
-                    urgent.extend(work::of_released_cluster_ip(old, new));
+                    addresses.take_service(old, new);
                 };
                 self.take_objects(sight, |space| &mut space.services, concerns, work);
                 self.ignored_selector_labels = ignored;
@@ -89,9 +91,15 @@ impl ClusterView {
             ClusterNews::EndpointSlices(sight) => {
                 self.take_objects(sight, |space| &mut space.slices, work::of_slice, work);
             }
-            ClusterNews::Namespaces(sight) => self.take_namespaces(sight, work),
+            ClusterNews::Namespaces(sight) => {
+                for gone in self.take_namespaces(sight, work) {
+                    gone.pods.iter().for_each(|pod| addresses.take_pod(Some(pod), None));
+                    gone.services.iter().for_each(|service| addresses.take_service(Some(service), None));
+                }
+            }
             ClusterNews::Nodes(sight) => self.take_nodes(sight, work),
         }
+        self.addresses = addresses;
     }
 
     fn take_objects<T: HasMetadata>(
@@ -134,16 +142,25 @@ impl ClusterView {
         }
     }
 
-    fn take_namespaces(&mut self, sight: Sight<Arriving<MetadataView>>, work: &mut BTreeSet<Work>) {
+    /// Returns those that are gone.
+    fn take_namespaces(
+        &mut self,
+        sight: Sight<Arriving<MetadataView>>,
+        work: &mut BTreeSet<Work>,
+    ) -> Vec<NamespaceView> {
+        let mut gone = Vec::new();
         match sight {
             Sight::Changed(Arriving(object)) => self.take_namespace(object.metadata, work),
-            Sight::Gone(Arriving(object)) => drop(self.namespaces.remove(&object.metadata.name)),
+            Sight::Gone(Arriving(object)) => gone.extend(self.namespaces.remove(&object.metadata.name)),
             Sight::All(all) => {
                 let names: BTreeSet<_> = all.items.iter().map(|Arriving(object)| &object.metadata.name).collect();
-                self.namespaces.retain(|name, space| space.metadata.is_none() || names.contains(name));
+                let unlisted =
+                    self.namespaces.extract_if(.., |name, space| space.metadata.is_some() && !names.contains(name));
+                gone.extend(unlisted.map(|(_, space)| space));
                 all.items.into_iter().for_each(|Arriving(object)| self.take_namespace(object.metadata, work));
             }
         }
+        gone
     }
 
     fn take_namespace(&mut self, metadata: ObjectMeta, work: &mut BTreeSet<Work>) {

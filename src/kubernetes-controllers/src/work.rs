@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use kubernetes::annotations::{GATEWAY, ZONE_PROXY_TYPE};
 use kubernetes::controllers::CniPods;
 use kubernetes::objects::{EndpointSliceView, PodView, ServiceView};
+use model::Resource;
+use model::labels::SERVICE_NAME;
+use model::registry::{DATAPLANE, WORKLOAD};
 
 use crate::queue::OfNamespace;
 use crate::view::NamespaceView;
@@ -41,6 +44,16 @@ impl OfNamespace for Work {
             Self::Node { .. } => "",
         }
     }
+}
+
+/// The work that creates or deletes a resource.
+pub(crate) fn source_of(resource: &Resource) -> Option<Work> {
+    let (name, namespace) = resource.key.name.rsplit_once('.')?;
+    Some(match resource.key.kind {
+        kind if kind == DATAPLANE => Work::pod(namespace, name),
+        kind if kind == WORKLOAD => Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() },
+        _ => Work::service(namespace, resource.label(SERVICE_NAME).unwrap_or(name)),
+    })
 }
 
 /// Notes the Node of a Pod that puts the CNI plugin there.
@@ -84,21 +97,6 @@ pub(crate) fn of_service(
     }
 }
 
-/// The work for a Service that no longer has its cluster IP.
-pub(crate) fn of_released_cluster_ip(old: Option<&ServiceView>, new: Option<&ServiceView>) -> Option<Work> {
-    let ServiceView { metadata, spec, .. } = old?;
-    let new_ip = new.map_or("", |new| &new.spec.cluster_ip);
-    (!["", "None", new_ip].contains(&&*spec.cluster_ip)).then(|| Work::service(&metadata.namespace, &metadata.name))
-}
-
-/// The work for a Pod that no longer has its address.
-pub(crate) fn of_released_pod_address(old: Option<&PodView>, new: Option<&PodView>) -> Option<Work> {
-    let PodView { metadata, status, .. } = old?;
-    let is_released =
-        status.has_address(&status.pod_ip) && new.is_none_or(|new| !new.status.has_address(&status.pod_ip));
-    is_released.then(|| Work::pod(&metadata.namespace, &metadata.name))
-}
-
 /// Notes everything that a change of endpoints concerns.
 pub(crate) fn of_slice(
     view: &NamespaceView,
@@ -129,26 +127,4 @@ fn service_of(slice: &EndpointSliceView) -> Option<&str> {
 /// The names of the Pods behind endpoints.
 fn targets(slice: &EndpointSliceView) -> impl Iterator<Item = &str> {
     slice.endpoints.iter().filter_map(|endpoint| endpoint.pod()).map(|target| target.name.as_str())
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{from_value, json};
-
-    use super::*;
-
-    #[test]
-    fn only_the_end_of_an_address_is_urgent() {
-        let service = |ip: &str| from_value(json!({"metadata": {}, "spec": {"clusterIP": ip}})).unwrap();
-        let pod =
-            |ip: &str| from_value(json!({"metadata": {}, "status": {"podIP": ip, "podIPs": [{"ip": ip}]}})).unwrap();
-        for (new, is_urgent) in [(None, true), (Some(""), true), (Some("10.0.0.2"), true), (Some("10.0.0.1"), false)] {
-            assert_eq!(
-                of_released_cluster_ip(Some(&service("10.0.0.1")), new.map(service).as_ref()).is_some(),
-                is_urgent
-            );
-            assert_eq!(of_released_pod_address(Some(&pod("10.0.0.1")), new.map(pod).as_ref()).is_some(), is_urgent);
-        }
-        assert_eq!(of_released_cluster_ip(Some(&service("None")), None), None);
-    }
 }

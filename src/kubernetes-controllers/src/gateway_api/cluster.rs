@@ -12,7 +12,7 @@ use store::Event;
 
 use super::inputs::{RouteInputs, mesh_service_view, owner_of};
 use crate::objects::{Arriving, Known, ObjectId, Replaced};
-use crate::queue::{FairQueue, OfNamespace};
+use crate::queue::{FairQueue, OfNamespace, Urgency};
 
 /// A route by the value of its owner label, by which its objects are found also when it is gone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,7 +65,8 @@ impl Cluster {
                     let references = self.references_from(&(namespace.clone(), String::new()));
                     let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
                     // The author of a route would put off the end of a grant with other work.
-                    queue.hurry(to_it.filter(|(own, _)| *own != namespace).map(owner).collect());
+                    let of_others = to_it.filter(|(own, _)| *own != namespace);
+                    of_others.for_each(|route| queue.add(owner(route), Urgency::Urgent));
                 }
             }
             RouteNews::Services(sight) => {

@@ -60,17 +60,21 @@ async fn what_was_left_behind_while_nobody_led_is_deleted() {
     of_other_zone["kuma.io/origin"] = json!("global");
     let dataplane = json!({"networking": {"address": "10.0.0.1"}});
     for (kind, name, labels, spec) in [
-        ("Dataplane", "by-hand", json!({}), dataplane),
+        ("Dataplane", "by-hand", json!({}), dataplane.clone()),
+        ("Dataplane", "gone", json!({"k8s.kuma.io/service-account": "web"}), dataplane),
         ("MeshService", "by-hand", json!({}), json!({"ports": [{"port": 80}]})),
         ("MeshService", "copy", of_other_zone, json!({"ports": [{"port": 80}]})),
         ("MeshService", "gone", of_service, json!({"ports": [{"port": 80}]})),
     ] {
         let metadata = json!({"name": name, "labels": labels});
-        let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec});
+        let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "mesh": "default",
+            "metadata": metadata, "spec": spec});
         request(&cluster, Method::POST, &format!("{KUMA}/{}s", kind.to_lowercase()), object).await;
     }
     let (store, _) = start(&cluster).await;
-    until(&cluster, &format!("{KUMA}/meshservices/gone"), "/metadata", Value::Null).await;
+    for kind in ["dataplanes", "meshservices"] {
+        until(&cluster, &format!("{KUMA}/{kind}/gone"), "/metadata", Value::Null).await;
+    }
     // A copy with the same labels would have been deleted first.
     for (kind, name) in [("dataplanes", "by-hand"), ("meshservices", "by-hand"), ("meshservices", "copy")] {
         until(&cluster, &format!("{KUMA}/{kind}/{name}"), "/metadata/name", json!(name)).await;
@@ -136,5 +140,33 @@ async fn headless_services_with_many_pods_keep_no_other_work_waiting() {
     all.sort_by_key(|item| item["metadata"]["resourceVersion"].as_str().unwrap().parse::<u64>().unwrap());
     let place = all.iter().position(|item| item["metadata"]["name"] == "zzz").unwrap();
     assert!(place < SERVICES * PODS / 3, "it was written after {place} others");
+    store.close().await;
+}
+
+#[tokio::test]
+async fn resources_with_the_addresses_of_a_former_pod_are_deleted_whenever_they_arrive() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let (store, _) = start(&cluster).await;
+    pod(&cluster, "web-1", "10.0.0.1").await;
+    until(&cluster, &format!("{KUMA}/dataplanes/web-1"), "/spec/networking/address", json!("10.0.0.1")).await;
+    // A Pod of the same name that has no sidecar.
+    let plain = json!({"metadata": {"name": "plain"}, "spec": {"containers": [{"name": "web", "image": "web"}]}});
+    request(&cluster, Method::POST, "/api/v1/namespaces/shop/pods", plain).await;
+    let of_pod = json!({"k8s.kuma.io/service-account": "web"});
+    let of_service = json!({"kuma.io/managed-by": "k8s-controller", "k8s.kuma.io/is-headless-service": "true"});
+    let (dataplane, service) =
+        (json!({"networking": {"address": "10.0.0.2"}}), json!({"selector": {"dataplaneRef": {"name": "web-1.shop"}}}));
+    for (kind, name, labels, spec) in [
+        ("Dataplane", "gone", &of_pod, &dataplane),
+        ("Dataplane", "plain", &of_pod, &dataplane),
+        ("MeshService", "second-address", &of_service, &service),
+    ] {
+        let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "mesh": "default",
+            "metadata": {"name": name, "labels": labels}, "spec": spec, "status": {"vips": [{"ip": "fd00::1"}]}});
+        let folder = format!("{KUMA}/{}s", kind.to_lowercase());
+        request(&cluster, Method::POST, &folder, object).await;
+        until(&cluster, &format!("{folder}/{name}"), "/metadata", Value::Null).await;
+    }
     store.close().await;
 }

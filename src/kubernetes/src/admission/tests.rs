@@ -323,3 +323,23 @@ fn a_namespace_moves_nothing_into_a_mesh_that_does_not_exist() {
         assert_eq!(in_cluster(|cluster| check_resource(&request, &settings(false), cluster)).is_ok(), is_allowed);
     }
 }
+
+#[test]
+fn a_namespace_does_not_delay_the_end_of_an_address_by_writes() {
+    for (kind, spec) in [("Dataplane", json!({"networking": {"address": "10.0.0.1"}})), ("MeshService", json!({}))] {
+        let with = |mut metadata: Value| {
+            (metadata["name"], metadata["labels"]) = (json!("s"), json!({"kuma.io/managed-by": "k8s-controller"}));
+            json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "mesh": "default", "metadata": metadata, "spec": spec})
+        };
+        let deleted = |finalizers| json!({"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": finalizers});
+        for (old, new, is_allowed) in [
+            (json!({}), json!({}), true),
+            (json!({}), json!({"finalizers": ["a/b"]}), false),
+            (json!({}), json!({"managedFields": [{"manager": "a"}]}), false),
+            (deleted(json!(["a/b"])), deleted(json!([])), true),
+        ] {
+            let request = AdmissionRequest { old_object: with(old), ..request_of("UPDATE", "shop", with(new)) };
+            assert_eq!(add_defaults(&request, &settings(false)).is_ok(), is_allowed, "{}", request.object);
+        }
+    }
+}

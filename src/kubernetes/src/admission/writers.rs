@@ -103,10 +103,12 @@ fn check_namespace(
 fn has_addresses(request: &AdmissionRequest, resource: &ResourceObject) -> bool {
     let (old, new) = (&request.old_object, &request.object);
     let is_generated = old["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller";
-    let is_changed = ["/spec", "/mesh", "/metadata/labels", "/metadata/annotations", "/metadata/ownerReferences"]
+    let keeps_content = ["/spec", "/mesh", "/metadata/labels", "/metadata/annotations", "/metadata/ownerReferences"]
         .iter()
-        .any(|part| old.pointer(part) != new.pointer(part));
-    is_changed && (resource.kind == registry::DATAPLANE || resource.kind == registry::MESH_SERVICE && is_generated)
+        .all(|part| old.pointer(part) == new.pointer(part));
+    // Any write can delay those of the control plane. An object that waits for its finalizers counts as deleted already.
+    let is_harmless = old == new || keeps_content && !old["metadata"]["deletionTimestamp"].is_null();
+    !is_harmless && (resource.kind == registry::DATAPLANE || resource.kind == registry::MESH_SERVICE && is_generated)
 }
 
 /// Whether a resource decides where requests between zones and to external services go, and who gets the keys for them.

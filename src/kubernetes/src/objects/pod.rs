@@ -232,7 +232,13 @@ impl PodStatus {
 
     /// Whether this is an address of the Pod now.
     pub fn has_address(&self, ip: &str) -> bool {
-        !self.has_ended() && (self.pod_ip == ip || self.pod_ips.iter().any(|own| own.ip == ip))
+        self.addresses().any(|own| own == ip)
+    }
+
+    /// The addresses that the Pod has now. The first one can come twice.
+    pub fn addresses(&self) -> impl Iterator<Item = &str> {
+        let all = std::iter::once(&self.pod_ip).chain(self.pod_ips.iter().map(|own| &own.ip));
+        all.map(String::as_str).filter(|ip| !ip.is_empty() && !self.has_ended())
     }
 }
 
