@@ -63,7 +63,8 @@ pub fn generate_authority(subject: CertificateSubject<'_>, now: Timestamp) -> Re
 pub struct Authority {
     chain: Vec<CertificateDer<'static>>,
     certificate_pem: String,
-    key: KeyPair,
+    /// The key, and what new certificates take from the first one of the chain.
+    issuer: Issuer<'static, KeyPair>,
 }
 
 impl std::fmt::Debug for Authority {
@@ -90,7 +91,8 @@ impl Authority {
         if certificate.public_key().raw != key.subject_public_key_info() {
             return Err(bad("private key does not match public key"));
         }
-        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), key })
+        let issuer = Issuer::from_ca_cert_der(first, key)?;
+        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), issuer })
     }
 
     /// The original PEM text of the chain, for clients that must trust it.
@@ -142,11 +144,10 @@ impl Authority {
     }
 
     pub(super) fn key(&self) -> &KeyPair {
-        &self.key
+        self.issuer.key()
     }
 
-    pub(super) fn issuer(&self) -> Result<Issuer<'_, &KeyPair>, X509Error> {
-        let first = self.chain.first().ok_or_else(|| X509Error::KeyPair("no certificate".to_owned()))?;
-        Ok(Issuer::from_ca_cert_der(first, &self.key)?)
+    pub(super) fn issuer(&self) -> &Issuer<'static, KeyPair> {
+        &self.issuer
     }
 }

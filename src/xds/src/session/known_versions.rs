@@ -48,10 +48,10 @@ impl KnownVersions {
 
     /// Records that the proxy has exactly these resources; `None` is an unknown version.
     pub(super) fn replace(&mut self, has: &BTreeMap<Arc<str>, Option<ContentHash>>) {
-        self.except = self.base.iter().map(|entry| (Arc::clone(&entry.resource.name), ProxyHas::Nothing)).collect();
-        for (name, version) in has {
-            self.set(name, version.map_or(ProxyHas::UnknownVersion, ProxyHas::Version));
-        }
+        let base = std::mem::take(&mut self.base);
+        let known = |version: &Option<ContentHash>| version.map_or(ProxyHas::UnknownVersion, ProxyHas::Version);
+        self.except = has.iter().map(|(name, version)| (Arc::clone(name), known(version))).collect();
+        self.compare_with(&base);
     }
 
     /// Records that the proxy has only those resources for which `keeps` returns true.
