@@ -45,12 +45,13 @@ pub(crate) struct Admitted {
 }
 
 /// Checks the first request of a stream, stores the inline Dataplane if there is one, and takes the
-/// connection slot of the proxy.
+/// connection slot of the proxy. It stops waiting for the slot when `closed` ends.
 pub(crate) async fn admit(
     shared: &Arc<SharedContext>,
     credential: Arc<PresentedToken>,
     first: &WireRequest,
     token: &HeaderToken,
+    closed: impl Future<Output = ()>,
 ) -> Result<Admitted, AdmissionError> {
     let node = first.node.as_ref();
     let node_id = ProxyId::parse(node.map_or("", |node| &node.id));
@@ -83,11 +84,11 @@ pub(crate) async fn admit(
         inline.check_metadata(&shared.settings)?;
     }
     let raw = raw.ok_or(AdmissionError::NoMetadata)?;
-    let mut slot = ConnectionSlot::take(shared, id).await.ok_or(AdmissionError::Duplicate)?;
-    // A token with a name was charged before its request was read.
-    if token.proxy().is_none() {
-        shared.budget(&slot.id).spend(CHANGE_COST).await;
-    }
+    let mut slot = tokio::select! {
+        biased;
+        slot = take_slot(shared, id, token) => slot?,
+        () = closed => return Err(AdmissionError::Closed),
+    };
     // The proxy may have waited for the slot. What its token grants by now counts.
     let grants = if let Some(inline) = &inline {
         let grants = register::register(shared, inline, &credential).await?;
@@ -101,6 +102,19 @@ pub(crate) async fn admit(
     };
     let token = StreamToken { id: slot.id.clone(), token: credential };
     Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, token })
+}
+
+async fn take_slot(
+    shared: &Arc<SharedContext>,
+    id: ProxyId,
+    token: &HeaderToken,
+) -> Result<ConnectionSlot, AdmissionError> {
+    let slot = ConnectionSlot::take(shared, id).await.ok_or(AdmissionError::Duplicate)?;
+    // A token with a name was charged before its request was read.
+    if token.proxy().is_none() {
+        shared.budget(&slot.id).spend(CHANGE_COST).await;
+    }
+    Ok(slot)
 }
 
 /// The account of a Pod. A token counts only if the cluster has accepted it since the Dataplane was made: a former Pod of

@@ -57,6 +57,9 @@ pub enum AdmissionError {
     /// The proxy is already connected.
     #[error("there is already an active stream from this node, try again later")]
     Duplicate,
+    /// The client is gone.
+    #[error("the stream was closed while it waited for its admission")]
+    Closed,
     /// The inline Dataplane could not be stored.
     #[error("could not register proxy passed in kuma-dp run: {0}")]
     Registration(#[from] RegistrationError),

@@ -100,19 +100,23 @@ impl World {
 
     /// Admits the proxy, which waits for its slot until `meanwhile` has happened. Returns why it is refused.
     async fn refusal_after(&self, inline: Option<&str>, meanwhile: impl Future<Output = ()>) -> Option<String> {
-        let fields = inline.map(|document| ("dataplane.resource".to_owned(), text(document)));
-        let metadata = Struct { fields: fields.into_iter().collect() };
-        let node = Node { id: WEB.to_owned(), metadata: Some(metadata), ..Node::default() };
-        let first = DeltaDiscoveryRequest { node: Some(node), ..DeltaDiscoveryRequest::default() };
-        let first = WireRequest::decode(first.encode_to_vec().as_slice()).unwrap();
+        let first = first_request(inline);
         let token = HeaderToken::Valid { call: None };
         let former = ConnectionSlot::take(&self.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
-        let mut admission = pin!(admit(&self.shared, self.token(), &first, &token));
+        let mut admission = pin!(admit(&self.shared, self.token(), &first, &token, std::future::pending()));
         assert!(poll!(&mut admission).is_pending(), "it waits for the slot");
         meanwhile.await;
         drop(former);
         admission.await.err().map(|error| error.to_string())
     }
+}
+
+fn first_request(inline: Option<&str>) -> WireRequest {
+    let fields = inline.map(|document| ("dataplane.resource".to_owned(), text(document)));
+    let metadata = Struct { fields: fields.into_iter().collect() };
+    let node = Node { id: WEB.to_owned(), metadata: Some(metadata), ..Node::default() };
+    let first = DeltaDiscoveryRequest { node: Some(node), ..DeltaDiscoveryRequest::default() };
+    WireRequest::decode(first.encode_to_vec().as_slice()).unwrap()
 }
 
 fn text(text: &str) -> Value {
@@ -185,4 +189,16 @@ async fn a_token_with_a_name_has_few_streams() {
     assert_eq!(streams.len(), 8);
     streams.pop();
     assert!(HeaderToken::check(&world.shared, &world.token()).await.is_ok());
+}
+
+#[tokio::test]
+async fn a_closed_stream_does_not_wait_for_its_slot() {
+    let test = async {
+        let world = World::new().await;
+        let _former = ConnectionSlot::take(&world.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
+        let (first, token) = (first_request(Some(&document(&json!([])))), HeaderToken::Valid { call: None });
+        let refused = admit(&world.shared, world.token(), &first, &token, async {}).await;
+        assert!(matches!(refused, Err(super::AdmissionError::Closed)), "{refused:?}");
+    };
+    tokio::task::LocalSet::new().run_until(test).await;
 }

@@ -7,4 +7,4 @@ mod service;
 mod stream;
 
 pub use service::AdsService;
-pub(crate) use stream::unauthenticated;
+pub(crate) use stream::{STREAM_BYTES, identify, unauthenticated};

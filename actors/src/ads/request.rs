@@ -1,6 +1,5 @@
 //! Converts Envoy's requests into those of the session, and protobuf `Struct`s into JSON.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use envoy_types::pb::google::protobuf::{Struct, Value, value::Kind};
@@ -13,6 +12,8 @@ use xds::{ContentHash, ResourceType};
 const METADATA_LEN_MAX: usize = 320 << 10;
 /// Maximum memory for it as parsed JSON, in bytes.
 const METADATA_PARSED_MAX: usize = 512 << 10;
+/// About the memory for one of its bytes while a stream waits: it is parsed, and kept in several forms.
+pub(crate) const METADATA_FACTOR: usize = 16;
 
 /// The fields of `DeltaDiscoveryRequest` that are used. Others are skipped: in a list of messages, such as the extensions
 /// of a node, two bytes become hundreds when they are decoded.
@@ -26,12 +27,21 @@ pub(crate) struct WireRequest {
     resource_names_subscribe: Vec<String>,
     #[prost(string, repeated, tag = "4")]
     resource_names_unsubscribe: Vec<String>,
-    #[prost(btree_map = "string, string", tag = "5")]
-    initial_resource_versions: BTreeMap<String, String>,
+    /// A map is a list of entries on the wire. It is sorted only once, in [`delta_request`].
+    #[prost(message, repeated, tag = "5")]
+    initial_resource_versions: Vec<WireVersion>,
     #[prost(string, tag = "6")]
     response_nonce: String,
     #[prost(message, optional, tag = "7")]
     error_detail: Option<WireStatus>,
+}
+
+#[derive(Message)]
+struct WireVersion {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, tag = "2")]
+    version: String,
 }
 
 /// The same for `Node`.
@@ -52,6 +62,16 @@ struct WireStatus {
 }
 
 impl WireRequest {
+    /// About its memory while its stream is admitted, in bytes.
+    pub(crate) fn decoded_len(&self) -> usize {
+        /// A string in a list, with the smallest allocation.
+        const STRING_BYTES: usize = 64;
+        let names = self.resource_names_subscribe.len() + self.resource_names_unsubscribe.len();
+        let metadata = self.node.as_ref().and_then(|node| node.metadata.as_ref()).map_or(0, Vec::len);
+        let strings = names + 2 * self.initial_resource_versions.len();
+        self.encoded_len() + strings * STRING_BYTES + (metadata * METADATA_FACTOR).min(3 * METADATA_PARSED_MAX)
+    }
+
     /// The metadata of its node as JSON.
     ///
     /// # Errors
@@ -81,7 +101,7 @@ pub(crate) fn delta_request(request: WireRequest) -> Option<DeltaRequest> {
         ty,
         subscribe: request.resource_names_subscribe.into_iter().map(Arc::from).collect(),
         unsubscribe: request.resource_names_unsubscribe.into_iter().map(Arc::from).collect(),
-        initial_versions: versions.map(|(name, version)| (name.into(), parse_version(&version))).collect(),
+        initial_versions: versions.map(|entry| (entry.name.into(), parse_version(&entry.version))).collect(),
         nonce: (!request.response_nonce.is_empty())
             .then(|| Nonce::parse(&request.response_nonce).unwrap_or(Nonce(u64::MAX))),
         error: request.error_detail.map(|status| status.message),
@@ -165,5 +185,11 @@ mod tests {
                 WireRequest { node: Some(WireNode { id: String::new(), metadata }), ..WireRequest::default() };
             assert_eq!(request.metadata().is_ok(), is_taken);
         }
+    }
+
+    #[test]
+    fn empty_names_count_with_their_memory() {
+        let request = WireRequest::decode([42, 0].repeat(1000).as_slice()).unwrap();
+        assert!(request.decoded_len() > 1000 * size_of::<WireVersion>());
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use http::HeaderMap;
 use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
-use limits::{Client, LogLimit, Requester, Unauthenticated};
+use limits::{Client, LogLimit, Requester, Reservation, Unauthenticated};
 use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
@@ -23,7 +23,7 @@ use crate::proxy_id::ProxyId;
 const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
 
 /// About the memory of a stream that has sent nothing, in bytes.
-const STREAM_BYTES: usize = 16 << 10;
+pub(crate) const STREAM_BYTES: usize = 16 << 10;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
@@ -55,18 +55,23 @@ where
     };
     if !matches!(token, HeaderToken::Invalid) {
         // Its first request is large, and need not wait behind those of strangers.
-        let name = token.proxy().map_or_else(|| client.address().to_string(), str::to_owned);
-        client.identify(Requester::User(name.into()));
+        identify(&client, token.proxy());
     }
     if let Some(proxy) = token.proxy() {
         shared.budget_of(proxy).spend(CHANGE_COST).await;
     }
-    let (requests, first) = match shared.draining.run_until_cancelled(read_first(&client, &token, requests)).await {
+    // One token can open many streams that finish no request, or that wait for their admission.
+    let reservation = (!matches!(token, HeaderToken::Invalid)).then(|| Arc::new(client.reserve(STREAM_BYTES)));
+    let read = read_first(&client, reservation.as_ref(), requests);
+    let (requests, first) = match shared.draining.run_until_cancelled(read).await {
         Some(Ok(Some(read))) => read,
         Some(Ok(None)) | None => return,
         Some(Err(status)) => return end(&out, status).await,
     };
-    match admit(&shared, presented, &first, &token).await {
+    if let Some(reservation) = &reservation {
+        reservation.grow(first.decoded_len());
+    }
+    match admit(&shared, presented, &first, &token, out.closed()).await {
         Ok(admitted) => {
             let counted = (token, client.authenticated_stream(shared.budget(&admitted.slot.id)));
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
@@ -76,10 +81,17 @@ where
     }
 }
 
-/// The requests of a stream, and the first of them, which says who it is. `None` when there is none.
+/// Counts the turns and the memory of a client with a valid token: by the proxy that it names, or else by its address.
+pub(crate) fn identify(client: &Client, proxy: Option<&str>) {
+    let name = proxy.map_or_else(|| client.address().to_string(), str::to_owned);
+    client.identify(Requester::User(name.into()));
+}
+
+/// The requests of a stream, and the first of them, which says who it is. `None` when there is none. A stranger
+/// has no reservation.
 async fn read_first<B>(
     client: &Client,
-    token: &HeaderToken,
+    reservation: Option<&Arc<Reservation>>,
     body: B,
 ) -> Result<Option<(Streaming<WireRequest>, WireRequest)>, Status>
 where
@@ -88,11 +100,9 @@ where
 {
     // A proxy with a token may send a large first request when it reconnects. For others the limit is small, and they
     // receive the reason when they are rejected.
-    let is_stranger = matches!(token, HeaderToken::Invalid);
+    let is_stranger = reservation.is_none();
     let length_max = if is_stranger { client.message_bytes() } else { REQUEST_LEN_MAX };
-    // One token can open many streams, and finish no request.
-    let reservation = (!is_stranger).then(|| Arc::new(client.reserve(STREAM_BYTES)));
-    let counted = reservation.as_ref().map_or_else(Weak::new, Arc::downgrade);
+    let counted = reservation.map_or_else(Weak::new, Arc::downgrade);
     let body = body.map_frame(move |frame| {
         if let (Some(reservation), Some(data)) = (counted.upgrade(), frame.data_ref()) {
             reservation.grow(data.len());
@@ -126,4 +136,32 @@ pub(crate) fn unauthenticated(why: Unauthenticated) -> Status {
 async fn end(out: &mpsc::Sender<Outgoing>, status: Status) {
     // The proxy may have closed the stream already.
     drop(out.send(Outgoing::End(status)).await);
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use futures::FutureExt;
+    use futures::stream::{StreamExt, iter, pending};
+    use http_body_util::StreamBody;
+    use hyper::body::Frame;
+    use limits::{Gate, GateLimits};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_unfinished_first_request_counts_as_memory_of_its_token() {
+        for (len, is_closed) in [(1 << 10, false), (2 << 20, true)] {
+            let gate = Gate::new("test", GateLimits { user_bytes: 1 << 20, ..GateLimits::default() });
+            let connection = gate.admit((), [10, 0, 0, 1].into()).unwrap();
+            let client = connection.client();
+            client.identify(Requester::User("web".into()));
+            let reservation = Arc::new(client.reserve(STREAM_BYTES));
+            // The header announces 4 MiB.
+            let start = Bytes::from([&[0, 0, 64, 0, 0][..], &vec![0; len]].concat());
+            let body = StreamBody::new(iter([Ok::<_, Status>(Frame::data(start))]).chain(pending()));
+            assert!(read_first(client, Some(&reservation), body).now_or_never().is_none());
+            assert_eq!(client.clone().closed().now_or_never().is_some(), is_closed);
+        }
+    }
 }

@@ -11,9 +11,10 @@ use envoy_types::pb::envoy::service::health::v3::{
     ClusterEndpointsHealth, HealthCheckRequest, HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier,
 };
 use http::HeaderMap;
-use limits::Client;
+use limits::{Client, OpenCall};
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
+use prost::Message as _;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -24,8 +25,8 @@ use xds::health::{after_report, has_probes, specifier};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
 use crate::admission::{PresentedToken, admit_reporter, require_token};
-use crate::ads::request::json_object;
-use crate::ads::unauthenticated;
+use crate::ads::request::{METADATA_FACTOR, json_object};
+use crate::ads::{STREAM_BYTES, identify, unauthenticated};
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
@@ -109,6 +110,9 @@ async fn serve(
     let Some(RequestType::HealthCheckRequest(request)) = first.request_type else {
         return Err(Status::unknown("HDS request must have a valid Proxy Id"));
     };
+    // One token can open many streams that wait for their Dataplanes.
+    identify(client, call.as_ref().map(OpenCall::caller));
+    let reservation = client.reserve(STREAM_BYTES + METADATA_FACTOR * request.encoded_len());
     let (id, metadata) = who(&request)?;
     drop(request);
     let watcher = Watcher::new(shared, id.dataplane());
@@ -117,7 +121,11 @@ async fn serve(
             watcher.changed().await;
         }
     };
-    let waited = tokio::time::timeout(DATAPLANE_TIMEOUT, exists).await;
+    let waited = tokio::select! {
+        waited = tokio::time::timeout(DATAPLANE_TIMEOUT, exists) => waited,
+        () = out.closed() => return Ok(()),
+    };
+    drop(reservation);
     waited.map_err(|_| {
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
