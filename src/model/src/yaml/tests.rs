@@ -46,6 +46,25 @@ fn aliases_and_merges_that_stand_for_much_are_refused() {
 }
 
 #[test]
+fn merges_within_merges_do_not_multiply_their_content() {
+    let keys = (0..300).map(|i| format!("k{i}: 1")).collect::<Vec<_>>().join(",");
+    let nested = |key: &str, depth| format!("{}{{{keys}}}{}", format!("{{{key} : ").repeat(depth), "}".repeat(depth));
+    let chain = |depth| (0..depth).map(|i| format!("a{}: &a{} {{<<: *a{i}}}\n", i + 1, i + 1)).collect::<String>();
+    for (depth, is_read) in [(3, true), (7, false), (50, false)] {
+        let texts = [
+            nested("<<", depth + 3),
+            nested(r#"!!merge "\x3c\x3c""#, depth + 3),
+            format!("[&m <<, {}]", nested("*m", depth + 3)),
+            format!("a0: &a0 {{{keys}}}\n{}", chain(depth)),
+        ];
+        for text in texts {
+            let refused = read(&text).err().filter(|error| error.message.contains("merges"));
+            assert_eq!(refused.is_none(), is_read, "{depth}: {text}");
+        }
+    }
+}
+
+#[test]
 fn malformed_text_is_refused() {
     for text in ["a: [1", "a: b: c"] {
         assert!(read(text).is_err(), "{text}");
