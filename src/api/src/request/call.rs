@@ -69,8 +69,15 @@ impl Call {
 pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
-    pub(crate) fn parse(raw: Option<&str>) -> Self {
-        Self(form_urlencoded::parse(raw.unwrap_or_default().as_bytes()).into_owned().collect())
+    pub(crate) fn parse(raw: Option<&str>) -> Result<Self, Problem> {
+        /// Two bytes of a query can become 80 in memory, and many requests can wait.
+        const PARAMETERS_MAX: usize = 256;
+        let pairs = form_urlencoded::parse(raw.unwrap_or_default().as_bytes()).into_owned();
+        let pairs: Vec<_> = pairs.take(PARAMETERS_MAX + 1).collect();
+        if pairs.len() > PARAMETERS_MAX {
+            return Err(Problem::bad_request(format!("query: expected at most {PARAMETERS_MAX} parameters")));
+        }
+        Ok(Self(pairs))
     }
 
     /// The first value of a parameter.
@@ -102,8 +109,13 @@ mod tests {
 
     #[test]
     fn the_next_query_is_sorted_and_encoded() {
-        let query = Query::parse(Some("size=2&filter%5Blabels.a%2Fb%5D=x%20y&offset=1"));
+        let query = Query::parse(Some("size=2&filter%5Blabels.a%2Fb%5D=x%20y&offset=1")).unwrap();
         assert_eq!(query.get("filter[labels.a/b]"), Some("x y"));
         assert_eq!(query.with("offset", "3"), "filter%5Blabels.a%2Fb%5D=x+y&offset=3&size=2");
+    }
+
+    #[test]
+    fn a_query_has_few_parameters() {
+        assert_eq!([256, 257].map(|count| Query::parse(Some(&"a&".repeat(count))).is_ok()), [true, false]);
     }
 }

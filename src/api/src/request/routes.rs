@@ -119,7 +119,7 @@ where
     let template = matched.unwrap_or_default();
     let is_user = parts.extensions.get::<User>().is_some_and(User::is_authenticated);
     let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
-    let mut response = match receive(api, takes, Arc::clone(&template), &mut parts, body).await {
+    let mut response = match receive(api, takes, Arc::clone(&template), &client, &mut parts, body).await {
         Ok(call) => {
             let answer = if parts.method.is_safe() {
                 if is_user {
@@ -146,6 +146,7 @@ async fn receive(
     api: Arc<ApiState>,
     takes: Takes,
     template: Arc<str>,
+    client: &Client,
     parts: &mut Parts,
     body: Body,
 ) -> Result<Call, Response> {
@@ -158,7 +159,7 @@ async fn receive(
         body::discard(&parts.headers, body, read_timeout).await;
         return Err(denied.into());
     }
-    let body = takes.read(body, read_timeout).await?;
+    let body = takes.read(client, body, read_timeout).await?;
     let scheme = if parts.extensions.get::<Connection>().is_some_and(|c| c.tls) { "https" } else { "http" };
     let asked = parts.extensions.get::<OriginalUri>().map_or(&parts.uri, |uri| &uri.0);
     let host = auth::host(asked, &parts.headers).unwrap_or_default();
@@ -167,7 +168,7 @@ async fn receive(
         template,
         params,
         path: asked.path().to_owned(),
-        query: Query::parse(asked.query()),
+        query: Query::parse(asked.query())?,
         origin: format!("{scheme}://{host}"),
         body,
         if_match: parts.headers.get(header::IF_MATCH).cloned(),

@@ -1,6 +1,5 @@
 //! The discovery method. A request may wait for changes.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,17 +66,23 @@ struct Node {
     id: String,
 }
 
+#[derive(Deserialize)]
+struct Fetch {
+    #[serde(rename = "fetch-timeout")]
+    timeout: Option<String>,
+}
+
 fn bad_request(title: &str, detail: &str) -> Response {
     let problem = json!({"type": "/std-errors", "status": 400, "title": title, "detail": detail, "details": detail});
     (StatusCode::BAD_REQUEST, Json(problem)).into_response()
 }
 
-async fn discover(State(mads): State<Mads>, Query(query): Query<HashMap<String, String>>, body: Bytes) -> Response {
+async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Bytes) -> Response {
     let request: Request = match serde_json::from_slice(&body) {
         Ok(request) => request,
         Err(error) => return bad_request("Could not parse request body", &error.to_string()),
     };
-    let timeout = match query.get("fetch-timeout").map(|text| text.parse::<GoDuration>()) {
+    let timeout = match query.timeout.map(|text| text.parse::<GoDuration>()) {
         None => mads.fetch_timeout,
         Some(Ok(timeout)) => timeout.to_std(),
         Some(Err(error)) => return bad_request("Could not parse fetch-timeout", &error.to_string()),
