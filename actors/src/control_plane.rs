@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use envoy_types::pb::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryServiceServer;
 use http::HeaderMap;
 use model::registry::MESH;
 use store::{KindFilter, Revision, Store};
@@ -64,9 +63,9 @@ impl ControlPlane {
     }
 
     /// The gRPC service that receives health reports of proxies; `None` when health checks are disabled.
-    pub fn health(&self) -> Option<HealthDiscoveryServiceServer<HealthService>> {
+    pub fn health(&self) -> Option<HealthService> {
         self.shared.settings.health?;
-        Some(HealthService::server(Arc::clone(&self.shared)))
+        Some(HealthService::new(Arc::clone(&self.shared)))
     }
 
     /// A proxy is about to stop: its callers are told to use others. `headers` have its token.

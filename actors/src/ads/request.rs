@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use envoy_types::pb::google::protobuf::{Struct, Value, value::Kind};
 use prost::Message;
+use wire::{BadMessage, decode_within};
 use xds::bootstrap::MetadataError;
 use xds::session::{DeltaRequest, Nonce};
 use xds::{ContentHash, ResourceType};
@@ -12,6 +13,8 @@ use xds::{ContentHash, ResourceType};
 const METADATA_LEN_MAX: usize = 320 << 10;
 /// Maximum memory for it as parsed JSON, in bytes.
 const METADATA_PARSED_MAX: usize = 512 << 10;
+/// Decoding stops after so many reads, because more fields than that do not fit into this memory.
+const METADATA_READS_MAX: usize = METADATA_PARSED_MAX / 8;
 /// About the memory for one of its bytes while a stream waits: it is parsed, and kept in several forms.
 pub(crate) const METADATA_FACTOR: usize = 16;
 
@@ -77,17 +80,31 @@ impl WireRequest {
     /// # Errors
     /// When it is too long, or no `Struct`.
     pub(crate) fn metadata(&self) -> Result<Option<serde_json::Map<String, serde_json::Value>>, MetadataError> {
-        let Some(encoded) = self.node.as_ref().and_then(|node| node.metadata.as_deref()) else { return Ok(None) };
+        self.node.as_ref().map_or(Ok(None), WireNode::json)
+    }
+}
+
+impl WireNode {
+    /// Its metadata as JSON.
+    ///
+    /// # Errors
+    /// When it is too long, or no `Struct`.
+    pub(crate) fn json(&self) -> Result<Option<serde_json::Map<String, serde_json::Value>>, MetadataError> {
+        let Some(encoded) = self.metadata.as_deref() else { return Ok(None) };
         let invalid = |why| MetadataError::Shape { field: "as a whole", why };
+        let too_many =
+            || invalid(format!("expected fewer fields and items: they need more than {METADATA_PARSED_MAX} bytes"));
         if encoded.len() > METADATA_LEN_MAX {
             return Err(invalid(format!("expected at most {METADATA_LEN_MAX} bytes, got {}", encoded.len())));
         }
-        let metadata = json_object(&Struct::decode(encoded).map_err(|error| invalid(error.to_string()))?);
+        let decoded = decode_within(Struct::default(), encoded, METADATA_READS_MAX).map_err(|error| match error {
+            BadMessage::TooManyFields => too_many(),
+            BadMessage::Malformed(error) => invalid(error.to_string()),
+        })?;
+        let metadata = json_object(&decoded);
         let text = serde_json::to_vec(&metadata).map_err(|error| invalid(error.to_string()))?;
         if limits::parsed_json_len(&text) > METADATA_PARSED_MAX {
-            return Err(invalid(format!(
-                "expected fewer fields and items: they need more than {METADATA_PARSED_MAX} bytes"
-            )));
+            return Err(too_many());
         }
         Ok(Some(metadata))
     }
@@ -118,7 +135,7 @@ fn parse_version(version: &str) -> Option<ContentHash> {
 const DEPTH_MAX: usize = 32;
 
 /// A protobuf `Struct` as a JSON object. Values below the maximum depth become `null`.
-pub(crate) fn json_object(message: &Struct) -> serde_json::Map<String, serde_json::Value> {
+fn json_object(message: &Struct) -> serde_json::Map<String, serde_json::Value> {
     object(message, DEPTH_MAX)
 }
 

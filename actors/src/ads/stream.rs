@@ -82,9 +82,11 @@ where
 }
 
 /// Counts the turns and the memory of a client with a valid token: by the proxy that it names, or else by its address.
-pub(crate) fn identify(client: &Client, proxy: Option<&str>) {
+/// Returns that name.
+pub(crate) fn identify(client: &Client, proxy: Option<&str>) -> String {
     let name = proxy.map_or_else(|| client.address().to_string(), str::to_owned);
-    client.identify(Requester::User(name.into()));
+    client.identify(Requester::User(name.as_str().into()));
+    name
 }
 
 /// The requests of a stream, and the first of them, which says who it is. `None` when there is none. A stranger

@@ -284,12 +284,10 @@ impl DataplaneActor {
 
 /// The requests of a proxy, as fast as its budget allows.
 fn throttled(requests: Streaming<WireRequest>, budget: Budget) -> impl Stream<Item = Result<WireRequest, Status>> {
-    requests.then(move |request| {
-        let budget = budget.clone();
-        async move {
-            budget.available().await;
-            request
-        }
+    futures::stream::unfold((requests, budget), async |(mut requests, budget)| {
+        let request = budget.measure(requests.next()).await?;
+        budget.available().await;
+        Some((request, (requests, budget)))
     })
 }
 

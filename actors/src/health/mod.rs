@@ -1,6 +1,7 @@
 //! Health discovery (HDS): proxies report the health of their workloads, and the Dataplanes are updated. A proxy that
 //! is about to stop says so, and gets no new requests.
 
+mod message;
 mod service;
 mod stop_notice;
 mod update;

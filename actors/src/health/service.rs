@@ -1,16 +1,14 @@
 //! The HDS gRPC service.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use envoy_types::pb::envoy::service::health::v3::health_check_request_or_endpoint_health_response::RequestType;
-use envoy_types::pb::envoy::service::health::v3::health_discovery_service_server::{
-    HealthDiscoveryService, HealthDiscoveryServiceServer,
-};
-use envoy_types::pb::envoy::service::health::v3::{
-    ClusterEndpointsHealth, HealthCheckRequest, HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier,
-};
+use envoy_types::pb::envoy::service::health::v3::{ClusterEndpointsHealth, HealthCheckSpecifier};
+use futures::future::{BoxFuture, ready};
 use http::HeaderMap;
+use hyper::body::Body as HttpBody;
 use limits::{Client, OpenCall};
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
@@ -18,14 +16,18 @@ use prost::Message as _;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::body::Body;
+use tonic::server::{Grpc, NamedService};
 use tonic::{Request, Response, Status, Streaming};
+use wire::BoundedCodec;
 use xds::bootstrap::ProxyMetadata;
 use xds::health::{after_report, has_probes, specifier};
 
+use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
 use crate::admission::{PresentedToken, admit_reporter, require_token};
-use crate::ads::request::{METADATA_FACTOR, json_object};
+use crate::ads::request::METADATA_FACTOR;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
@@ -37,7 +39,8 @@ const MESSAGE_COST: Duration = Duration::from_millis(20);
 /// How long a stream waits for its Dataplane. The proxy may still be registering it over ADS.
 const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 
-type Message = HealthCheckRequestOrEndpointHealthResponse;
+const STREAM: &str = "/envoy.service.health.v3.HealthDiscoveryService/StreamHealthCheck";
+
 type Out = mpsc::Sender<Result<HealthCheckSpecifier, Status>>;
 
 /// The health discovery service, as a gRPC service.
@@ -46,26 +49,49 @@ pub struct HealthService {
     shared: Arc<SharedContext>,
 }
 
-impl HealthService {
-    pub(crate) fn server(shared: Arc<SharedContext>) -> HealthDiscoveryServiceServer<Self> {
-        HealthDiscoveryServiceServer::new(Self { shared }).max_decoding_message_size(MESSAGE_LEN_MAX)
-    }
-}
-
 impl std::fmt::Debug for HealthService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("HealthService").finish_non_exhaustive()
     }
 }
 
-#[tonic::async_trait]
-impl HealthDiscoveryService for HealthService {
-    type StreamHealthCheckStream = ReceiverStream<Result<HealthCheckSpecifier, Status>>;
+impl NamedService for HealthService {
+    const NAME: &'static str = "envoy.service.health.v3.HealthDiscoveryService";
+}
 
-    async fn stream_health_check(
+impl<B> tower::Service<http::Request<B>> for HealthService
+where
+    B: HttpBody<Data = bytes::Bytes> + Send + 'static,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>> + Send,
+{
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<B>) -> Self::Future {
+        if request.uri().path() != STREAM {
+            return Box::pin(ready(Ok(Status::unimplemented("health checks are streamed").into_http())));
+        }
+        let service = self.clone();
+        let open = tower::service_fn(move |request| ready(Ok(service.open(request))));
+        let mut grpc = Grpc::new(BoundedCodec::default()).max_decoding_message_size(MESSAGE_LEN_MAX);
+        Box::pin(async move { Ok(grpc.streaming(open, request).await) })
+    }
+}
+
+impl HealthService {
+    pub(crate) fn new(shared: Arc<SharedContext>) -> Self {
+        Self { shared }
+    }
+
+    fn open(
         &self,
-        request: Request<Streaming<Message>>,
-    ) -> Result<Response<Self::StreamHealthCheckStream>, Status> {
+        request: Request<Streaming<HealthMessage>>,
+    ) -> Response<ReceiverStream<Result<HealthCheckSpecifier, Status>>> {
         let headers = request.metadata().clone().into_headers();
         let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
         let requests = request.into_inner();
@@ -80,11 +106,7 @@ impl HealthDiscoveryService for HealthService {
                 drop(out.send(Err(status)).await);
             }
         });
-        Ok(Response::new(ReceiverStream::new(specifiers)))
-    }
-
-    async fn fetch_health_check(&self, _: Request<Message>) -> Result<Response<HealthCheckSpecifier>, Status> {
-        Err(Status::unimplemented("health checks are streamed"))
+        Response::new(ReceiverStream::new(specifiers))
     }
 }
 
@@ -92,29 +114,30 @@ async fn serve(
     shared: &Arc<SharedContext>,
     client: &Client,
     headers: &HeaderMap,
-    mut requests: Streaming<Message>,
+    mut requests: Streaming<HealthMessage>,
     out: &Out,
 ) -> Result<(), Status> {
     // Nothing that a stranger sends is decoded.
     let token = PresentedToken::of(headers, Timestamp::now())?;
     let call = require_token(shared, &token)?;
-    if let Some(call) = &call {
-        shared.budget_of(call.caller()).spend(MESSAGE_COST).await;
-    }
-    // Only the streams of a token with a name are limited otherwise.
-    let read = requests.message();
-    let first = if call.is_some() { client.in_time(read).await } else { client.first_message(read).await };
-    let Some(first) = first.map_err(unauthenticated)?? else {
+    let name = identify(client, call.as_ref().map(OpenCall::caller));
+    let budget = shared.budget_of(&name);
+    // Only the streams of a token with a name are limited otherwise. Thousands of proxies can share another token.
+    let first = if call.is_some() {
+        budget.spend(MESSAGE_COST).await;
+        client.in_time(budget.measure(introduction(&mut requests))).await
+    } else {
+        let read = async {
+            budget.available().await;
+            budget.measure(introduction(&mut requests)).await
+        };
+        client.first_message(read).await
+    };
+    let Some((id, metadata, len)) = first.map_err(unauthenticated)?? else {
         return Ok(());
     };
-    let Some(RequestType::HealthCheckRequest(request)) = first.request_type else {
-        return Err(Status::unknown("HDS request must have a valid Proxy Id"));
-    };
     // One token can open many streams that wait for their Dataplanes.
-    identify(client, call.as_ref().map(OpenCall::caller));
-    let reservation = client.reserve(STREAM_BYTES + METADATA_FACTOR * request.encoded_len());
-    let (id, metadata) = who(&request)?;
-    drop(request);
+    let reservation = client.reserve(STREAM_BYTES + METADATA_FACTOR * len);
     let watcher = Watcher::new(shared, id.dataplane());
     let exists = async {
         while shared.store.snapshot().get(&id.dataplane()).is_none() {
@@ -130,12 +153,13 @@ async fn serve(
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
     let (token, grants) = admit_reporter(shared, token, &id)?;
-    let _authenticated = client.authenticated_stream(shared.budget(&id));
+    let budget = shared.budget(&id);
+    let _authenticated = client.authenticated_stream(budget.clone());
     metrics::gauge!("hds_streams_active").increment(1.0);
     let _active = Active;
     let reporter = Reporter { id: &id, grants };
     tokio::select! {
-        end = exchange(shared, &reporter, &metadata, &watcher, requests, out) => end,
+        end = budget.measure(exchange(shared, &reporter, &metadata, &watcher, requests, out)) => end,
         error = token.end(shared) => Err(error.into()),
     }
 }
@@ -146,7 +170,7 @@ async fn exchange(
     reporter: &Reporter<'_>,
     metadata: &ProxyMetadata,
     watcher: &Watcher,
-    mut requests: Streaming<Message>,
+    mut requests: Streaming<HealthMessage>,
     out: &Out,
 ) -> Result<(), Status> {
     let (id, mut sent) = (reporter.id, None);
@@ -178,19 +202,16 @@ async fn exchange(
         }
         tokio::select! {
             () = watcher.changed() => {}
-            message = requests.message() => match message?.map(|message| message.request_type) {
-                None => return Ok(()),
-                Some(Some(RequestType::EndpointHealthResponse(report))) => {
+            message = requests.message() => {
+                let Some(HealthMessage { request, report }) = message? else { return Ok(()) };
+                let node = request.and_then(|request| request.node).filter(|node| !node.id.is_empty());
+                if node.is_some_and(|node| ProxyId::parse(&node.id).as_ref() != Ok(id)) {
+                    return Err(Status::unknown(format!("stream was not authenticated for ID {id}")));
+                }
+                if let Some(report) = report {
                     metrics::counter!("hds_responses_sent").increment(1);
-                    let report = &report.cluster_endpoints_health;
-                    was_serving = store_report(shared, reporter, report, was_serving).await;
+                    was_serving = store_report(shared, reporter, &report.clusters, was_serving).await;
                 }
-                Some(Some(RequestType::HealthCheckRequest(request))) => {
-                    if request.node.as_ref().is_some_and(|node| !node.id.is_empty()) && who(&request)?.0 != *id {
-                        return Err(Status::unknown(format!("stream was not authenticated for ID {id}")));
-                    }
-                }
-                Some(None) => {}
             }
         }
     }
@@ -226,12 +247,16 @@ impl Drop for Active {
     }
 }
 
-/// The proxy's id and metadata.
-fn who(request: &HealthCheckRequest) -> Result<(ProxyId, ProxyMetadata), Status> {
-    let node = request.node.as_ref();
-    let id = ProxyId::parse(node.map_or("", |node| &node.id))
+/// Reads the first message: the proxy's id, its metadata, and the length of both in bytes.
+async fn introduction(
+    requests: &mut Streaming<HealthMessage>,
+) -> Result<Option<(ProxyId, ProxyMetadata, usize)>, Status> {
+    let Some(first) = requests.message().await? else { return Ok(None) };
+    let HealthRequest { node } =
+        first.request.ok_or_else(|| Status::unknown("HDS request must have a valid Proxy Id"))?;
+    let node = node.unwrap_or_default();
+    let id = ProxyId::parse(&node.id)
         .map_err(|error| Status::unknown(format!("HDS request must have a valid Proxy Id: {error}")))?;
-    let raw = node.and_then(|node| node.metadata.as_ref()).map(json_object);
-    let metadata = ProxyMetadata::parse(&raw.map_or(Value::Null, Value::Object));
-    Ok((id, metadata.map_err(|error| Status::invalid_argument(error.to_string()))?))
+    let metadata = node.json().and_then(|raw| ProxyMetadata::parse(&raw.map_or(Value::Null, Value::Object)));
+    Ok(Some((id, metadata.map_err(|error| Status::invalid_argument(error.to_string()))?, node.encoded_len())))
 }

@@ -10,8 +10,8 @@ use crate::admission::{AdmissionError, PresentedToken, admit_reporter};
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
-/// Removes the proxy from the endpoints of its services. Only for inline Dataplanes: they are replaced at the next
-/// start.
+/// Removes the proxy from the endpoints of its services. `kuma-dp` asks for that only with an inline Dataplane, which is
+/// replaced at its next start.
 pub(crate) async fn take_from_service(
     shared: &SharedContext,
     headers: &HeaderMap,

@@ -55,6 +55,18 @@ impl Budget {
         result
     }
 
+    /// Runs a future, and counts the time in which it keeps a thread busy.
+    pub async fn measure<F: Future>(&self, work: F) -> F::Output {
+        let mut work = std::pin::pin!(work);
+        std::future::poll_fn(|cx| {
+            let started = Instant::now();
+            let polled = work.as_mut().poll(cx);
+            self.charge_work(started);
+            polled
+        })
+        .await
+    }
+
     /// Waits until the bucket is not empty. Cancel-safe.
     pub async fn available(&self) {
         while let Some(wait) = self.missing().checked_sub(BURST).filter(|wait| !wait.is_zero()) {
@@ -118,5 +130,12 @@ mod tests {
         let started = Instant::now();
         budget.run(|| while started.elapsed() < Duration::from_millis(100) {}).await;
         assert!(other.is_finished() && !budget.missing().is_zero());
+    }
+
+    #[tokio::test]
+    async fn a_future_is_charged_for_its_work() {
+        let (budget, started) = (Budget::default(), Instant::now());
+        budget.measure(async { while started.elapsed() < Duration::from_millis(100) {} }).await;
+        assert!(!budget.missing().is_zero());
     }
 }

@@ -94,9 +94,9 @@ impl<M: Message + Default> Decoder for BoundedDecoder<M> {
     }
 }
 
-/// The codec of generated services, with a [`BoundedDecoder`].
+/// The codec of services, with a [`BoundedDecoder`].
 #[derive(Debug, Default)]
-pub(crate) struct BoundedCodec<Sent, Received>(PhantomData<(Sent, Received)>);
+pub struct BoundedCodec<Sent, Received>(PhantomData<(Sent, Received)>);
 
 impl<Sent: Message + 'static, Received: Message + Default + 'static> Codec for BoundedCodec<Sent, Received> {
     type Encode = Sent;

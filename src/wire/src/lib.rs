@@ -2,7 +2,7 @@
 
 mod bounded;
 
-pub use bounded::{BadMessage, BoundedDecoder, decode_bounded, decode_within};
+pub use bounded::{BadMessage, BoundedCodec, BoundedDecoder, decode_bounded, decode_within};
 
 /// The link between a zone and its global control plane.
 #[allow(missing_docs, clippy::all, reason = "generated; the documentation stands in proto/zone_link.proto")]

@@ -1,0 +1,29 @@
+//! The fields of HDS requests that are used. Others are skipped, as in [`WireRequest`](crate::ads::request::WireRequest).
+
+use envoy_types::pb::envoy::service::health::v3::ClusterEndpointsHealth;
+use prost::Message;
+
+use crate::ads::request::WireNode;
+
+/// `HealthCheckRequestOrEndpointHealthResponse`.
+#[derive(Message)]
+pub(super) struct HealthMessage {
+    #[prost(message, optional, tag = "1")]
+    pub(super) request: Option<HealthRequest>,
+    #[prost(message, optional, tag = "2")]
+    pub(super) report: Option<HealthReport>,
+}
+
+/// `HealthCheckRequest`.
+#[derive(Message)]
+pub(super) struct HealthRequest {
+    #[prost(message, optional, tag = "1")]
+    pub(super) node: Option<WireNode>,
+}
+
+/// `EndpointHealthResponse`.
+#[derive(Message)]
+pub(super) struct HealthReport {
+    #[prost(message, repeated, tag = "2")]
+    pub(super) clusters: Vec<ClusterEndpointsHealth>,
+}
