@@ -93,11 +93,14 @@ impl KubernetesApi {
         self.send(Method::GET, path, "", &Value::Null).await
     }
 
-    /// Reads the object at a path; `None` when there is none.
+    /// Reads the object at a path; `None` when there is none, or when no object can have such a path.
     ///
     /// # Errors
     /// When it is not known whether there is one.
     pub async fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, ApiError> {
+        if !path.split('/').skip(1).all(crate::is_object_name) {
+            return Ok(None);
+        }
         match self.get(path).await {
             Err(error) if error.is_not_found() => Ok(None),
             found => found.map(Some),

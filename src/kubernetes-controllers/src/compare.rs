@@ -88,6 +88,10 @@ impl Wanted {
             return Err(NotOwned { kind: wanted.kind.name, owner: self.owner_kind() });
         }
         let stored: Labels = read(&object["metadata"]["labels"]).unwrap_or_default();
+        if wanted.kind == model::registry::MESH_SERVICE && !stored.contains_key(labels::MANAGED_BY) {
+            // A user has made it. With his finalizers it could be too large to be deleted.
+            object["metadata"]["finalizers"] = Value::Null;
+        }
         let (annotations, mut labels): (Labels, Labels) =
             wanted.labels.clone().into_iter().partition(|(key, _)| KEPT_AS_ANNOTATIONS.contains(&key.as_str()));
         for (key, value) in stored.into_iter().filter(|(key, _)| labels::is_reserved(key)) {

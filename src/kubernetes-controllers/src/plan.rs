@@ -35,6 +35,13 @@ pub(crate) enum Change {
 }
 
 impl Change {
+    pub(crate) fn key(&self) -> &Key {
+        match self {
+            Self::Create(wanted) | Self::Update(wanted) => &wanted.key,
+            Self::Delete(key) => key,
+        }
+    }
+
     /// The write after which a resource is as it should be; `None` when it is.
     pub(crate) fn to(wanted: Wanted, state: &State) -> Option<Self> {
         match state.get(&wanted.key) {
@@ -102,6 +109,11 @@ impl Planner<'_> {
             Work::Workload { namespace, name } => self.workload(namespace, name),
             Work::Node { name } => self.node(name),
         };
+        if let Work::Service { .. } = work {
+            // The end of an address waits for no other write.
+            let outdated: BTreeSet<_> = self.view.addresses.outdated(work).map(|(key, _)| key).collect();
+            plan.changes.sort_by_key(|change| !outdated.contains(change.key()));
+        }
         plan.report_invalid();
         plan
     }

@@ -42,16 +42,33 @@ impl<T: OfNamespace> FairQueue<T> {
     }
 
     pub(crate) fn pop(&mut self) -> Option<T> {
-        let namespace = self.turns.pop_front()?;
+        self.pop_where(|_, _| true).map(|(item, _)| item)
+    }
+
+    /// Whether [`Self::pop_where`] has an item.
+    pub(crate) fn has_next(&self, may_begin: impl Fn(&str, Urgency) -> bool) -> bool {
+        self.next_turn(may_begin).is_some()
+    }
+
+    fn next_turn(&self, may_begin: impl Fn(&str, Urgency) -> bool) -> Option<usize> {
+        self.turns.iter().position(|namespace| {
+            let first = self.by_namespace.get(namespace).and_then(|items| items.keys().next());
+            first.is_some_and(|(urgency, _)| may_begin(namespace, *urgency))
+        })
+    }
+
+    /// The first item of the first namespace that may begin one of its urgency. Other namespaces keep their turns.
+    pub(crate) fn pop_where(&mut self, may_begin: impl Fn(&str, Urgency) -> bool) -> Option<(T, Urgency)> {
+        let namespace = self.turns.remove(self.next_turn(may_begin)?)?;
         let items = self.by_namespace.get_mut(&namespace)?;
-        let (_, item) = items.pop_first()?;
+        let ((urgency, _), item) = items.pop_first()?;
         if items.is_empty() {
             self.by_namespace.remove(&namespace);
         } else {
             self.turns.push_back(namespace);
         }
         self.waiting.remove(&item);
-        Some(item)
+        Some((item, urgency))
     }
 
     pub(crate) fn contains(&self, item: &T) -> bool {

@@ -5,6 +5,7 @@ use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{AbortHandle, abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kubernetes::controllers::{CniPods, DataplaneSettings};
 use kubernetes_api::{Backoff, Collection, KubernetesApi, Sight, Watcher};
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 use crate::actions::Sidecars;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::plan::{Plan, Planner, is_generated};
-use crate::queue::FairQueue;
+use crate::queue::{FairQueue, OfNamespace, Urgency};
 use crate::task::{Outcome, Task, TaskContext};
 use crate::view::ClusterView;
 use crate::work::{Work, source_of};
@@ -29,6 +30,8 @@ use crate::{gateway_api, network_definitions};
 const NEWS_MAX: usize = 256;
 /// So many collections are followed.
 const COLLECTIONS: usize = 5;
+/// Beyond `concurrency`, tasks can begin up to so many times that number, see [`Running::has_room`].
+const OVERFLOW: usize = 4;
 /// Longer than any write takes.
 const FAR: Duration = Duration::from_secs(3600);
 
@@ -39,7 +42,7 @@ pub struct KubernetesControllerSettings {
     pub dataplane: DataplaneSettings,
     /// Name of the zone.
     pub zone: String,
-    /// So many objects are written at the same time.
+    /// So many objects are written at the same time, and one more for each namespace that would have to wait.
     pub concurrency: usize,
     /// Names this process in events.
     pub instance: String,
@@ -85,13 +88,32 @@ struct Runner<'a> {
     work: BTreeSet<Work>,
     queue: FairQueue<Work>,
     /// A task does a part of it now.
-    running: BTreeMap<Work, Progress>,
+    running: Running,
     /// Its next part is in the queue.
     paused: BTreeMap<Work, Progress>,
     /// Failed: when it is due again.
     later: BTreeMap<Work, (Instant, Backoff)>,
     /// What users were told of work that cannot be done.
     faults: BTreeMap<Work, String>,
+}
+
+/// The work for which a task runs.
+#[derive(Default)]
+struct Running(BTreeMap<Work, RunningTask>);
+
+struct RunningTask {
+    /// How urgent the work was when the task began.
+    urgency: Urgency,
+    progress: Progress,
+    abort: AbortHandle,
+}
+
+impl Running {
+    /// Whether a task may begin. A namespace can make its tasks slow, so they keep back only its own, and no more urgent ones.
+    fn has_room(&self, concurrency: usize, namespace: &str, urgency: Urgency) -> bool {
+        let is_ahead = |(work, task): (&Work, &RunningTask)| work.namespace() == namespace && task.urgency <= urgency;
+        self.0.len() < concurrency || self.0.len() < OVERFLOW * concurrency && !self.0.iter().any(is_ahead)
+    }
 }
 
 /// Work that has begun.
@@ -115,7 +137,9 @@ impl Runner<'_> {
         let mut changes = Vec::new();
         loop {
             let due = self.later.values().map(|(at, _)| *at).min();
-            let has_room = known.len() == COLLECTIONS && tasks.len() < self.settings.concurrency;
+            let concurrency = self.settings.concurrency;
+            let has_next =
+                self.queue.has_next(|namespace, urgency| self.running.has_room(concurrency, namespace, urgency));
             tokio::select! {
                 () = &mut watches => return,
                 _ = news.recv_many(&mut changes, NEWS_MAX) => {
@@ -130,18 +154,20 @@ impl Runner<'_> {
                 },
                 Some((work, outcome)) = tasks.next(), if !tasks.is_empty() => self.finish(work, outcome),
                 () = until(due), if due.is_some() => self.repeat(),
-                () = tokio::task::yield_now(), if has_room && !self.queue.is_empty() => {}
+                () = tokio::task::yield_now(), if has_next => {}
             }
             if known.len() == COLLECTIONS {
                 self.enqueue();
             }
             // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
-            if has_room
-                && let Some(work) = self.queue.pop()
-                && let Some(task) = self.begin(&work)
+            if let Some((work, urgency)) =
+                self.queue.pop_where(|namespace, urgency| self.running.has_room(concurrency, namespace, urgency))
+                && let Some((task, progress)) = self.begin(&work)
             {
-                let context = self.context.clone();
-                tasks.push(async move { (work, context.perform(task).await) });
+                let (task, abort) = abortable(self.context.clone().perform(task));
+                self.running.0.insert(work.clone(), RunningTask { urgency, progress, abort });
+                // Aborted work is planned again.
+                tasks.push(async move { (work, task.await.unwrap_or(Outcome::Done)) });
             }
         }
     }
@@ -149,10 +175,16 @@ impl Runner<'_> {
     /// Moves new work into the queue, and moves forward what has become more urgent.
     fn enqueue(&mut self) {
         let addresses = &mut self.view.addresses;
-        for work in self.work.extract_if(.., |work| !self.running.contains_key(work)) {
+        for work in self.work.extract_if(.., |work| !self.running.0.contains_key(work)) {
             // Its objects have changed, so it is planned again.
             self.paused.remove(&work);
             self.queue.add(work.clone(), addresses.urgency(&work));
+        }
+        // What is left has a task, which may wait for a sidecar that does not answer.
+        for (work, task) in self.work.iter().filter_map(|work| self.running.0.get_key_value(work)) {
+            if task.urgency == Urgency::Usual && addresses.urgency(work) != Urgency::Usual {
+                task.abort.abort();
+            }
         }
         for work in addresses.take_reassigned() {
             if self.queue.contains(&work) {
@@ -162,19 +194,17 @@ impl Runner<'_> {
     }
 
     /// Decides what has to be done now; `None` when nothing has to wait for the API server.
-    fn begin(&mut self, work: &Work) -> Option<Task> {
+    fn begin(&mut self, work: &Work) -> Option<(Task, Progress)> {
         let state = self.store.snapshot();
         let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
         let planner = Planner { view: &self.view, state: &state, settings, zone };
         if let Some(mut progress) = self.paused.remove(work) {
             let part = planner.next_part(&mut progress.rest);
-            self.running.insert(work.clone(), progress);
-            return Some(Task::Write(Box::new(part)));
+            return Some((Task::Write(Box::new(part)), progress));
         }
         let mut plan = planner.plan(work);
         if let Some(owner) = plan.unknown_owner.take() {
-            self.running.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
-            return Some(Task::FindOwner(owner));
+            return Some((Task::FindOwner(owner), Progress { rest: plan, outcome: Outcome::Done }));
         }
         let note = plan.fault.as_ref().map(|fault| fault.note.clone());
         // Users are told once, until it changes.
@@ -188,12 +218,11 @@ impl Runner<'_> {
             return None;
         }
         let part = planner.next_part(&mut plan);
-        self.running.insert(work.clone(), Progress { rest: plan, outcome: Outcome::Done });
-        Some(Task::Write(Box::new(part)))
+        Some((Task::Write(Box::new(part)), Progress { rest: plan, outcome: Outcome::Done }))
     }
 
     fn finish(&mut self, work: Work, outcome: Outcome) {
-        let Some(mut progress) = self.running.remove(&work) else { return };
+        let Some(RunningTask { mut progress, .. }) = self.running.0.remove(&work) else { return };
         if !matches!(outcome, Outcome::Done) {
             progress.outcome = outcome;
         }
@@ -295,4 +324,29 @@ async fn follow<T: HasMetadata>(
 ) {
     let mut watcher = Watcher::new(api.clone(), Collection::new(path));
     while news.send(of(watcher.next().await)).await.is_ok() {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_tasks_of_a_namespace_keep_back_only_its_usual_work() {
+        let slow = |name| {
+            let progress = Progress { rest: Plan::default(), outcome: Outcome::Done };
+            (
+                Work::pod("evil", name),
+                RunningTask { urgency: Urgency::Usual, progress, abort: AbortHandle::new_pair().0 },
+            )
+        };
+        let (running, mut queue) = (Running(["a", "b"].map(slow).into()), FairQueue::default());
+        queue.extend([Work::pod("evil", "c"), Work::pod("shop", "web")]);
+        queue.add(Work::service("evil", "gone"), Urgency::Urgent);
+        let begun =
+            std::iter::from_fn(|| queue.pop_where(|namespace, urgency| running.has_room(2, namespace, urgency)));
+        assert_eq!(
+            begun.map(|(work, _)| work).collect::<Vec<_>>(),
+            [Work::service("evil", "gone"), Work::pod("shop", "web")]
+        );
+    }
 }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubernetes::objects::{MetadataView, ObjectMeta};
-use kubernetes_api::KubernetesApi;
+use kubernetes::objects::{MetadataView, ObjectMeta, OwnerReference};
+use kubernetes_api::{KubernetesApi, is_object_name};
 use model::Kind;
 use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};
 use serde_json::Value;
 
 use crate::actions::Sidecars;
 use crate::events::Report;
-use crate::plan::{Change, Plan, PodOwner};
+use crate::plan::{Plan, PodOwner};
 use crate::write::{WriteFault, Written, write};
 
 /// One task.
@@ -36,7 +36,7 @@ pub(crate) enum Outcome {
 #[derive(Debug)]
 pub(crate) struct FoundOwner {
     pub(crate) owner: PodOwner,
-    /// Its metadata; with nothing but the name when it is gone.
+    /// Its name, and its own Deployment or CronJob.
     pub(crate) metadata: ObjectMeta,
 }
 
@@ -61,11 +61,15 @@ impl TaskContext {
         let PodOwner { namespace, kind, name } = &owner;
         let folder = if kind == "Job" { "/apis/batch/v1" } else { "/apis/apps/v1" };
         let path = format!("{folder}/namespaces/{namespace}/{}s/{name}", kind.to_lowercase());
-        let metadata = match self.api.find::<MetadataView>(&path).await {
-            Ok(Some(found)) => found.metadata,
-            Ok(None) => ObjectMeta { name: name.clone(), ..ObjectMeta::default() },
+        let found = if is_name(name) { self.api.find::<MetadataView>(&path).await } else { Ok(None) };
+        let above = match found {
+            Ok(found) => found.map(|found| found.metadata.owner_references).unwrap_or_default(),
             Err(error) => return Outcome::Failed(error.retry_after()),
         };
+        let top = above.into_iter().find(|top| ["Deployment", "CronJob"].contains(&&*top.kind) && is_name(&top.name));
+        let top = top.map(|top| OwnerReference { kind: top.kind, name: top.name, ..OwnerReference::default() });
+        let metadata =
+            ObjectMeta { name: name.clone(), owner_references: top.into_iter().collect(), ..ObjectMeta::default() };
         Outcome::Found(Box::new(FoundOwner { owner, metadata }))
     }
 
@@ -75,10 +79,7 @@ impl TaskContext {
         }
         let mut outcome = Outcome::Done;
         for change in &plan.changes {
-            let (kind, name) = match change {
-                Change::Create(wanted) | Change::Update(wanted) => (wanted.key.kind, &wanted.key.name),
-                Change::Delete(key) => (key.kind, &key.name),
-            };
+            let (kind, name) = (change.key().kind, &change.key().name);
             let report = |reason, is_warning, note| {
                 let (source, object) = plan.source.clone()?;
                 let action = if is_warning { "Conflict" } else { "Create" };
@@ -124,6 +125,11 @@ impl TaskContext {
             tracing::debug!(%error, reason = report.reason, "could not create an event");
         }
     }
+}
+
+/// The author of a Pod can write any text as the name of its owner.
+fn is_name(name: &str) -> bool {
+    name.len() <= 253 && is_object_name(name)
 }
 
 fn created(kind: Kind) -> Option<&'static str> {

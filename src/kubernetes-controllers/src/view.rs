@@ -55,11 +55,13 @@ impl ClusterView {
         work.extend(self.namespaces.iter().flat_map(|(namespace, space)| space.everything(namespace)));
     }
 
-    /// Takes the object that runs a Pod.
+    /// Takes the object that runs a Pod, and forgets those that run none any more.
     pub(crate) fn learn_owner(&mut self, found: FoundOwner) {
-        let space = self.namespaces.entry(found.owner.namespace).or_default();
+        let Some(space) = self.namespaces.get_mut(&found.owner.namespace) else { return };
+        let owners = space.pods.iter().filter_map(|pod| pod.metadata.owner_references.first());
+        let used: BTreeSet<_> = owners.map(|owner| &owner.name).collect();
         let list = if found.owner.kind == "Job" { &mut space.jobs } else { &mut space.replica_sets };
-        list.retain(|known| known.name != found.metadata.name);
+        list.retain(|known| known.name != found.metadata.name && used.contains(&known.name));
         list.push(found.metadata);
     }
 
@@ -219,4 +221,25 @@ impl ClusterView {
 
 fn id(metadata: &ObjectMeta) -> (String, String) {
     (metadata.namespace.clone(), metadata.name.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::PodOwner;
+
+    #[test]
+    fn owners_that_run_no_pod_are_forgotten() {
+        let mut view = ClusterView::default();
+        let pod = serde_json::json!({"metadata": {"ownerReferences": [{"kind": "Job", "name": "used"}]}});
+        view.namespaces.entry("shop".to_owned()).or_default().pods.push(serde_json::from_value(pod).unwrap());
+        for name in ["used", "a", "b", "c"].map(str::to_owned) {
+            let metadata = ObjectMeta { name: name.clone(), ..ObjectMeta::default() };
+            view.learn_owner(FoundOwner {
+                owner: PodOwner { namespace: "shop".into(), kind: "Job".into(), name },
+                metadata,
+            });
+        }
+        assert_eq!(view.namespaces["shop"].jobs.iter().map(|job| &job.name).collect::<Vec<_>>(), ["used", "c"]);
+    }
 }

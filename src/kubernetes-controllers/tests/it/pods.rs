@@ -170,3 +170,45 @@ async fn resources_with_the_addresses_of_a_former_pod_are_deleted_whenever_they_
     }
     store.close().await;
 }
+
+#[tokio::test]
+async fn the_name_of_an_owner_leads_to_no_other_request() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let (store, _) = start(&cluster).await;
+    for (name, owner) in [("watch", "?watch=true"), ("list", "?limit=1")] {
+        pod(&cluster, name, "10.0.0.1").await;
+        let owners = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": owner, "uid": "1"}]);
+        let metadata = json!({"annotations": {"kuma.io/gateway": "provided"}, "ownerReferences": owners});
+        request(
+            &cluster,
+            Method::PATCH,
+            &format!("/api/v1/namespaces/shop/pods/{name}"),
+            json!({"metadata": metadata}),
+        )
+        .await;
+        until(&cluster, &format!("{KUMA}/dataplanes/{name}"), "/spec/networking/gateway", json!({})).await;
+    }
+    store.close().await;
+}
+
+#[tokio::test]
+async fn a_sidecar_that_never_answers_does_not_keep_the_address_of_its_pod() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let (_store, mut asked) = start(&cluster).await;
+    let pods = "/api/v1/namespaces/shop/pods";
+    let pod = json!({"metadata": {"name": "silent", "annotations": {"kuma.io/sidecar-injected": "true"}},
+        "spec": {"restartPolicy": "Never", "containers": [{"name": "kuma-sidecar", "image": "dp"}, {"name": "work", "image": "w"}]}});
+    request(&cluster, Method::POST, pods, pod).await;
+    let container = |name, state| json!({"name": name, "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": state});
+    for work in [json!({"running": {}}), json!({"terminated": {"exitCode": 0}})] {
+        let statuses = [container("kuma-sidecar", json!({"running": {}})), container("work", work)];
+        let status = json!({"phase": "Running", "podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}], "containerStatuses": statuses});
+        request(&cluster, Method::PATCH, &format!("{pods}/silent/status"), json!({"status": status})).await;
+        until(&cluster, &format!("{KUMA}/dataplanes/silent"), "/spec/networking/address", json!("10.0.0.1")).await;
+    }
+    asked.recv().await.unwrap();
+    request(&cluster, Method::DELETE, &format!("{pods}/silent?gracePeriodSeconds=0"), Value::Null).await;
+    until(&cluster, &format!("{KUMA}/dataplanes/silent"), "/metadata", Value::Null).await;
+}

@@ -34,7 +34,7 @@ fn settings() -> KubernetesControllerSettings {
     }
 }
 
-/// Tells which sidecars are asked to end. The first one that is asked does not answer.
+/// Tells which sidecars are asked to end. The first one that is asked refuses, and one with the name `silent` never answers.
 struct AskedSidecars {
     names: mpsc::UnboundedSender<String>,
     has_answered: AtomicBool,
@@ -44,6 +44,9 @@ struct AskedSidecars {
 impl Sidecars for AskedSidecars {
     async fn end(&self, dataplane: &Arc<Resource>) -> Result<(), SidecarAway> {
         self.names.send(dataplane.key.name.to_string()).unwrap();
+        if dataplane.key.name.starts_with("silent") {
+            std::future::pending::<()>().await;
+        }
         let answers = self.has_answered.swap(true, Ordering::Relaxed);
         answers.then_some(()).ok_or_else(|| SidecarAway("no answer".to_owned()))
     }

@@ -291,7 +291,11 @@ fn a_namespace_chooses_neither_addresses_nor_identities() {
     };
     let dataplane = object("Dataplane", json!({}), json!({"networking": {"address": "10.0.0.1"}}));
     let generated = object("MeshService", json!({"kuma.io/managed-by": "k8s-controller"}), json!({}));
-    for (new, old) in [(dataplane, Value::Null), (object("MeshService", json!({}), json!({})), generated)] {
+    for (new, old) in [
+        (dataplane, Value::Null),
+        (generated.clone(), Value::Null),
+        (object("MeshService", json!({}), json!({})), generated),
+    ] {
         assert!(write(&new, old.clone(), false).unwrap_err().to_string().contains("made by the control plane"));
         assert!(write(&new, old, true).is_ok());
     }

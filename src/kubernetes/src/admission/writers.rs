@@ -102,7 +102,8 @@ fn check_namespace(
 /// Whether a resource has addresses that Kubernetes gives out. Its writer could take or keep those of others.
 fn has_addresses(request: &AdmissionRequest, resource: &ResourceObject) -> bool {
     let (old, new) = (&request.old_object, &request.object);
-    let is_generated = old["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller";
+    let is_generated =
+        [old, new].iter().any(|object| object["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller");
     let keeps_content = ["/spec", "/mesh", "/metadata/labels", "/metadata/annotations", "/metadata/ownerReferences"]
         .iter()
         .all(|part| old.pointer(part) == new.pointer(part));

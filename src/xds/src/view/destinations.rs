@@ -37,6 +37,8 @@ pub struct Destination {
     pub is_local: bool,
     pub ports: Vec<Port>,
     pub vips: Vec<String>,
+    /// Of two destinations with the same address, the newer one has it.
+    pub creation_time: model::Timestamp,
     pub hostnames: Vec<String>,
     /// Fields of its kind.
     pub details: Details,
@@ -88,6 +90,7 @@ impl Destination {
             is_local: matches!(resource.label("kuma.io/origin"), None | Some("" | "zone")),
             ports,
             vips: vips.into_iter().filter(|vip| !vip.is_empty()).collect(),
+            creation_time: resource.meta.creation_time,
             hostnames,
             details,
         })

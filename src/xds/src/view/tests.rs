@@ -269,6 +269,18 @@ fn an_address_leads_to_one_service() {
 }
 
 #[test]
+fn a_cluster_ip_leads_to_the_newer_of_two_services() {
+    for (former, owner) in [("aaa", "zzz"), ("zzz", "aaa")] {
+        let mut newer = service(owner, owner, "10.96.0.9");
+        newer["created"] = json!(1);
+        let documents = [dataplane("web", "10.0.0.1"), service(former, former, "10.96.0.9"), newer];
+        let mut listeners = World::new(&documents).names("web", crate::ResourceType::Listener);
+        listeners.retain(|name| name.starts_with("kri_"));
+        assert!(matches!(&listeners[..], [only] if only.contains(owner)), "{listeners:?}");
+    }
+}
+
+#[test]
 fn the_address_of_a_former_pod_has_no_listener() {
     let mut world = World::new(&[dataplane("web", "10.0.0.1"), of_pod("db", "10.0.0.2")]);
     let has_listener =

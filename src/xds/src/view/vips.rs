@@ -99,13 +99,16 @@ impl MeshView {
     }
 
     /// Envoy refuses a second listener for an address, and several headless Services can lead to the same port of a Pod.
-    /// The first one counts, but a cluster IP comes before the address of a Pod.
+    /// The first one counts, but a cluster IP comes before the address of a Pod. Kubernetes gives a cluster IP to one Service at
+    /// a time, so the older of two has released it.
     pub(crate) fn one_for_each_address(&self, list: Vec<OutboundListener>) -> Outbounds {
-        let is_of_pod = |index: usize| self.destination(&list[index].destination).is_some_and(|d| is_headless(d));
+        let rank = |index: usize| {
+            self.destination(&list[index].destination).filter(|d| !is_headless(d)).map(|d| d.creation_time)
+        };
         let mut owners = BTreeMap::new();
         for (index, outbound) in list.iter().enumerate() {
             let owner = owners.entry((&outbound.address, outbound.port)).or_insert(index);
-            if *owner != index && is_of_pod(*owner) && !is_of_pod(index) {
+            if *owner != index && rank(index) > rank(*owner) {
                 *owner = index;
             }
         }
