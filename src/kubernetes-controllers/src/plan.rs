@@ -108,6 +108,7 @@ impl Planner<'_> {
             Work::Service { namespace, name } => self.service(namespace, name),
             Work::Workload { namespace, name } => self.workload(namespace, name),
             Work::Node { name } => self.node(name),
+            Work::Search { .. } => Plan::default(),
         };
         if let Work::Service { .. } = work {
             // The end of an address waits for no other write.

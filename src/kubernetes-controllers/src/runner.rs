@@ -182,7 +182,7 @@ impl Runner<'_> {
         }
         // What is left has a task, which may wait for a sidecar that does not answer.
         for (work, task) in self.work.iter().filter_map(|work| self.running.0.get_key_value(work)) {
-            if task.urgency == Urgency::Usual && addresses.urgency(work) != Urgency::Usual {
+            if addresses.urgency(work) < task.urgency {
                 task.abort.abort();
             }
         }
@@ -195,6 +195,11 @@ impl Runner<'_> {
 
     /// Decides what has to be done now; `None` when nothing has to wait for the API server.
     fn begin(&mut self, work: &Work) -> Option<(Task, Progress)> {
+        if let Work::Search { namespace } = work {
+            self.view.search(namespace, &mut self.work);
+            self.enqueue();
+            return None;
+        }
         let state = self.store.snapshot();
         let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
         let planner = Planner { view: &self.view, state: &state, settings, zone };

@@ -10,7 +10,7 @@ use kubernetes_api::Sight;
 use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::task::FoundOwner;
-use crate::work::{self, Work};
+use crate::work::{self, Unsearched, Work};
 
 /// The objects of a namespace.
 #[derive(Debug, Default)]
@@ -23,11 +23,12 @@ pub(crate) struct NamespaceView {
     /// Who runs delegated gateways. Nobody else's owners are read.
     pub(crate) replica_sets: Vec<ObjectMeta>,
     pub(crate) jobs: Vec<ObjectMeta>,
+    pub(crate) unsearched: Unsearched,
 }
 
 impl NamespaceView {
     /// The work for all its Pods and Services.
-    fn everything<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = Work> + 'a {
+    pub(crate) fn everything<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = Work> + 'a {
         let pods = self.pods.iter().map(|pod| Work::pod(namespace, &pod.metadata.name));
         pods.chain(self.services.iter().map(|service| Work::service(namespace, &service.metadata.name)))
     }
@@ -65,13 +66,20 @@ impl ClusterView {
         list.push(found.metadata);
     }
 
+    /// Does a [`Work::Search`].
+    pub(crate) fn search(&mut self, namespace: &str, work: &mut BTreeSet<Work>) {
+        if let Some(space) = self.namespaces.get_mut(namespace) {
+            work::search(namespace, space, &self.ignored_selector_labels, work);
+        }
+    }
+
     /// Takes what a watch tells, and notes what has to be looked at.
     pub(crate) fn take(&mut self, news: ClusterNews, work: &mut BTreeSet<Work>) {
         let mut addresses = std::mem::take(&mut self.addresses);
         match news {
             ClusterNews::Pods(sight) => {
                 let cni_pods = self.cni_pods.take();
-                let concerns = |space: &NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
+                let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_pod(space, old, new, work);
                     addresses.take_pod(old, new);
                     if let Some(cni_pods) = &cni_pods {
@@ -82,16 +90,17 @@ impl ClusterView {
                 self.cni_pods = cni_pods;
             }
             ClusterNews::Services(sight) => {
-                let ignored = std::mem::take(&mut self.ignored_selector_labels);
-                let concerns = |space: &NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
-                    work::of_service(space, old, new, &ignored, work);
+                let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
+                    work::of_service(space, old, new, work);
                     addresses.take_service(old, new);
                 };
                 self.take_objects(sight, |space| &mut space.services, concerns, work);
-                self.ignored_selector_labels = ignored;
             }
             ClusterNews::EndpointSlices(sight) => {
-                self.take_objects(sight, |space| &mut space.slices, work::of_slice, work);
+                let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
+                    work::of_slice(space, old, new, work);
+                };
+                self.take_objects(sight, |space| &mut space.slices, concerns, work);
             }
             ClusterNews::Namespaces(sight) => {
                 for gone in self.take_namespaces(sight, work) {
@@ -108,7 +117,7 @@ impl ClusterView {
         &mut self,
         sight: Sight<Arriving<T>>,
         list: fn(&mut NamespaceView) -> &mut Vec<T>,
-        mut concerns: impl FnMut(&NamespaceView, Option<&T>, Option<&T>, &mut BTreeSet<Work>),
+        mut concerns: impl FnMut(&mut NamespaceView, Option<&T>, Option<&T>, &mut BTreeSet<Work>),
         work: &mut BTreeSet<Work>,
     ) {
         let mut replace = |space: &mut NamespaceView, name: &str, new: Option<T>| {
