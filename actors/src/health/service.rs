@@ -26,7 +26,7 @@ use xds::health::{after_report, has_probes, specifier};
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{PresentedToken, admit_reporter, require_token};
+use crate::admission::{AdmissionError, PresentedToken, admit_reporter, require_token};
 use crate::ads::request::METADATA_FACTOR;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
 use crate::context::SharedContext;
@@ -153,6 +153,9 @@ async fn serve(
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
     let (token, grants) = admit_reporter(shared, token, &id)?;
+    // The streams of a token with a name are counted already.
+    let count = || shared.streams_by_name.open(&format!("health of {id}")).ok_or(AdmissionError::Duplicate);
+    let _call = call.map_or_else(count, Ok)?;
     let budget = shared.budget(&id);
     let _authenticated = client.authenticated_stream(budget.clone());
     metrics::gauge!("hds_streams_active").increment(1.0);

@@ -188,3 +188,15 @@ async fn flapping_health_is_slowed_down_and_not_lost() {
     assert!(started.elapsed().as_secs() >= 1, "after 30 changes there are two a second");
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dataplane_has_few_health_streams_whatever_its_token() {
+    let world = World::new().await;
+    world.put(DATAPLANE, "web", spec(json!({"port": 8080, "serviceProbe": {"tcp": {}}}))).await;
+    let mut open = Vec::new();
+    for count in 1..=9 {
+        let mut proxy = Reporter::open(&world, "default.web", "").await;
+        assert_eq!(proxy.specifiers.message().await.is_ok(), count <= 8);
+        open.push(proxy);
+    }
+}
