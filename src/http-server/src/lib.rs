@@ -7,6 +7,7 @@
 //! Each request has these extensions: the [`Connection`] that it came from, [`limits::Client`] to tell that the client
 //! has authenticated, and [`ConnectionDrain`] to close the connection.
 
+mod body;
 mod connection;
 mod connection_drain;
 mod handshake_log;
@@ -19,6 +20,7 @@ mod strangers;
 mod timed_stream;
 mod unread;
 
+pub use body::{BodyFault, read_body};
 pub use connection::{Connection, TlsServerName};
 pub use connection_drain::ConnectionDrain;
 pub use json::Json;

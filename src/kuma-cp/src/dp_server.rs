@@ -49,7 +49,7 @@ async fn read_limited(request: Request, next: Next) -> Response {
     // The body contains the Dataplane as a string, where quotes and line breaks take twice the space.
     let limit = client.message_bytes().saturating_mul(2);
     let answer = async {
-        match axum::body::to_bytes(body, limit).await {
+        match http_server::read_body(body, limit).await {
             Ok(body) => next.run(Request::from_parts(parts, Body::from(body))).await,
             Err(error) => {
                 let text = format!("the request could not be read (at most {limit} bytes are): {error}\n");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_server::{BodyFault, read_body};
 use limits::{Client, Share, Shares, parsed_json_len};
 
 /// Bodies up to this size, in bytes, are read at once: nearly all of them.
@@ -57,10 +57,10 @@ pub(crate) async fn read(client: &Client, length: Option<usize>, body: Body) -> 
 }
 
 async fn collect(client: &Client, body: Body, len_max: usize) -> Result<Reserved, BodyError> {
-    let collected = Limited::new(body, len_max).collect().await;
-    let body = collected
-        .map(http_body_util::Collected::to_bytes)
-        .map_err(|error| if error.is::<LengthLimitError>() { BodyError::TooLong } else { BodyError::Broken })?;
+    let body = read_body(body, len_max).await.map_err(|fault| match fault {
+        BodyFault::TooLong(_) => BodyError::TooLong,
+        BodyFault::Broken(_) => BodyError::Broken,
+    })?;
     let len = u32::try_from(parsed_json_len(&body)).ok().filter(|len| *len <= PARSED_LEN_MAX);
     let len = len.ok_or(BodyError::TooManyValues)?.max(PARSED_LEN_MIN);
     Ok((body, PARSED.take(client, len).await))

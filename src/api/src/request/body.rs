@@ -71,13 +71,13 @@ impl Takes {
             }
             frame
         });
-        let read = Limited::new(body, self.bytes_max()).collect();
+        let read = http_server::read_body(body, self.bytes_max());
         // A backup may take longer than the timeout for other requests.
         let read = match read_timeout.filter(|_| self != Self::Backup) {
             Some(limit) => tokio::time::timeout(limit, read).await.map_err(|_| Refusal::TooSlow)?,
             None => read.await,
         };
-        let body = read.map_err(|_| Refusal::TooLarge)?.to_bytes();
+        let body = read.map_err(|_| Refusal::TooLarge)?;
         drop(reservation);
         Ok(if is_counted { client.keep(body) } else { body })
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use actors::ControlPlane;
 use axum::Router;
-use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Query, State};
+use axum::body::Body;
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
@@ -46,7 +46,6 @@ pub(crate) struct Mads {
 pub(crate) fn router(mads: Mads) -> Router {
     Router::new()
         .route("/v3/discovery:monitoringassignments", post(discover))
-        .layer(DefaultBodyLimit::max(BODY_LEN_MAX))
         .layer(from_fn_with_state(&ANSWERS, http_server::for_strangers))
         .with_state(mads)
 }
@@ -77,7 +76,11 @@ fn bad_request(title: &str, detail: &str) -> Response {
     (StatusCode::BAD_REQUEST, Json(problem)).into_response()
 }
 
-async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Bytes) -> Response {
+async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Body) -> Response {
+    let body = match http_server::read_body(body, BODY_LEN_MAX).await {
+        Ok(body) => body,
+        Err(fault) => return (StatusCode::PAYLOAD_TOO_LARGE, fault.to_string()).into_response(),
+    };
     let request: Request = match serde_json::from_slice(&body) {
         Ok(request) => request,
         Err(error) => return bad_request("Could not parse request body", &error.to_string()),

@@ -17,7 +17,7 @@ use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use http_server::HttpServer;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -206,7 +206,7 @@ where
     let answer = sender.send_request(request).await?;
     let status = answer.status();
     // A longer answer is as good: what counts is the status.
-    drop(Limited::new(answer.into_body(), BODY_LEN_MAX).collect().await);
+    drop(http_server::read_body(answer.into_body(), BODY_LEN_MAX).await);
     Ok(status)
 }
 
@@ -241,8 +241,7 @@ async fn serves(target: &Target, port: u16, headers: &HeaderMap) -> Result<bool>
         request.headers_mut().insert(name, value);
     }
     let answer = sender.send_request(request).await?;
-    let body =
-        Limited::new(answer.into_body(), BODY_LEN_MAX).collect().await.map_err(anyhow::Error::from_boxed)?.to_bytes();
+    let body = http_server::read_body(answer.into_body(), BODY_LEN_MAX).await?;
     let message = crate::otel::unframe(&body)?;
     Ok(HealthCheckResponse::decode(message)?.status == SERVING)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::{TcpStream, UnixStream};
@@ -114,9 +114,13 @@ impl Connection {
         request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         request.headers_mut().insert(header::TE, HeaderValue::from_static("trailers"));
         let (head, body) = sender.send_request(request).await.map_err(Failure::unavailable)?.into_parts();
-        let body = Limited::new(body, ANSWER_LEN_MAX).collect().await.map_err(Failure::unavailable)?;
-        let trailers = body.trailers().cloned().unwrap_or_else(|| status_of(&head.headers));
-        Ok(grpc::answer(body.to_bytes(), trailers))
+        let mut trailers = None;
+        let body = body.map_frame(|frame| {
+            trailers = frame.trailers_ref().cloned();
+            frame
+        });
+        let body = http_server::read_body(body, ANSWER_LEN_MAX).await.map_err(Failure::unavailable)?;
+        Ok(grpc::answer(body, trailers.unwrap_or_else(|| status_of(&head.headers))))
     }
 
     async fn sender(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {

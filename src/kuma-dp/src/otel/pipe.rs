@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use http::{Request, Response};
-use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -136,6 +135,6 @@ async fn pass_on(request: Request<Incoming>, backend: &Backend, channel: &Channe
         let message = format!("OTEL {} exporter is unavailable: {why}", signal.name());
         return Err(Failure::new(Code::FailedPrecondition, message));
     }
-    let body = Limited::new(request.into_body(), MESSAGE_LEN_MAX).collect().await.map_err(Failure::unavailable)?;
-    channel.send(signal, body.to_bytes()).await
+    let body = http_server::read_body(request.into_body(), MESSAGE_LEN_MAX).await.map_err(Failure::unavailable)?;
+    channel.send(signal, body).await
 }
