@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use crate::connection_drain::ConnectionDrain;
+use crate::counted_stream::CountedStream;
 use crate::handshake_log::HandshakeLog;
 use crate::settings::{Http2Settings, HttpServerSettings, HttpVersions};
 use crate::timed_stream::{Busy, TimedStream};
@@ -103,6 +104,8 @@ where
             http2.timer(TokioTimer::new()).keep_alive_interval(Some(ping_interval)).keep_alive_timeout(pong_timeout);
             http2.initial_stream_window_size(windows.0).initial_connection_window_size(windows.1);
             http2.max_concurrent_streams(streams_max);
+            let counted = settings.gate.limits().authentication_timeout.map(|_| requests.client.clone());
+            let stream = CountedStream::new(stream, counted);
             let service = tower::service_fn(move |request| requests.clone().answer(request));
             let service = TowerToHyperService::new(service);
             let served = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);

@@ -10,6 +10,7 @@
 mod body;
 mod connection;
 mod connection_drain;
+mod counted_stream;
 mod handshake_log;
 mod json;
 mod open_connections;
