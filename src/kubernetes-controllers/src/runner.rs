@@ -14,6 +14,7 @@ use model::labels::WORKLOAD as WORKLOAD_LABEL;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Change as StoredChange, Kind, Resource};
 use store::{Event, KindFilter, Store};
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -162,7 +163,7 @@ impl Runner<'_> {
             // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
             if let Some((work, urgency)) =
                 self.queue.pop_where(|namespace, urgency| self.running.has_room(concurrency, namespace, urgency))
-                && let Some((task, progress)) = self.begin(&work)
+                && let Some((task, progress)) = without_blocking_others(|| self.begin(&work))
             {
                 let (task, abort) = abortable(self.context.clone().perform(task));
                 self.running.0.insert(work.clone(), RunningTask { urgency, progress, abort });
@@ -302,6 +303,15 @@ impl Runner<'_> {
     }
 }
 
+/// Runs work whose time a namespace can choose. Meanwhile another thread runs the other tasks, which renew the lease and
+/// answer the API server.
+fn without_blocking_others<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
 /// Waits for a time; for ever without one.
 pub(crate) async fn until(at: Option<Instant>) {
     match at {
@@ -353,5 +363,15 @@ mod tests {
             begun.map(|(work, _)| work).collect::<Vec<_>>(),
             [Work::service("evil", "gone"), Work::pod("shop", "web")]
         );
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_long_plan_lets_other_tasks_run() {
+        let plan = tokio::spawn(async {
+            let (sender, receiver) = std::sync::mpsc::channel();
+            tokio::spawn(async move { sender.send(()) });
+            without_blocking_others(|| receiver.recv_timeout(Duration::from_secs(10)))
+        });
+        assert_eq!(plan.await.unwrap(), Ok(()));
     }
 }

@@ -78,6 +78,8 @@ pub(crate) struct Unsearched {
     pods: BTreeSet<String>,
     /// Services whose Pods may have to change, with nothing but their selectors.
     services: BTreeMap<String, ServiceView>,
+    /// The last one that was searched. They take turns, so that one which always changes keeps no other back.
+    last_service: String,
     /// Whether everything has to be looked at.
     all: bool,
 }
@@ -131,7 +133,7 @@ pub(crate) fn of_slice(
     work: &mut BTreeSet<Work>,
 ) {
     for slice in [old, new].into_iter().flatten() {
-        let (namespace, Some(name)) = (&slice.metadata.namespace, service_of(slice)) else { continue };
+        let (namespace, Some(name)) = (&slice.metadata.namespace, slice.service()) else { continue };
         let service = view.services.iter().find(|service| service.metadata.name == name);
         work.extend(service.map(|_| Work::service(namespace, name)));
         if service.is_none_or(|service| service.spec.selector.is_empty()) {
@@ -149,11 +151,14 @@ pub(crate) fn search(namespace: &str, view: &mut NamespaceView, ignored_labels: 
     let pods = std::mem::take(&mut view.unsearched.pods);
     if !pods.is_empty() {
         let slices = view.slices.iter().filter(|slice| targets(slice).any(|target| pods.contains(target)));
-        let names: BTreeSet<_> = slices.filter_map(service_of).collect();
+        let names: BTreeSet<_> = slices.filter_map(EndpointSliceView::service).collect();
         let services = view.services.iter().map(|service| &*service.metadata.name).filter(|name| names.contains(name));
         work.extend(services.map(|name| Work::service(namespace, name)));
     }
-    let Some((name, service)) = view.unsearched.services.pop_first() else { return };
+    let Unsearched { services, last_service, .. } = &mut view.unsearched;
+    let next = services.keys().find(|name| *name > last_service).or(services.keys().next()).cloned();
+    let Some((name, service)) = next.and_then(|name| services.remove_entry(&name)) else { return };
+    last_service.clone_from(&name);
     if service.spec.selector.is_empty() {
         work.extend(existing(view, &view.slices.iter().filter(|slice| slice.is_of(&name)).flat_map(targets).collect()));
     } else {
@@ -172,11 +177,6 @@ fn existing(view: &NamespaceView, names: &HashSet<&str>) -> Vec<Work> {
 /// Whether the address of a Service is that of a Node.
 pub(crate) fn has_address_of_node(service: &ServiceView) -> bool {
     service.spec.service_type == "NodePort" && service.metadata.labels.contains_key(ZONE_PROXY_TYPE)
-}
-
-/// The Service whose endpoints these are.
-fn service_of(slice: &EndpointSliceView) -> Option<&str> {
-    slice.metadata.labels.get("kubernetes.io/service-name").map(String::as_str)
 }
 
 /// The names of the Pods behind endpoints.

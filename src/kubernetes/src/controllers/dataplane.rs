@@ -175,11 +175,12 @@ fn services_of<'a>(
         let wish = Annotations(&service.metadata.annotations).enabled(annotations::IGNORE);
         wish.ok().flatten() == Some(true)
     };
-    let is_listed = |service: &ServiceView| {
-        let own = slices.iter().filter(|slice| slice.is_of(&service.metadata.name));
-        let mut targets = own.flat_map(|slice| &slice.endpoints).filter_map(|endpoint| endpoint.pod());
+    let lists_it = |slice: &&EndpointSliceView| {
+        let mut targets = slice.endpoints.iter().filter_map(|endpoint| endpoint.pod());
         targets.any(|target| !target.uid.is_empty() && target.uid == pod.metadata.uid)
     };
+    let listing: BTreeSet<_> = slices.iter().filter(lists_it).filter_map(EndpointSliceView::service).collect();
+    let is_listed = |service: &ServiceView| listing.contains(&*service.metadata.name);
     let leads_to_it = |service: &&ServiceView| {
         let has_selector = !service.spec.selector.is_empty();
         !is_ignored(service)

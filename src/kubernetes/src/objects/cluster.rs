@@ -73,7 +73,12 @@ pub struct EndpointSliceView {
 impl EndpointSliceView {
     /// Whether it belongs to a Service of its namespace.
     pub fn is_of(&self, service: &str) -> bool {
-        self.metadata.labels.get("kubernetes.io/service-name").is_some_and(|name| name == service)
+        self.service() == Some(service)
+    }
+
+    /// The name of its Service.
+    pub fn service(&self) -> Option<&str> {
+        self.metadata.labels.get("kubernetes.io/service-name").map(String::as_str)
     }
 }
 
