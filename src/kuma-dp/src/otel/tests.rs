@@ -113,7 +113,7 @@ async fn a_collector_that_answers_at_length_is_cut_off() {
     let endpoint = listener.local_addr().unwrap().to_string();
     let app = axum::Router::new().fallback(async || (axum::http::StatusCode::BAD_GATEWAY, "x".repeat(1 << 20)));
     tokio::spawn(async move { axum::serve(listener, app).await });
-    for (uses_http, expected) in [(true, "x".repeat(1024)), (false, "length limit exceeded".to_owned())] {
+    for (uses_http, expected) in [(true, "x".repeat(1024)), (false, "is longer than 65536 bytes".to_owned())] {
         let plan = plan(json!({"backends": [{"endpoint": endpoint, "useHTTP": uses_http}]}));
         let channel = Channel::to(&plan.backends[0]).unwrap();
         let failure = channel.send(Signal::Logs, grpc::frame(b"lines")).await.unwrap_err();
