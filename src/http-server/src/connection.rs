@@ -26,9 +26,10 @@ use crate::counted_stream::CountedStream;
 use crate::handshake_log::HandshakeLog;
 use crate::settings::{Http2Settings, HttpServerSettings, HttpVersions};
 use crate::timed_stream::{Busy, TimedStream};
+use crate::unread::count_head;
 
-/// Maximum size of the request line and headers in HTTP/1.1.
-const HEADERS_LEN_MAX: usize = 64 * 1024;
+/// Maximum size of the request line and headers in HTTP/1.1. A connection can keep two buffers of this size.
+const HEADERS_LEN_MAX: usize = 32 * 1024;
 
 /// The connection that a request came from, in the extensions of the request.
 #[derive(Clone, Copy, Debug)]
@@ -151,6 +152,7 @@ struct Requests {
 impl Requests {
     /// Answers a request, and adds its connection to the extensions.
     async fn answer(self, mut request: Request<Incoming>) -> Result<Response, Infallible> {
+        let _head = count_head(&self.client, &request);
         if request.version() == Version::HTTP_2 {
             self.client.count_request();
         } else {

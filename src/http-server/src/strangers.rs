@@ -4,7 +4,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use limits::{Client, ParsingRoom};
+use limits::{Client, LogLimit, ParsingRoom};
 
 use crate::unread::keep;
 
@@ -14,7 +14,10 @@ pub async fn for_strangers(State(room): State<&'static ParsingRoom>, request: Re
     match room.run_future_for(&client, next.run(request)).await {
         Ok(response) => keep(&client, response).await,
         Err(error) => {
-            tracing::error!(%error, "a request could not be answered");
+            static PANICS: LogLimit = LogLimit::for_refusals();
+            if PANICS.allows() {
+                tracing::error!(%error, "a request could not be answered");
+            }
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     }

@@ -75,6 +75,11 @@ impl Budget {
         }
     }
 
+    /// Whether [`Self::available`] would wait.
+    pub fn is_used_up(&self) -> bool {
+        self.missing() > BURST
+    }
+
     /// Waits, and counts a step.
     pub async fn spend(&self, cost: Duration) {
         self.available().await;

@@ -28,7 +28,7 @@ mod waiting;
 pub use budget::{Budget, Budgets};
 pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Requester, Unauthenticated};
 pub use json::parsed_json_len;
-pub use log_limit::LogLimit;
+pub use log_limit::{LogLimit, limit_panic_messages, short_reason};
 pub use lookups::Lookups;
 pub use memory::Reservation;
 pub use open_calls::{OpenCall, OpenCalls};

@@ -38,6 +38,26 @@ impl LogLimit {
     }
 }
 
+/// The start of the reason for a refusal. It can quote what the client sent, and is kept until the client reads it.
+pub fn short_reason(reason: &impl ToString) -> String {
+    const LEN_MAX: usize = 512;
+    let mut text = reason.to_string();
+    text.truncate(text.floor_char_boundary(LEN_MAX));
+    text.shrink_to_fit();
+    text
+}
+
+/// Prints only as many panics as refusals are logged. Servers survive those of their requests, so a client could repeat one.
+pub fn limit_panic_messages() {
+    static MESSAGES: LogLimit = LogLimit::for_refusals();
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        if MESSAGES.allows() {
+            print(panic);
+        }
+    }));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -49,5 +69,10 @@ mod tests {
             let allowed = |at| (0..1000).filter(|_| limit.allows_at(at)).count();
             assert_eq!([now, now + MINUTE / 2, now + MINUTE].map(allowed), [lines, 0, lines]);
         }
+    }
+
+    #[test]
+    fn a_stranger_is_told_a_short_reason() {
+        assert_eq!((short_reason(&"short").as_str(), short_reason(&"€".repeat(1000)).len()), ("short", 510));
     }
 }

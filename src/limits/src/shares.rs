@@ -61,7 +61,13 @@ pub struct SharesByKey<K, const PERMITS: usize>(Mutex<BTreeMap<K, Arc<Semaphore>
 
 impl<K, const PERMITS: usize> Default for SharesByKey<K, PERMITS> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self::new()
+    }
+}
+
+impl<K, const PERMITS: usize> SharesByKey<K, PERMITS> {
+    pub const fn new() -> Self {
+        Self(Mutex::new(BTreeMap::new()))
     }
 }
 
