@@ -61,3 +61,18 @@ impl PartialEq for Conf {
         self.value == other.value
     }
 }
+
+/// About the memory of a configuration, in bytes. The seven bytes `{"":0},` need hundreds.
+pub(crate) fn memory_of(conf: &Value) -> usize {
+    /// The smallest node of a map.
+    const OBJECT_BYTES: usize = 640;
+    size_of::<Value>()
+        + match conf {
+            Value::Object(fields) => {
+                OBJECT_BYTES + fields.iter().map(|(key, field)| key.len() + memory_of(field)).sum::<usize>()
+            }
+            Value::Array(items) => items.iter().map(memory_of).sum(),
+            Value::String(text) => text.len(),
+            Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+        }
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
-use model::labels::{ORIGIN, ORIGIN_ZONE};
+use model::labels::{NAMESPACE, ORIGIN, ORIGIN_ZONE};
 use model::{Key, Kind, Labels, Resource, registry};
 use serde::Deserialize;
 
@@ -54,7 +54,7 @@ struct RawDestination {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct RawPort {
-    port: u32,
+    port: i64,
     name: Option<String>,
 }
 
@@ -68,8 +68,11 @@ impl PolicyTarget {
     fn read(resource: Arc<Resource>) -> Self {
         let raw: RawDestination = serde_json::from_str(resource.spec.json()).unwrap_or_default();
         let ports = raw.ports.unwrap_or_default().into_iter().chain(raw.matched);
-        let ports =
-            ports.map(|port| ServicePort { number: port.port, name: port.name.unwrap_or_default().into() }).collect();
+        // One that is no port must not hide the others, which count for the limits of policies.
+        let port = |raw: RawPort| {
+            Some(ServicePort { number: raw.port.try_into().ok()?, name: raw.name.unwrap_or_default().into() })
+        };
+        let ports = ports.filter_map(port).collect();
         let mut labels = resource.meta.labels.clone();
         labels.insert("kuma.io/display-name".to_owned(), display_name(&resource).to_owned());
         Self { kri: Kri::of(&resource), ports, labels, resource }
@@ -98,13 +101,16 @@ impl PolicyTarget {
     }
 }
 
+/// Kind, display name and namespace. Thousands of namespaces can have one name.
+type Name = (Kind, Arc<str>, Arc<str>);
+
 /// All destinations of a mesh. Clones share their data, so a copy with one change is cheap.
 #[derive(Clone, Debug, Default)]
 pub struct PolicyTargets {
     mesh: Option<Arc<Resource>>,
     by_key: OrdMap<Key, Arc<PolicyTarget>>,
     by_kri: OrdMap<Kri, Arc<PolicyTarget>>,
-    by_name: OrdMap<(Kind, Arc<str>), Vector<Arc<PolicyTarget>>>,
+    by_name: OrdMap<Name, Vector<Arc<PolicyTarget>>>,
 }
 
 impl PolicyTargets {
@@ -156,8 +162,9 @@ impl PolicyTargets {
         }
     }
 
-    fn name_of(destination: &PolicyTarget) -> (Kind, Arc<str>) {
-        (destination.kri.kind, Arc::clone(&destination.kri.name))
+    fn name_of(destination: &PolicyTarget) -> Name {
+        let Kri { kind, name, namespace, .. } = &destination.kri;
+        (*kind, Arc::clone(name), Arc::clone(namespace))
     }
 
     /// The Mesh resource, if it is known.
@@ -181,8 +188,12 @@ impl PolicyTargets {
         let has = |destination: &&Arc<PolicyTarget>| includes(&destination.labels, labels);
         match labels.get("kuma.io/display-name") {
             Some(name) => {
-                let named = self.by_name.get(&(kind, name.as_str().into()));
-                let mut found: Vec<_> = named.into_iter().flatten().filter(has).cloned().collect();
+                let namespace = labels.get(NAMESPACE).map(String::as_str);
+                let first = (kind, name.as_str().into(), namespace.unwrap_or_default().into());
+                let is_meant =
+                    |own: &Name| own.0 == kind && *own.1 == **name && namespace.is_none_or(|it| *own.2 == *it);
+                let named = self.by_name.range(first..).take_while(|(own, _)| is_meant(own));
+                let mut found: Vec<_> = named.flat_map(|(_, all)| all).filter(has).cloned().collect();
                 found.sort_by(|a, b| a.resource.key.cmp(&b.resource.key));
                 found
             }

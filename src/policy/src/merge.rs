@@ -3,6 +3,9 @@
 //! The base is JSON Merge Patch (RFC 7396): objects are merged, other values are replaced. Some kinds
 //! differ: a list may be appended instead of replaced, and HTTP routes are merged by their matches.
 
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
 use model::{Kind, registry};
 use serde_json::{Map, Value};
 
@@ -94,30 +97,25 @@ fn append<'a>(path: &[&str], confs: impl IntoIterator<Item = &'a Value>) -> Valu
 /// the fields that it does not set.
 fn rules_by_matches<'a>(confs: impl IntoIterator<Item = &'a Value>) -> Value {
     let mut merged = Value::Object(Map::new());
-    // Within a list the first rule wins, so each list is read from its end.
-    let mut low_to_high: Vec<Value> = Vec::new();
+    // By its matches: the last position of a rule, and the rule.
+    let mut by_matches: HashMap<Option<&Value>, (usize, Value)> = HashMap::new();
+    let mut position = 0;
     for conf in confs {
-        if let Some(rules) = conf.get("rules").and_then(Value::as_array) {
-            for rule in rules.iter().rev() {
-                push_rule(&mut low_to_high, rule);
-            }
+        // Within a list the first rule wins, so each list is read from its end.
+        for rule in conf.get("rules").and_then(Value::as_array).into_iter().flatten().rev() {
+            position += 1;
+            let combine = |(last, combined): &mut (usize, Value)| {
+                *last = position;
+                patch(combined, rule);
+            };
+            by_matches.entry(rule.get("matches")).and_modify(combine).or_insert_with(|| (position, rule.clone()));
         }
         patch(&mut merged, conf);
     }
-    low_to_high.reverse();
-    merged["rules"] = Value::Array(low_to_high);
+    let mut rules: Vec<_> = by_matches.into_values().collect();
+    rules.sort_by_key(|(position, _)| Reverse(*position));
+    merged["rules"] = rules.into_iter().map(|(_, rule)| rule).collect();
     merged
-}
-
-fn push_rule(low_to_high: &mut Vec<Value>, rule: &Value) {
-    let same = low_to_high.iter().position(|other| other.get("matches") == rule.get("matches"));
-    let Some(same) = same else {
-        low_to_high.push(rule.clone());
-        return;
-    };
-    let mut combined = low_to_high.remove(same);
-    patch(&mut combined, rule);
-    low_to_high.push(combined);
 }
 
 #[cfg(test)]

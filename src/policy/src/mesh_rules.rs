@@ -1,15 +1,16 @@
 //! The rules of one kind of policy for all dataplanes of a mesh.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::Kind;
 
-use crate::conf::Conf;
+use crate::conf::{Conf, memory_of};
 use crate::destinations::PolicyTargets;
 use crate::inbound::InboundRules;
 use crate::merge::{merge, strategy};
-use crate::outbound::{ResolvedSet, ResourceRules};
+use crate::outbound::{BuiltRules, ResolvedSet, ResourceRules};
 use crate::policy::{InvalidPolicy, Policy};
 use crate::selection::{InboundKey, ProxySubject};
 use crate::set::{PolicySet, Shadow};
@@ -65,6 +66,18 @@ struct Parts {
     proxy: Option<Arc<ProxyConf>>,
 }
 
+impl Parts {
+    /// About its bytes.
+    fn memory(&self) -> usize {
+        const ENTRY_BYTES: usize = 256;
+        let proxy = self.proxy.as_ref().map_or(0, |proxy| memory_of(proxy.conf.value()));
+        (1 + self.to.iter().count() + self.to.left_out().len()) * ENTRY_BYTES
+            + self.policies.len() * 16
+            + self.to.own_memory
+            + proxy
+    }
+}
+
 /// The policies that select an inbound, and those of its proxy that are too large.
 type InboundPolicies = (Vec<u32>, Vec<u32>);
 
@@ -74,14 +87,39 @@ pub struct MeshRules {
     set: Arc<PolicySet>,
     destinations: Arc<PolicyTargets>,
     resolved: ResolvedSet,
-    parts: Mutex<BTreeMap<Vec<u32>, Parts>>,
+    parts: Mutex<(BTreeMap<Vec<u32>, Parts>, BuiltRules)>,
     inbound: Mutex<BTreeMap<InboundPolicies, Arc<InboundRules>>>,
+    /// About the bytes of all rules that it has built.
+    memory: AtomicUsize,
 }
 
 impl MeshRules {
     pub fn new(set: Arc<PolicySet>, destinations: Arc<PolicyTargets>) -> Self {
         let resolved = ResolvedSet::new(&set, &destinations);
-        Self { set, destinations, resolved, parts: Mutex::default(), inbound: Mutex::default() }
+        Self {
+            set,
+            destinations,
+            resolved,
+            parts: Mutex::default(),
+            inbound: Mutex::default(),
+            memory: AtomicUsize::new(0),
+        }
+    }
+
+    /// Whether it should be replaced. It forgets no rules, and a proxy can ask for new ones again and again by changing its labels.
+    pub fn keeps_much_in_vain(&self) -> bool {
+        const UNUSED_BYTES_MAX: usize = 64 << 20;
+        let memory = self.memory.load(Ordering::Relaxed);
+        if memory < UNUSED_BYTES_MAX {
+            return false;
+        }
+        // Nobody waits for a thread that builds rules.
+        let (Ok(parts), Ok(inbound)) = (self.parts.try_lock(), self.inbound.try_lock()) else { return false };
+        let to = parts.0.values().filter(|parts| Arc::strong_count(&parts.policies) > 1).map(Parts::memory);
+        // Users may keep one more reference as long as they keep this, to know rules by their address.
+        let inbound = inbound.values().filter(|rules| Arc::strong_count(rules) > 2).map(|rules| rules.memory());
+        let used: usize = to.chain(inbound).sum();
+        memory >= UNUSED_BYTES_MAX + 2 * used
     }
 
     /// The policies.
@@ -108,22 +146,24 @@ impl MeshRules {
         let mut selecting = former.policies.iter().peekable();
         let all = (0..).zip(self.set.policies());
         let matched = all.filter(|(_, policy)| selecting.next_if(|own| Arc::ptr_eq(own, policy)).is_some());
-        Rules { to: self.parts(matched.map(|(index, _)| index).collect()).to, ..former.clone() }
+        let Parts { policies, to, .. } = self.parts(matched.map(|(index, _)| index).collect());
+        Rules { policies, to, ..former.clone() }
     }
 
     fn parts(&self, matched: Vec<u32>) -> Parts {
-        let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        let (parts, built) = &mut *self.parts.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = parts.get(&matched) {
             return known.clone();
         }
         let policies: Vec<_> =
             matched.iter().filter_map(|index| self.set.policies().get(*index as usize)).cloned().collect();
         let made = Parts {
-            to: Arc::new(self.resolved.rules(&self.set, &self.destinations, &matched)),
+            to: Arc::new(self.resolved.rules(&self.set, &self.destinations, &matched, built)),
             proxy: proxy_conf(self.set.kind(), &policies).map(Arc::new),
             policies: Arc::new(policies),
         };
         parts.insert(matched, made.clone());
+        self.memory.fetch_add(made.memory(), Ordering::Relaxed);
         made
     }
 
@@ -134,6 +174,7 @@ impl MeshRules {
         }
         let rules = Arc::new(InboundRules::build(&self.set, &policies.0, &policies.1));
         known.insert(policies, Arc::clone(&rules));
+        self.memory.fetch_add(rules.memory(), Ordering::Relaxed);
         rules
     }
 }

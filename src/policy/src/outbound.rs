@@ -10,7 +10,7 @@ use model::producer::TooLarge;
 use model::{Key, Labels, Resource, registry};
 use serde_json::Value;
 
-use crate::conf::Conf;
+use crate::conf::{Conf, memory_of};
 use crate::destinations::{PolicyTarget, PolicyTargets};
 use crate::inbound::RuleOrigin;
 use crate::matches_hash::matches_hash;
@@ -55,6 +55,8 @@ impl ResourceRule {
 pub struct ResourceRules {
     rules: BTreeMap<Kri, Arc<ResourceRule>>,
     left_out: BTreeMap<Key, TooLarge>,
+    /// About the bytes of the rules that were built for these, and not for earlier ones.
+    pub(crate) own_memory: usize,
 }
 
 impl ResourceRules {
@@ -131,10 +133,8 @@ impl ResolvedSet {
         let entries = set.to_entries().iter().rev().filter_map(|entry| {
             let policy = set.policies().get(entry.policy as usize)?;
             let target = &policy.spec.to.get(entry.item as usize)?.target_ref;
-            let resolved = match unnamed.add(policy, target) {
-                Ok(()) => resolve(policy, target, destinations),
-                Err(why) => Resolved::LeftOut(policy.resource.key.clone(), why),
-            };
+            let resolved = unnamed.add(policy, target, || resolve(policy, target, destinations));
+            let resolved = resolved.unwrap_or_else(|why| Resolved::LeftOut(policy.resource.key.clone(), why));
             Some((*entry, resolved))
         });
         let mut entries: Vec<_> = entries.collect();
@@ -142,14 +142,20 @@ impl ResolvedSet {
         Self(entries)
     }
 
-    /// The rules from the policies that select a dataplane.
-    pub(crate) fn rules(&self, set: &PolicySet, destinations: &PolicyTargets, policies: &[u32]) -> ResourceRules {
+    /// The rules from the policies that select a dataplane. Those that are in `built` are shared, and others are added to it.
+    pub(crate) fn rules(
+        &self,
+        set: &PolicySet,
+        destinations: &PolicyTargets,
+        policies: &[u32],
+        built: &mut BuiltRules,
+    ) -> ResourceRules {
         let mut named = Named::default();
-        for (entry, resolved) in &self.0 {
+        for (rank, (entry, resolved)) in self.0.iter().enumerate() {
             if policies.binary_search(&entry.policy).is_err() {
                 continue;
             }
-            named.add(*entry, resolved);
+            named.add(rank, *entry, resolved);
         }
         let mut made = ResourceRules { left_out: std::mem::take(&mut named.left_out), ..ResourceRules::default() };
         let items = |entries: &mut dyn Iterator<Item = (Rank, ToEntry)>| -> Vec<_> {
@@ -159,10 +165,15 @@ impl ResolvedSet {
             };
             entries.filter_map(item).collect()
         };
-        let mut add = |kri: Kri, resource, items: Vec<_>| {
+        let mut add = |kri: Kri, resource, items: Vec<(Rank, RuleOrigin)>| {
             if !items.is_empty() {
-                let rule = build(strategy(set.kind()), resource, Arc::clone(&kri.section), items);
-                made.rules.insert(kri, Arc::new(rule));
+                let ranks = items.iter().map(|(rank, _)| *rank).collect();
+                let rule = built.entry((kri.clone(), ranks)).or_insert_with(|| {
+                    let rule = build(strategy(set.kind()), resource, Arc::clone(&kri.section), items);
+                    made.own_memory += memory_of(rule.conf.value()) + rule.ranks.len() * ITEM_BYTES;
+                    Arc::new(rule)
+                });
+                made.rules.insert(kri, Arc::clone(rule));
             }
         };
         let mut for_mesh = Vec::new();
@@ -171,13 +182,16 @@ impl ResolvedSet {
             authors::limit(&mut for_mesh, 0, &mut made.left_out);
             add(Kri::mesh(&mesh.key.name), mesh, for_mesh.clone());
         }
-        for (destination, entries) in named.destinations.values() {
+        let mut copies = authors::Copies::new(set, named.mesh.iter().map(|(_, entry)| *entry));
+        for (destination, entries) in authors::in_turns(named.destinations.iter().map(|(kri, named)| (*kri, named))) {
+            let entries = copies.limit(entries, &mut made.left_out);
             let mut all = items(&mut entries.iter().map(|(rank, _, entry)| (*rank, *entry)));
-            all.extend(for_mesh.iter().cloned());
+            let sections: BTreeMap<_, _> = entries.iter().map(|(rank, section, _)| (rank, section)).collect();
+            let named_sections: BTreeSet<_> = sections.values().collect();
+            all.extend(copies.limit_for_mesh(&for_mesh, named_sections.len(), &mut made.left_out));
             all.sort_by_key(|(rank, _)| *rank);
             authors::limit(&mut all, destination.ports.len(), &mut made.left_out);
-            let sections: BTreeMap<_, _> = entries.iter().map(|(rank, section, _)| (rank, section)).collect();
-            for section in sections.values().collect::<BTreeSet<_>>() {
+            for section in named_sections {
                 let own =
                     all.iter().filter(|(rank, _)| sections.get(rank).is_none_or(|s| s.is_empty() || s == section));
                 add(destination.kri.with_section(section), &destination.resource, own.cloned().collect());
@@ -187,13 +201,18 @@ impl ResolvedSet {
     }
 }
 
+/// The memory with which a rule remembers one of its items.
+const ITEM_BYTES: usize = size_of::<RuleOrigin>() + 2 * size_of::<Rank>();
+
 /// The position in the order of precedence.
 type Rank = usize;
+
+/// Rules by their destination and their items. Most are the same for dataplanes with different policies.
+pub(crate) type BuiltRules = BTreeMap<(Kri, Vec<Rank>), Arc<ResourceRule>>;
 
 /// The entries that refer to each destination.
 #[derive(Default)]
 struct Named<'a> {
-    count: Rank,
     mesh: Vec<(Rank, ToEntry)>,
     left_out: BTreeMap<Key, TooLarge>,
     destinations: BTreeMap<&'a Kri, (&'a Arc<PolicyTarget>, Vec<SectionEntry>)>,
@@ -203,9 +222,7 @@ struct Named<'a> {
 type SectionEntry = (Rank, Arc<str>, ToEntry);
 
 impl<'a> Named<'a> {
-    fn add(&mut self, entry: ToEntry, resolved: &'a Resolved) {
-        let rank = self.count;
-        self.count += 1;
+    fn add(&mut self, rank: Rank, entry: ToEntry, resolved: &'a Resolved) {
         match resolved {
             Resolved::Mesh => self.mesh.push((rank, entry)),
             Resolved::LeftOut(key, why) => drop(self.left_out.insert(key.clone(), *why)),

@@ -8,6 +8,7 @@ use model::labels::HTTP_ROUTE_OWNER;
 use model::producer::Footprint;
 use model::{Key, Resource, producer, registry};
 
+use crate::conf::memory_of;
 use crate::inbound;
 use crate::policy_spec::{PolicySpec, PolicySpecError};
 use crate::target_ref::rank;
@@ -76,8 +77,12 @@ pub struct Policy {
     pub is_confined: bool,
     /// What each item of `to` needs in Envoy. Empty for policies of the operator, which have no limits.
     pub(crate) footprints: Vec<Footprint>,
-    /// What its `rules` need in Envoy for one inbound, in bytes. 0 for policies of the operator.
+    /// What its `rules` need in Envoy for one inbound, in bytes.
     pub(crate) inbound_len: usize,
+    /// What its `rules` add to the routes for particular clients of one inbound.
+    pub(crate) client_routes: inbound::ClientRoutes,
+    /// About the memory for one copy of each item of `to`, in bytes.
+    pub(crate) item_memory: Vec<usize>,
     /// Whether it is only evaluated and never applied (label `kuma.io/effect: shadow`).
     pub shadow: bool,
 }
@@ -113,7 +118,9 @@ impl Policy {
         let footprint = if role == PolicyRole::Producer { Footprint::for_others } else { Footprint::of };
         Self {
             footprints: limited.map(|item| footprint(resource.key.kind, &item.conf)).collect(),
-            inbound_len: if is_limited { inbound::expanded_len(&spec.rules) } else { 0 },
+            inbound_len: inbound::expanded_len(&spec.rules),
+            client_routes: inbound::ClientRoutes::of(resource.key.kind, &spec.rules),
+            item_memory: spec.to.iter().map(|item| memory_of(&item.conf)).collect(),
             spec,
             kri: Kri::of(resource),
             origin: PolicyOrigin::of(resource),

@@ -43,7 +43,7 @@ pub struct Matched {
     pub policies: Vec<u32>,
     /// The policies that select each inbound. An inbound without any is missing.
     pub inbounds: BTreeMap<InboundKey, Vec<u32>>,
-    /// The policies whose `rules` would exceed what their namespace may add to the inbounds.
+    /// The policies whose `rules` would exceed what their author may add to the inbounds.
     pub too_large: Vec<u32>,
 }
 
@@ -58,13 +58,13 @@ impl PolicySet {
         Self::sorted(kind, policies, faults)
     }
 
-    /// A copy of the set after the change of one policy; `None` removes it. Only the changed policy is
-    /// decoded.
+    /// A copy of the set after changes of policies; `None` removes one. Only the changed policies are decoded.
     #[must_use]
-    pub fn with(&self, key: &Key, after: Option<&Arc<Resource>>) -> Self {
-        let mut policies: Vec<_> = self.policies.iter().filter(|p| p.resource.key != *key).cloned().collect();
-        let mut faults: Vec<_> = self.faults.iter().filter(|fault| fault.key != *key).cloned().collect();
-        if let Some(after) = after {
+    pub fn with(&self, changes: &BTreeMap<Key, Option<Arc<Resource>>>) -> Self {
+        let is_kept = |key: &Key| !changes.contains_key(key);
+        let mut policies: Vec<_> = self.policies.iter().filter(|p| is_kept(&p.resource.key)).cloned().collect();
+        let mut faults: Vec<_> = self.faults.iter().filter(|fault| is_kept(&fault.key)).cloned().collect();
+        for after in changes.values().flatten() {
             add(after, &mut policies, &mut faults);
         }
         Self::sorted(self.kind, policies, faults)
@@ -114,6 +114,7 @@ impl PolicySet {
     pub fn match_dataplane(&self, subject: &ProxySubject, shadow: Shadow) -> Matched {
         let mut matched = Matched::default();
         let mut used: BTreeMap<_, usize> = BTreeMap::new();
+        let mut client_routes = inbound::ClientRoutes::default();
         for (index, policy) in (0_u32..).zip(&self.policies) {
             if policy.shadow && shadow == Shadow::Excluded {
                 continue;
@@ -126,15 +127,18 @@ impl PolicySet {
             if !rules_apply(policy, subject) {
                 continue;
             }
-            let mut len = 0_usize;
+            let mut inbounds = 0;
             for (key, _) in subject.inbounds().filter(|(_, section)| selection.covers(section)) {
                 matched.inbounds.entry(key.clone()).or_default().push(index);
-                len = len.saturating_add(policy.inbound_len);
+                inbounds += 1;
             }
+            let len = policy.inbound_len.saturating_mul(inbounds);
             if len > 0 {
                 let used = used.entry(policy.author()).or_default();
-                if len <= inbound::LEN_MAX - *used {
-                    *used += len;
+                let len_max = if policy.author().is_some() { inbound::LEN_MAX } else { inbound::OPERATOR_LEN_MAX };
+                let routes = client_routes.with(policy.client_routes);
+                if len <= len_max - *used && routes.fit(subject.inbounds().count()) {
+                    (*used, client_routes) = (*used + len, routes);
                 } else {
                     matched.too_large.push(index);
                 }

@@ -56,6 +56,11 @@ impl BlamedRejection {
 }
 
 impl ExcludedPolicies {
+    /// How many rejections it remembers.
+    pub fn len(&self) -> usize {
+        self.refusals.len()
+    }
+
     /// Whether the proxy rejected nothing.
     pub fn is_empty(&self) -> bool {
         self.refusals.is_empty()

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::Resource;
+use model::kinds::data_source::DataSourceType;
 use model::kinds::references::source_fields;
 use model::kinds::secret::Secret;
 use serde_json::{Value, json};
@@ -40,7 +41,9 @@ impl Redactor {
     ) -> Self {
         let mut redactor = Self::default();
         for field in resources.into_iter().flat_map(|resource| source_fields(&resource.spec)) {
-            let named = field.source.secret_ref.as_ref().and_then(|reference| secret(&reference.name));
+            // The rights of its author are checked only for this type. What is hidden confirms a guess.
+            let reference = field.source.secret_ref.as_ref().filter(|_| field.source.kind == DataSourceType::Secret);
+            let named = reference.and_then(|reference| secret(&reference.name));
             let Some(value) = named.and_then(|secret| secret.spec::<Secret>()).map(Secret::bytes) else { continue };
             redactor.hide(value);
             if let Some(taken) = field.takes.take(value) {
@@ -97,6 +100,7 @@ impl Redactor {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_mesh::resource;
 
     const KEY: &str = "-----BEGIN PRIVATE KEY-----\nMIGHAgEAMBMGByqGSM49AgEG\n-----END PRIVATE KEY-----\n";
 
@@ -129,5 +133,18 @@ mod tests {
         let shown = redactor().mask_text(format!("invalid value: inline_bytes: \"{escaped}\""));
         assert!(shown.contains(REDACTED) && !shown.contains("MIGHAgEAMBMG"), "{shown}");
         assert_eq!(redactor().mask_text("no such route".to_owned()), "no such route");
+    }
+
+    #[test]
+    fn a_source_of_another_type_confirms_no_guess_of_a_secret() {
+        let secret =
+            resource(&json!({"type": "Secret", "name": "password", "spec": {"data": STANDARD.encode("1234")}}));
+        for (kind, is_hidden) in [("Secret", true), ("InsecureInline", false)] {
+            let source = json!({"type": kind, "insecureInline": {"value": "a"}, "secretRef": {"kind": "Secret", "name": "password"}});
+            let spec = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "tcp"},
+                "endpoints": [{"address": "example.org", "port": 443}], "tls": {"verification": {"caCert": source}}});
+            let service = resource(&json!({"type": "MeshExternalService", "name": "out", "spec": spec}));
+            assert_eq!(Redactor::of([&service], |_| Some(&secret)).hides(&STANDARD.encode("1234")), is_hidden);
+        }
     }
 }

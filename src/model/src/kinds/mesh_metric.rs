@@ -1,5 +1,7 @@
 //! MeshMetric: which metrics proxies give, and to whom.
 
+use std::collections::BTreeMap;
+
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
@@ -258,15 +260,16 @@ impl SpecType for MeshMetric {
 
 /// Each Prometheus has a listener of its own at every proxy, which needs a port and a name of its own.
 fn check_listeners(faults: &mut Violations, backends: &[MetricBackend]) {
-    let listeners: Vec<_> =
-        backends.iter().enumerate().filter_map(|(i, backend)| Some((i, backend.prometheus()?))).collect();
-    for (at, (i, prometheus)) in listeners.iter().enumerate() {
+    let (mut by_port, mut by_client) = (BTreeMap::new(), BTreeMap::new());
+    for (i, prometheus) in backends.iter().enumerate().filter_map(|(i, backend)| Some((i, backend.prometheus()?))) {
         let path = format!("spec.default.backends.backend[{i}]");
-        if let Some((first, _)) = listeners[..at].iter().find(|(_, other)| other.port == prometheus.port) {
+        let first = *by_port.entry(prometheus.port).or_insert(i);
+        if first != i {
             let message = format!("must differ from the port of backend[{first}], which is {}", prometheus.port);
             faults.add(format!("{path}.port"), message);
         }
-        if let Some((first, _)) = listeners[..at].iter().find(|(_, other)| other.client() == prometheus.client()) {
+        let first = *by_client.entry(prometheus.client()).or_insert(i);
+        if first != i {
             faults.add(format!("{path}.clientId"), format!("must differ from the clientId of backend[{first}]"));
         }
     }

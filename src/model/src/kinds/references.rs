@@ -105,7 +105,8 @@ pub fn secrets_read_for(resource: &Resource) -> Vec<Key> {
 }
 
 /// What the names of the Secrets begin with that the control plane keeps in a mesh for its own use.
-const OWN_SECRETS: [&str; 2] = ["dataplane-token-signing-key", "dataplane-token-revocations"];
+const OWN_SECRETS: [&str; 2] = ["dataplane-token-signing-key", REVOCATIONS];
+const REVOCATIONS: &str = "dataplane-token-revocations";
 
 /// Whether a Secret of a mesh with this name holds a key that signs dataplane tokens, or a list of revoked ones.
 pub fn is_for_tokens(name: &str) -> bool {
@@ -120,6 +121,12 @@ pub fn is_own_secret<'a>(secret: &Resource, identities: impl IntoIterator<Item =
     is_for_tokens(&secret.key.name)
         || is_made_for_identity
         || identities.any(|identity| authority_secrets(identity).contains(&secret.key))
+}
+
+/// Whether an administrator has stored a Secret of a mesh, so that nobody else may delete it with its mesh.
+pub fn is_stored_secret(secret: &Resource) -> bool {
+    let (name, owner) = (&secret.key.name, secret.meta.owner.as_ref());
+    name.starts_with(REVOCATIONS) || !is_for_tokens(name) && owner.is_none_or(|owner| owner.kind != MESH_IDENTITY)
 }
 
 /// The keys of the Secrets that hold the authority that was made for a MeshIdentity: certificate, key.

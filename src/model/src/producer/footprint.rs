@@ -8,12 +8,14 @@ use super::list;
 use crate::descriptor::Kind;
 use crate::envoy::size::{COUNTED, expanded_len};
 use crate::kinds::mesh_http_route::RequestRedirect;
-use crate::registry::{MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY};
+use crate::registry::{MESH_ACCESS_LOG, MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY, MESH_TIMEOUT};
 
 const ROUTES_MAX: usize = 1024;
 const BYTES_MAX: usize = 1 << 20;
 /// For one configuration that is copied into each route.
 const BYTES_IN_ROUTE_MAX: usize = 4096;
+/// For all items that are merged again for each route.
+const BYTES_MERGED_MAX: usize = 32 << 10;
 /// What an item counts at least: it is kept for each port even if it is empty.
 const ITEM_BYTES_MIN: usize = 64;
 /// Hash tables of load balancers for one service. Each can take a megabyte in every client.
@@ -27,6 +29,7 @@ pub struct Footprint {
     routes: usize,
     bytes: usize,
     bytes_in_route: usize,
+    bytes_merged: usize,
     tables: usize,
 }
 
@@ -45,11 +48,22 @@ pub enum TooLarge {
     /// That for what is copied into each route.
     #[error("it is copied into each route, so it must not be larger than {BYTES_IN_ROUTE_MAX} bytes: {COUNTED}")]
     InRoute,
+    /// That for what is merged for each route.
+    #[error(
+        "its items are merged for each route, so a namespace may have {BYTES_MERGED_MAX} bytes of them for a service, and each \
+         counts as at least {ITEM_BYTES_MIN}"
+    )]
+    Merged,
     /// That for hash tables.
     #[error("the owner of a service may set RingHash, Maglev or affinity tags for {TABLES_MAX} of its ports")]
     Tables,
+    /// That for all services together.
+    #[error(
+        "its items are copied for each service and port that they select, and their author may have {0} bytes of such copies"
+    )]
+    Copies(usize),
     /// That for items that name no service.
-    #[error("a namespace may have {0} items of one kind that select services without their name")]
+    #[error("its author may have {0} items of one kind that select services without their name")]
     Unnamed(usize),
 }
 
@@ -70,7 +84,9 @@ impl Footprint {
             routes += SCRIPT_ROUTES;
         }
         let is_in_routes = [MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY].contains(&kind);
-        Self { routes, bytes, bytes_in_route: if is_in_routes { bytes } else { 0 }, tables: 0 }
+        let is_merged = is_in_routes || [MESH_ACCESS_LOG, MESH_TIMEOUT].contains(&kind);
+        let [bytes_in_route, bytes_merged] = [is_in_routes, is_merged].map(|counts| if counts { bytes } else { 0 });
+        Self { routes, bytes, bytes_in_route, bytes_merged, tables: 0 }
     }
 
     /// The same for an item that applies to the proxies of others.
@@ -95,16 +111,19 @@ impl Footprint {
         let routes = self.routes.saturating_add(item.routes.saturating_mul(ports));
         let bytes = self.bytes.saturating_add(item.bytes.saturating_mul(ports));
         let tables = self.tables + item.tables * ports;
+        let bytes_merged = self.bytes_merged.saturating_add(item.bytes_merged);
         if routes > ROUTES_MAX {
             Err(TooLarge::Routes)
         } else if bytes > BYTES_MAX {
             Err(TooLarge::Bytes)
         } else if item.bytes_in_route > BYTES_IN_ROUTE_MAX {
             Err(TooLarge::InRoute)
+        } else if bytes_merged > BYTES_MERGED_MAX {
+            Err(TooLarge::Merged)
         } else if tables > TABLES_MAX {
             Err(TooLarge::Tables)
         } else {
-            (self.routes, self.bytes, self.tables) = (routes, bytes, tables);
+            *self = Self { routes, bytes, bytes_in_route: 0, bytes_merged, tables };
             Ok(())
         }
     }
@@ -128,6 +147,14 @@ mod tests {
             let item = Footprint::of(MESH_HTTP_ROUTE, &json!({"rules": [{"default": {"filters": [filter]}}]}));
             let added = [most, most + 1].map(|ports| Footprint::default().add(item, ports));
             assert_eq!(added, [Ok(()), Err(TooLarge::Routes)]);
+        }
+    }
+
+    #[test]
+    fn few_items_are_merged_for_each_route() {
+        for (kind, most) in [(MESH_TIMEOUT, 512), (MESH_RETRY, 512), (MESH_HTTP_ROUTE, 16_384)] {
+            let (mut used, item) = (Footprint::default(), Footprint::of(kind, &json!({})));
+            assert_eq!((0..).take_while(|_| used.add(item, 1).is_ok()).count(), most, "{kind}");
         }
     }
 }

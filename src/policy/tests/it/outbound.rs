@@ -174,3 +174,90 @@ fn each_route_rule_knows_the_policy_that_it_comes_from() {
     assert_eq!(by_slash.policy.display_name(), "a");
     assert_eq!(rule.origin_by_matches.len(), 3);
 }
+
+#[test]
+fn copies_of_items_for_all_services_have_a_limit() {
+    let large =
+        json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {"body": vec![json!({}); 900]}});
+    let services: Vec<_> = (0..150).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
+    let of_namespace = timeout("large", &["role=consumer", "ns=shop"], to(json!([large])));
+    let rules = rules(&[of_namespace], &services, &web(&["ns=shop"]));
+    assert!((50..60).contains(&rules.to.iter().count()), "{}", rules.to.iter().count());
+    assert_eq!(rules.to.left_out().len(), 1);
+}
+
+#[test]
+fn ports_that_one_author_names_cost_another_nothing() {
+    let of_all =
+        json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {"body": vec![json!({}); 900]}});
+    let services: Vec<_> = (0..50).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
+    let of_port =
+        |port| json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}, "sectionName": port}, "default": {}});
+    let policies = [
+        timeout("large", &["role=consumer", "ns=shop"], to(json!([of_all]))),
+        timeout("ports", &[], to(json!(["http", "81"].map(of_port)))),
+    ];
+    assert!(rules(&policies, &services, &web(&["ns=shop"])).to.left_out().is_empty());
+}
+
+#[test]
+fn dataplanes_share_equal_rules_and_unused_ones_do_not_pile_up() {
+    let large = timeout("large", &[], to(json!([{"targetRef": backend(), "default": {"body": "a".repeat(10 << 20)}}])));
+    let selecting = |n, target: &Value| {
+        let (selector, item) = (
+            json!({"kind": "Dataplane", "labels": {"n": format!("{n}")}}),
+            json!({"targetRef": target, "default": {}}),
+        );
+        timeout(&format!("of-{n}"), &[], json!({"targetRef": selector, "to": [item]}))
+    };
+    let other = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "other"}});
+    for (target, are_shared) in [(other, true), (backend(), false)] {
+        let policies: Vec<_> = (0..10).map(|n| selecting(n, &target)).chain([Arc::clone(&large)]).collect();
+        let book = crate::fixtures::mesh_rules(&policies, &[service("backend", &[]), service("other", &[])]);
+        let used: Vec<_> = (0..10).map(|n| book.rules(&web(&[&format!("n={n}")]), policy::Shadow::Excluded)).collect();
+        assert!(!book.keeps_much_in_vain());
+        drop(used);
+        assert_eq!(book.keeps_much_in_vain(), !are_shared);
+    }
+}
+
+#[test]
+fn the_operator_has_a_limited_number_of_items_that_name_no_service() {
+    let item = json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {}});
+    for (count, left_out) in [(4096, 0), (4097, 1)] {
+        assert_eq!(
+            of_backend(&[timeout("many", &[], to(vec![item.clone(); count].into()))]).to.left_out().len(),
+            left_out
+        );
+    }
+}
+
+#[test]
+fn many_services_of_one_namespace_push_out_only_its_own() {
+    let large =
+        json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {"body": vec![json!({}); 900]}});
+    let of_evil = (0..150).map(|n| service(&format!("service-{n}"), &["x=y", "ns=evil"]));
+    let services: Vec<_> = of_evil.chain([service("pay", &["x=y", "ns=shop"])]).collect();
+    let policy = timeout("large", &["role=consumer", "ns=shop"], to(json!([large])));
+    let rules = rules(&[policy], &services, &web(&["ns=shop"]));
+    assert!(rules.to.left_out().len() == 1 && rules.to.iter().any(|(kri, _)| &*kri.name == "pay"));
+}
+
+#[test]
+fn a_negative_port_hides_no_other() {
+    let service = resource(registry::MESH_SERVICE, "backend", &[], json!({"ports": [{"port": -1}, {"port": 80}]}));
+    let targets = policy::PolicyTargets::new([&service]);
+    assert_eq!(targets.select(registry::MESH_SERVICE, &model::Labels::new())[0].ports.len(), 1);
+}
+
+#[test]
+fn a_large_item_for_the_mesh_counts_for_the_services_that_others_name() {
+    let services: Vec<_> = (0..150).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
+    let of_operator =
+        timeout("all", &[], to(json!([{"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {}}])));
+    for (len, left_out) in [(10, 0), (900, 1)] {
+        let item = json!({"targetRef": {"kind": "Mesh"}, "default": {"body": vec![json!({}); len]}});
+        let policies = [Arc::clone(&of_operator), timeout("own", &["role=consumer", "ns=shop"], to(json!([item])))];
+        assert_eq!(rules(&policies, &services, &web(&["ns=shop"])).to.left_out().len(), left_out);
+    }
+}

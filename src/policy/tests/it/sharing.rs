@@ -33,11 +33,11 @@ fn only_a_changed_policy_is_decoded_again() {
     let (a, b) = (timeout("a", &[], json!({})), timeout("b", &[], json!({})));
     let set = PolicySet::new(a.key.kind, [&a, &b]);
     let changed = timeout("b", &["origin=zone"], json!({}));
-    let next = set.with(&changed.key, Some(&changed));
+    let next = set.with(&[(changed.key.clone(), Some(changed.clone()))].into());
     assert_eq!(next.policies().len(), 2);
     assert!(Arc::ptr_eq(&next.policies()[0], &set.policies()[1]));
     assert!(Arc::ptr_eq(&next.policies()[1].resource, &changed));
-    assert_eq!(next.with(&a.key, None).policies().len(), 1);
+    assert_eq!(next.with(&[(a.key.clone(), None)].into()).policies().len(), 1);
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! The constraints of one field.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use prost_reflect::{DynamicMessage, Value};
 use regex::Regex;
@@ -101,6 +103,13 @@ fn check_len(rule: &DynamicMessage, [min, max]: [&str; 2], len: usize, unit: &st
     Ok(())
 }
 
+/// The expression of one of Envoy's few patterns. Each is compiled once.
+fn compiled(pattern: &str) -> Option<Arc<Regex>> {
+    static KNOWN: Mutex<BTreeMap<String, Option<Arc<Regex>>>> = Mutex::new(BTreeMap::new());
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    known.entry(pattern.to_owned()).or_insert_with(|| Regex::new(pattern).ok().map(Arc::new)).clone()
+}
+
 fn check_text(rule: &DynamicMessage, text: &str) -> Result<(), String> {
     if text.is_empty() && is_set(rule, "ignore_empty") {
         return Ok(());
@@ -109,7 +118,7 @@ fn check_text(rule: &DynamicMessage, text: &str) -> Result<(), String> {
     check_len(rule, ["min_bytes", "max_bytes"], text.len(), "byte")?;
     if let Some(pattern) = rule.get_field_by_name("pattern").filter(|_| rule.has_field_by_name("pattern")) {
         let pattern = pattern.as_str().unwrap_or_default().to_owned();
-        if Regex::new(&pattern).is_ok_and(|regex| !regex.is_match(text)) {
+        if compiled(&pattern).is_some_and(|regex| !regex.is_match(text)) {
             return Err(format!("must match {pattern}"));
         }
     }

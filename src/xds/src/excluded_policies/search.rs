@@ -19,6 +19,9 @@ const STEPS_MAX: usize = 8;
 /// So many trust domains are left out in turn. The proxy has to reject each try, and remembers few rejections.
 const TRUST_DOMAINS_MAX: usize = 32;
 
+/// So many policies, or producers, are put back in turn. Each try generates a whole configuration.
+const PUT_BACK_MAX: usize = 32;
+
 /// A resource of the proxy.
 type Name<'a> = (ResourceType, &'a str);
 
@@ -114,7 +117,7 @@ impl<'a> Search<'a> {
             let producer = self.producers.get(key);
             groups.entry((producer.is_some(), *producer.unwrap_or(&index))).or_default().insert(key.clone());
         }
-        for group in groups.values().filter(|_| groups.len() > 1) {
+        for group in groups.values().filter(|_| groups.len() > 1).take(PUT_BACK_MAX) {
             let fewer = &fewest - group;
             if self.is_enough(&fewer) {
                 fewest = fewer;

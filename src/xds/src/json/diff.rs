@@ -28,43 +28,70 @@ pub struct DiffOp {
     pub value: Value,
 }
 
-/// The operations that turn `from` into `to`, in the order in which they must be applied.
+/// Each operation repeats the keys above its value. Paths have so many bytes together, and each counts a hundred more.
+const PATH_BYTES_MAX: usize = 16 << 20;
+/// Lists are searched for common elements if the product of their lengths is at most this, without their equal ends.
+const COMPARISONS_MAX: usize = 250_000;
+
+/// The operations that turn `from` into `to`, in the order in which they must be applied. If they would need too much memory, the
+/// whole document is replaced.
 pub fn diff(from: &Value, to: &Value) -> Vec<DiffOp> {
-    let mut ops = Vec::new();
-    compare("", from, to, &mut ops);
-    ops
+    let mut ops = Ops { list: Vec::new(), room: PATH_BYTES_MAX };
+    match compare("", from, to, &mut ops) {
+        Some(()) => ops.list,
+        None => vec![op(OpKind::Test, "", from), op(OpKind::Add, "", to)],
+    }
 }
 
-/// Removes a value from the path at which it stands.
-fn remove(path: &str, value: &Value) -> [DiffOp; 2] {
-    [op(OpKind::Test, path, value), op(OpKind::Remove, path, value)]
+/// The operations so far. Its methods return `None` when there is no room for a path.
+struct Ops {
+    list: Vec<DiffOp>,
+    /// How many more bytes paths may have.
+    room: usize,
+}
+
+impl Ops {
+    fn count(&mut self, path: &str) -> Option<()> {
+        self.room = self.room.checked_sub(path.len() + 100)?;
+        Some(())
+    }
+
+    fn push(&mut self, kind: OpKind, path: &str, value: &Value) -> Option<()> {
+        self.count(path)?;
+        self.list.push(op(kind, path, value));
+        Some(())
+    }
+
+    /// Removes a value from the path at which it stands.
+    fn remove(&mut self, path: &str, value: &Value) -> Option<()> {
+        self.push(OpKind::Test, path, value)?;
+        self.push(OpKind::Remove, path, value)
+    }
 }
 
 fn op(op: OpKind, path: &str, value: &Value) -> DiffOp {
     DiffOp { op, path: path.to_owned(), value: value.clone() }
 }
 
-fn compare(path: &str, from: &Value, to: &Value, ops: &mut Vec<DiffOp>) {
-    if from == to {
-        return;
-    }
+fn compare(path: &str, from: &Value, to: &Value, ops: &mut Ops) -> Option<()> {
+    ops.count(path)?;
     match (from, to) {
+        _ if from == to => Some(()),
         (Value::Object(from), Value::Object(to)) => {
-            for (key, value) in from {
+            for (key, value) in from.iter().filter(|(key, value)| to.get(*key) != Some(value)) {
                 let path = format!("{path}/{}", escaped(key));
                 match to.get(key) {
-                    Some(other) => compare(&path, value, other, ops),
-                    None => ops.extend(remove(&path, value)),
+                    Some(other) => compare(&path, value, other, ops)?,
+                    None => ops.remove(&path, value)?,
                 }
             }
-            for (key, value) in to.iter().filter(|(key, _)| !from.contains_key(*key)) {
-                ops.push(op(OpKind::Add, &format!("{path}/{}", escaped(key)), value));
-            }
+            let mut added = to.iter().filter(|(key, _)| !from.contains_key(*key));
+            added.try_for_each(|(key, value)| ops.push(OpKind::Add, &format!("{path}/{}", escaped(key)), value))
         }
         (Value::Array(from), Value::Array(to)) => compare_lists(path, from, to, ops),
         (from, to) => {
-            ops.extend(remove(path, from));
-            ops.push(op(OpKind::Add, path, to));
+            ops.remove(path, from)?;
+            ops.push(OpKind::Add, path, to)
         }
     }
 }
@@ -88,17 +115,20 @@ struct Stretch<'a> {
 
 impl Stretch<'_> {
     /// Finishes the current range; the next one starts at `at`.
-    fn flush(&mut self, path: &str, at: usize, ops: &mut Vec<DiffOp>) {
-        let place = format!("{path}/{}", self.at);
-        ops.extend(self.removed.drain(..).flat_map(|value| remove(&place, value)));
+    fn flush(&mut self, path: &str, at: usize, ops: &mut Ops) -> Option<()> {
+        let begin = std::mem::replace(&mut self.at, at);
+        if self.removed.is_empty() && self.added.is_empty() {
+            return Some(());
+        }
+        let place = format!("{path}/{begin}");
+        self.removed.drain(..).try_for_each(|value| ops.remove(&place, value))?;
         // Each addition moves the previous ones back by one.
-        ops.extend(self.added.drain(..).rev().map(|value| op(OpKind::Add, &place, value)));
-        self.at = at;
+        self.added.drain(..).rev().try_for_each(|value| ops.push(OpKind::Add, &place, value))
     }
 }
 
-fn compare_lists(path: &str, from: &[Value], to: &[Value], ops: &mut Vec<DiffOp>) {
-    let common = common_subsequence(from, to);
+fn compare_lists(path: &str, from: &[Value], to: &[Value], ops: &mut Ops) -> Option<()> {
+    let common = common_elements(from, to);
     let mut common = common.into_iter().peekable();
     let (mut i, mut j) = (0, 0);
     let mut stretch = Stretch::default();
@@ -107,7 +137,7 @@ fn compare_lists(path: &str, from: &[Value], to: &[Value], ops: &mut Vec<DiffOp>
         if i == a && j == b {
             common.next();
             (i, j) = (i + 1, j + 1);
-            stretch.flush(path, j, ops);
+            stretch.flush(path, j, ops)?;
         } else if i == a {
             stretch.added.push(&to[j]);
             j += 1;
@@ -115,8 +145,8 @@ fn compare_lists(path: &str, from: &[Value], to: &[Value], ops: &mut Vec<DiffOp>
             stretch.removed.push(&from[i]);
             i += 1;
         } else if is_same_container(&from[i], &to[j]) {
-            stretch.flush(path, j, ops);
-            compare(&format!("{path}/{j}"), &from[i], &to[j], ops);
+            stretch.flush(path, j, ops)?;
+            compare(&format!("{path}/{j}"), &from[i], &to[j], ops)?;
             (i, j) = (i + 1, j + 1);
             stretch.at = j;
         } else {
@@ -125,7 +155,21 @@ fn compare_lists(path: &str, from: &[Value], to: &[Value], ops: &mut Vec<DiffOp>
             (i, j) = (i + 1, j + 1);
         }
     }
-    stretch.flush(path, j, ops);
+    stretch.flush(path, j, ops)
+}
+
+/// Positions of common elements in both lists: as many as possible, unless the lists differ in long parts.
+fn common_elements(from: &[Value], to: &[Value]) -> Vec<(usize, usize)> {
+    let is_short = |from: &[Value], to: &[Value]| from.len().saturating_mul(to.len()) <= COMPARISONS_MAX;
+    if is_short(from, to) {
+        return common_subsequence(from, to);
+    }
+    let start = from.iter().zip(to).take_while(|(a, b)| a == b).count();
+    let end = from[start..].iter().rev().zip(to[start..].iter().rev()).take_while(|(a, b)| a == b).count();
+    let (old, new) = (&from[start..from.len() - end], &to[start..to.len() - end]);
+    let middle = if is_short(old, new) { common_subsequence(old, new) } else { Vec::new() };
+    let middle = middle.into_iter().map(|(i, j)| (start + i, start + j));
+    (0..start).zip(0..).chain(middle).chain((from.len() - end..from.len()).zip(to.len() - end..)).collect()
 }
 
 /// Positions of a longest common subsequence in both lists.
@@ -185,6 +229,15 @@ mod tests {
             lines(&json!([{"t": 0, "u": 1}]), &json!([{"t": 2, "u": 1}])),
             ["Test /0/t 0", "Remove /0/t 0", "Add /0/t 2"]
         );
+    }
+
+    #[test]
+    fn long_lists_and_long_keys_need_little_memory() {
+        let list = |items: std::ops::Range<u32>| items.collect::<Value>();
+        assert_eq!(lines(&list(0..100_000), &list(0..100_001)), ["Add /100000 100000"]);
+        assert_eq!(lines(&list(1..100_000), &list(0..100_000)), ["Add /0 0"]);
+        let under_key = |items| json!({"k".repeat(1 << 20): list(items)});
+        assert_eq!(diff(&under_key(0..50_000), &under_key(50_000..100_000)).len(), 2);
     }
 
     fn document() -> impl Strategy<Value = Value> {

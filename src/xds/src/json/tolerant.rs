@@ -37,6 +37,7 @@ fn replace_any(any: &mut DynamicMessage) {
     let url = any.get_field_by_name("type_url").and_then(|url| url.as_str().map(str::to_owned)).unwrap_or_default();
     let bytes = any.get_field_by_name("value").and_then(|value| value.as_bytes().cloned()).unwrap_or_default();
     let known = url.rsplit('/').next().and_then(|name| pool.get_message_by_name(name));
+    let is_known = known.is_some();
     let inner = known.and_then(|descriptor| DynamicMessage::decode(descriptor, bytes.clone()).ok());
     let value = match inner {
         Some(mut inner) => {
@@ -45,7 +46,9 @@ fn replace_any(any: &mut DynamicMessage) {
         }
         None => {
             any.set_field_by_name("type_url", Field::String(STAND_IN.to_owned()));
-            format!("{MARK}{url}\u{0}{}", STANDARD.encode(&bytes)).encode_to_vec()
+            // A message of Envoy can hold a key, which would not be found and hidden in these bytes.
+            format!("{MARK}{url}\u{0}{}", if is_known { String::new() } else { STANDARD.encode(&bytes) })
+                .encode_to_vec()
         }
     };
     any.set_field_by_name("value", Field::Bytes(value.into()));

@@ -69,7 +69,15 @@ impl Collector {
         let backend = candidates.min_by_key(|backend| (backend.meta.creation_time, backend.key.clone()))?;
         let spec: Spec = serde_json::from_str(backend.spec.json()).ok()?;
         let endpoint = spec.endpoint.unwrap_or_default();
-        let local = || proxy.metadata.dynamic_metadata.get("HOST_IP").cloned();
+        // It is copied into each listener.
+        let local = || {
+            proxy
+                .metadata
+                .dynamic_metadata
+                .get("HOST_IP")
+                .filter(|host| host.len() <= model::names::DNS_NAME_LEN_MAX)
+                .cloned()
+        };
         let stated_address = endpoint.address.filter(|address| !address.is_empty());
         let address = stated_address.clone().or_else(local);
         Some(Self {

@@ -100,7 +100,10 @@ impl ProxyContext<'_> {
             let is_own = inbound.workload_address == inbound.address && !is_loopback;
             let workload = if is_own { "" } else { &inbound.workload_address };
             let place = (is_own, workload, is_v6(&inbound.workload_address), inbound.port, inbound.workload_port);
-            digest((&inbound.section, inbound.protocol, place, rules))
+            // Policies find their listener by its address.
+            let first =
+                self.inbounds.iter().position(|other| other.port == inbound.port && other.address == inbound.address);
+            digest((&inbound.section, inbound.protocol, place, rules, first))
         };
         let inbounds: Vec<_> = self.inbounds.iter().map(of).collect();
         let traits = self.inbound_traits();

@@ -60,37 +60,59 @@ struct AcrossViews {
     endpoints: Mutex<StrongCache<EncodedResource>>,
 }
 
-/// Values shared within one view, by the hash of their inputs. The first caller computes a value, and
-/// others wait only for that value.
-struct OnceCells<V>(Mutex<BTreeMap<InputsHash, Arc<OnceLock<Arc<V>>>>>);
+/// Values shared within one view, by their inputs. The first caller computes a value, and others wait only for that value.
+///
+/// A proxy chooses inputs each time that it connects, and the view may stay for hours. So unused values are dropped when there
+/// are more of them than used ones, and `SLACK` more.
+struct OnceCells<V, const SLACK: usize, K = InputsHash>(Mutex<Cells<K, V>>);
 
-impl<V> Default for OnceCells<V> {
+struct Cells<K, V> {
+    entries: BTreeMap<K, Arc<OnceLock<Arc<V>>>>,
+    /// How many were in use at the last cleaning.
+    used: usize,
+}
+
+impl<K, V, const SLACK: usize> Default for OnceCells<V, SLACK, K> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self(Mutex::new(Cells { entries: BTreeMap::new(), used: 0 }))
     }
 }
 
-impl<V> OnceCells<V> {
-    fn get_or_make(&self, key: InputsHash, make: impl FnOnce() -> V) -> Arc<V> {
-        let cell = Arc::clone(lock(&self.0).entry(key).or_default());
+impl<K: Ord, V, const SLACK: usize> OnceCells<V, SLACK, K> {
+    fn get_or_make(&self, key: K, make: impl FnOnce() -> V) -> Arc<V> {
+        let cell = {
+            let mut cells = lock(&self.0);
+            let cell = Arc::clone(cells.entries.entry(key).or_default());
+            if cells.entries.len() > 2 * cells.used + SLACK {
+                let is_shared = |value: &Arc<V>| Arc::strong_count(value) > 1;
+                cells.entries.retain(|_, cell| Arc::strong_count(cell) > 1 || cell.get().is_some_and(is_shared));
+                cells.used = cells.entries.len();
+            }
+            cell
+        };
         Arc::clone(cell.get_or_init(|| Arc::new(make())))
     }
 
-    fn made(&self, key: InputsHash) -> Option<Arc<V>> {
-        let cell = lock(&self.0).get(&key).cloned()?;
+    fn made(&self, key: K) -> Option<Arc<V>> {
+        let cell = lock(&self.0).entries.get(&key).cloned()?;
         cell.get().cloned()
     }
 }
+
+/// The slack for values that can have megabytes.
+const SLACK_OF_LARGE: usize = 8;
+/// No proxy holds a reduced view, and one search for the policies that are to blame asks for dozens.
+const SLACK_OF_VIEWS: usize = 64;
 
 /// The cache of one view, and the part that it shares with other views.
 #[derive(Clone, Default)]
 pub(crate) struct MeshCache {
     across_views: Arc<AcrossViews>,
-    classes: Arc<OnceCells<OutboundPart>>,
-    inbounds: Arc<OnceCells<InboundTemplates>>,
-    names: Arc<OnceCells<EncodedPart>>,
+    classes: Arc<OnceCells<OutboundPart, SLACK_OF_LARGE>>,
+    inbounds: Arc<OnceCells<InboundTemplates, SLACK_LEN>>,
+    names: Arc<OnceCells<EncodedPart, SLACK_OF_LARGE>>,
     /// The same view without some resources.
-    reduced: Arc<Mutex<BTreeMap<BTreeSet<Key>, Arc<MeshView>>>>,
+    reduced: Arc<OnceCells<MeshView, SLACK_OF_VIEWS, BTreeSet<Key>>>,
     /// Changes whenever a destination or a policy changes.
     epoch: u64,
 }
@@ -122,7 +144,7 @@ impl MeshCache {
 
     /// The view without these resources, made by the first that asks.
     pub(crate) fn reduced(&self, without: &BTreeSet<Key>, make: impl FnOnce() -> MeshView) -> Arc<MeshView> {
-        Arc::clone(lock(&self.reduced).entry(without.clone()).or_insert_with(|| Arc::new(make())))
+        self.reduced.get_or_make(without.clone(), make)
     }
 
     /// Changes whenever a destination or a policy changes.
@@ -294,5 +316,14 @@ mod tests {
             layer
         });
         assert!(Arc::ptr_eq(&layers[0].0, &layers[2].0), "equal ones are shared");
+    }
+
+    #[test]
+    fn a_view_keeps_few_values_that_no_proxy_uses() {
+        let cells = OnceCells::<u32, 8, u32>::default();
+        let used = cells.get_or_make(0, || 0);
+        (1..1000).for_each(|key| drop(cells.get_or_make(key, || key)));
+        assert_eq!(cells.made(0), Some(used));
+        assert!(lock(&cells.0).entries.len() <= 12);
     }
 }

@@ -6,11 +6,12 @@ use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
-use model::{Kind, Labels, Resource};
+use model::{Labels, Resource};
 use policy::selection::{Selection, select};
 use policy::target_ref::includes;
 use policy::{Policy, PolicyRole, ProxySubject};
 
+use super::destinations::Destination;
 use super::label_index::{LabelIndex, SelectorIndex};
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
@@ -165,19 +166,24 @@ impl Dataplanes {
         Some(entry)
     }
 
-    /// Marks all dataplanes that can call a destination with this kind and these labels.
-    pub(super) fn touch_callers(&self, kind: Kind, labels: &Labels, touched: &mut Touched) {
+    /// Marks all dataplanes that can call one of these destinations.
+    pub(super) fn touch_callers(&self, destinations: &[&Destination], touched: &mut Touched) {
+        if destinations.is_empty() {
+            return;
+        }
         if self.unrestricted.len() == self.len() && self.len() > 0 {
             *touched = Touched::All;
             return;
         }
         self.unrestricted.iter().for_each(|name| touched.add(name));
-        for name in self.by_reach.candidates(labels) {
+        for Destination { kri, labels, .. } in destinations {
             let reaches = |entry: &Arc<DataplaneEntry>| {
-                entry.reach.refs.iter().any(|r| r.kind == kind && includes(labels, &r.labels))
+                entry.reach.refs.iter().any(|r| r.kind == kri.kind && includes(labels, &r.labels))
             };
-            if self.by_name.get(name).is_some_and(reaches) {
-                touched.add(name);
+            for name in self.by_reach.candidates(labels) {
+                if !touched.contains(name) && self.by_name.get(name).is_some_and(reaches) {
+                    touched.add(name);
+                }
             }
         }
     }

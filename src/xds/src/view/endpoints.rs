@@ -179,7 +179,8 @@ impl MeshView {
             .get(zone)
             .into_iter()
             .flat_map(|addresses| {
-                addresses.values().filter_map(|resource| {
+                // This is done for each service of the zone, which can send any number of both.
+                addresses.values().take(4 * ZONE_ADDRESSES_MAX).filter_map(|resource| {
                     let spec = resource.spec::<MeshZoneAddress>()?;
                     spec.address.parse::<IpAddr>().ok()?;
                     Some((spec.address.as_str(), u16::try_from(spec.port).ok()?))

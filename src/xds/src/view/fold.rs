@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::references::authority_secrets;
-use model::{Change, Key, Kri, Resource, registry};
+use model::{Change, Key, Kind, Kri, Resource, registry};
 use policy::Policy;
 use policy::target_ref::service_kind;
 
@@ -14,8 +14,12 @@ use super::dataplanes::DataplaneEntry;
 use super::destinations::{Destination, Details};
 use super::endpoints::{DestinationEndpoints, secrets_of};
 use super::identities::{Trust, identity_of, trusted_cas, zone_egresses};
+use super::policies::PolicyChanges;
 use super::vips::is_headless;
 use super::{MeshView, Touched};
+
+/// The callers of so many items of changed policies are searched. Beyond that, all proxies that a policy selects are affected.
+const SEARCHES_MAX: usize = 64;
 
 pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     let mut fold = Fold::new(before);
@@ -34,8 +38,8 @@ struct Fold<'a> {
     stale: BTreeSet<Key>,
     /// Destinations that changed for their callers: the old and the new one.
     changed: BTreeMap<Key, Vec<Arc<Destination>>>,
-    /// Changed policies: the old and the new one.
-    policies: Vec<Arc<Policy>>,
+    /// They are applied together at the end, because each change sorts all policies of its kind.
+    policies: BTreeMap<Kind, PolicyChanges>,
     /// Whether a destination or a policy changed, apart from endpoints.
     has_new_epoch: bool,
     /// Whether the zone egresses may have changed.
@@ -50,7 +54,7 @@ impl<'a> Fold<'a> {
             touched: Touched::None,
             stale: BTreeSet::new(),
             changed: BTreeMap::new(),
-            policies: Vec::new(),
+            policies: BTreeMap::new(),
             has_new_epoch: false,
             are_egresses_stale: false,
         }
@@ -161,16 +165,28 @@ impl<'a> Fold<'a> {
         {
             return;
         }
-        let were_tags_used = self.view.are_kuma_tags_used();
-        self.policies.extend(self.view.policies.get(key).cloned());
-        self.view.policies = Arc::new(self.view.policies.with(key, after));
-        self.policies.extend(self.view.policies.get(key).cloned());
+        self.policies.entry(key.kind).or_default().insert(key.clone(), after.cloned());
         if key.kind == registry::MESH_HTTP_ROUTE {
             self.referable(key, after, stored);
         }
-        if were_tags_used != self.view.are_kuma_tags_used() {
+    }
+
+    /// Returns the changed policies: the old and the new ones.
+    fn apply_policies(&mut self) -> Vec<Arc<Policy>> {
+        let mut changed = Vec::new();
+        for (kind, changes) in std::mem::take(&mut self.policies) {
+            let (policies, of_kind) = self.view.policies.with(kind, &changes);
+            self.view.policies = Arc::new(policies);
+            changed.extend(of_kind);
+        }
+        if !changed.is_empty() && self.before.are_kuma_tags_used() != self.view.are_kuma_tags_used() {
             self.touched = Touched::All;
         }
+        let policies = &self.view.policies;
+        if policies.keep_much_in_vain() {
+            self.view.policies = Arc::new(policies.with_destinations(policies.destinations().clone()));
+        }
+        changed
     }
 
     fn identity(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
@@ -273,6 +289,7 @@ impl<'a> Fold<'a> {
     }
 
     fn finish(mut self) -> (MeshView, Touched) {
+        let policies = self.apply_policies();
         if self.are_egresses_stale {
             let proxies = self.view.dataplanes.zone_proxies();
             let egresses = zone_egresses(proxies, &self.view.identities, &self.view.settings);
@@ -286,7 +303,7 @@ impl<'a> Fold<'a> {
         self.has_new_epoch |= !Arc::ptr_eq(&self.before.policies, &self.view.policies);
         self.view.cache = self.before.cache.next(self.has_new_epoch);
         self.touch_callers();
-        self.touch_policies();
+        self.touch_policies(&policies);
         (self.view, self.touched)
     }
 
@@ -328,32 +345,37 @@ impl<'a> Fold<'a> {
     }
 
     fn touch_callers(&mut self) {
-        for destination in std::mem::take(&mut self.changed).into_values().flatten() {
+        if self.touched == Touched::All {
+            return;
+        }
+        let changed: Vec<&Destination> = self.changed.values().flatten().map(|destination| &**destination).collect();
+        for view in [self.before, &self.view] {
+            view.dataplanes.touch_callers(&changed, &mut self.touched);
             if self.touched == Touched::All {
                 return;
             }
-            for view in [self.before, &self.view] {
-                view.dataplanes.touch_callers(destination.kri.kind, &destination.labels, &mut self.touched);
-                for route in view.policies.routes_to(&destination.labels) {
-                    view.dataplanes.touch_selected(route, &mut self.touched);
-                }
+            let routes = changed.iter().flat_map(|destination| view.policies.routes_to(&destination.labels)).collect();
+            view.policies.routes(&routes).for_each(|route| view.dataplanes.touch_selected(route, &mut self.touched));
+        }
+        for (listener, is_external) in [(ListenerType::ZoneEgress, true), (ListenerType::ZoneIngress, false)] {
+            if changed.iter().any(|destination| matches!(destination.details, Details::External(_)) == is_external) {
+                self.view.dataplanes.touch_zone_proxies(listener, &mut self.touched);
             }
-            let listener = match &destination.details {
-                Details::External(_) => ListenerType::ZoneEgress,
-                Details::Service { .. } | Details::MultiZone(_) => ListenerType::ZoneIngress,
-            };
-            self.view.dataplanes.touch_zone_proxies(listener, &mut self.touched);
         }
     }
 
-    fn touch_policies(&mut self) {
-        for policy in std::mem::take(&mut self.policies) {
+    fn touch_policies(&mut self, policies: &[Arc<Policy>]) {
+        let mut searches = 0;
+        for policy in policies {
             if self.touched == Touched::All {
                 return;
             }
             let mut selected = Touched::None;
-            self.view.dataplanes.touch_selected(&policy, &mut selected);
-            if let Some(callers) = self.callers_of_targets(&policy) {
+            self.view.dataplanes.touch_selected(policy, &mut selected);
+            searches += policy.spec.to.len();
+            if searches <= SEARCHES_MAX
+                && let Some(callers) = self.callers_of_targets(policy)
+            {
                 selected = both(selected, callers);
             }
             self.touched = std::mem::take(&mut self.touched).or(selected);
@@ -368,21 +390,23 @@ impl<'a> Fold<'a> {
             return None;
         }
         let mut callers = Touched::None;
-        for item in &frame.to {
-            let kind = service_kind(&item.target_ref.kind)?;
-            let labels = item.target_ref.labels.clone().unwrap_or_default();
-            for view in [self.before, &self.view] {
-                for target in view.policies.destinations().select(kind, &labels) {
-                    let Some(destination) = view.destinations.get(&target.resource.key) else { continue };
-                    if view.policies.routes_to(&destination.labels).next().is_some() {
-                        return None;
-                    }
-                    view.dataplanes.touch_callers(kind, &destination.labels, &mut callers);
-                    // A zone proxy has filter chains for these destinations, whether it calls them or
-                    // not.
-                    view.dataplanes.touch_zone_proxies(ListenerType::ZoneEgress, &mut callers);
-                    view.dataplanes.touch_zone_proxies(ListenerType::ZoneIngress, &mut callers);
-                }
+        for view in [self.before, &self.view] {
+            let mut keys = BTreeSet::new();
+            for item in &frame.to {
+                let (kind, labels) = (service_kind(&item.target_ref.kind)?, item.target_ref.labels.clone());
+                let found = view.policies.destinations().select(kind, &labels.unwrap_or_default());
+                keys.extend(found.iter().map(|target| target.resource.key.clone()));
+            }
+            let targets: Vec<&Destination> =
+                keys.iter().filter_map(|key| Some(&**view.destinations.get(key)?)).collect();
+            if targets.iter().any(|target| view.policies.routes_to(&target.labels).next().is_some()) {
+                return None;
+            }
+            view.dataplanes.touch_callers(&targets, &mut callers);
+            if !targets.is_empty() {
+                // A zone proxy has filter chains for these destinations, whether it calls them or not.
+                view.dataplanes.touch_zone_proxies(ListenerType::ZoneEgress, &mut callers);
+                view.dataplanes.touch_zone_proxies(ListenerType::ZoneIngress, &mut callers);
             }
         }
         Some(callers)

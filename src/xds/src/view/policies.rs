@@ -1,6 +1,6 @@
 //! The policies of a mesh and their rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -14,6 +14,9 @@ use crate::proxy_config::digest::{InputsHash, InputsHasher};
 
 /// Policies that send traffic to other destinations than their target.
 const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
+
+/// Changed policies of one kind; `None` for a deleted one.
+pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;
 
 /// Hashes of confs, by the target of the rule.
 type DigestsByKri = Arc<BTreeMap<Kri, InputsHash>>;
@@ -54,34 +57,42 @@ impl Policies {
         }
     }
 
-    /// The policies after a change of one of them.
-    pub(super) fn with(&self, key: &Key, after: Option<&Arc<Resource>>) -> Self {
-        let kind = key.kind;
-        let set = match self.sets.get(&kind) {
-            Some(set) => set.with(key, after),
-            None => PolicySet::new(kind, after),
+    /// The policies after changes of some of one kind, and these policies as they were and are.
+    pub(super) fn with(&self, kind: Kind, changes: &PolicyChanges) -> (Self, Vec<Arc<Policy>>) {
+        let changed = |set: &PolicySet| -> Vec<_> {
+            set.policies().iter().filter(|policy| changes.contains_key(&policy.resource.key)).cloned().collect()
         };
-        let mut routes = self.routes.clone();
-        if let Some(before) = self.get(key) {
-            backends_of(before).iter().for_each(|labels| routes.remove(key, labels));
+        let (set, before) = match self.sets.get(&kind) {
+            Some(set) => (set.with(changes), changed(set)),
+            None => (PolicySet::new(kind, changes.values().flatten()), Vec::new()),
+        };
+        let (after, mut routes) = (changed(&set), self.routes.clone());
+        for route in &before {
+            backends_of(route).iter().for_each(|labels| routes.remove(&route.resource.key, labels));
+        }
+        for route in &after {
+            backends_of(route).iter().for_each(|labels| routes.insert(&route.resource.key, labels));
         }
         let mut sets = self.sets.clone();
         if set.policies().is_empty() && set.faults().is_empty() {
             sets.remove(&kind);
         } else {
-            if let Some(after) = set.policies().iter().find(|policy| policy.resource.key == *key) {
-                backends_of(after).iter().for_each(|labels| routes.insert(key, labels));
-            }
             sets.insert(kind, Arc::new(set));
         }
         let kept = |other: &Kind| self.books.get(other).filter(|_| *other != kind).cloned().unwrap_or_default();
-        Self {
+        let policies = Self {
             books: sets.keys().map(|kind| (*kind, kept(kind))).collect(),
             sets,
             destinations: Arc::clone(&self.destinations),
             digests: Digests::default(),
             routes,
-        }
+        };
+        (policies, [before, after].concat())
+    }
+
+    /// See [`MeshRules::keeps_much_in_vain`].
+    pub(super) fn keep_much_in_vain(&self) -> bool {
+        self.books.values().filter_map(|book| book.get()).any(MeshRules::keeps_much_in_vain)
     }
 
     /// Whether both share the same destinations.
@@ -155,8 +166,14 @@ impl Policies {
     }
 
     /// Routes that may send traffic to a destination with these labels.
-    pub(super) fn routes_to<'a>(&'a self, labels: &'a Labels) -> impl Iterator<Item = &'a Arc<Policy>> {
-        self.routes.candidates(labels).filter_map(|key| self.get(key))
+    pub(super) fn routes_to<'a>(&'a self, labels: &'a Labels) -> impl Iterator<Item = &'a Key> {
+        self.routes.candidates(labels)
+    }
+
+    /// The routes with these keys.
+    pub(super) fn routes<'a>(&'a self, keys: &'a BTreeSet<&Key>) -> impl Iterator<Item = &'a Arc<Policy>> {
+        let sets = ROUTES.iter().filter(|_| !keys.is_empty()).filter_map(|kind| self.sets.get(kind));
+        sets.flat_map(|set| set.policies()).filter(|route| keys.contains(&route.resource.key))
     }
 }
 

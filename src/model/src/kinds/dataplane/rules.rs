@@ -21,6 +21,8 @@ const BAD_REF_KIND: &str = "invalid value. Available values are: MeshExternalSer
 
 /// How many references of a list may select without a name. All destinations are searched for each.
 const SEARCHES_MAX: usize = 128;
+/// Longer than any valid address.
+const ADDRESS_LEN_MAX: usize = 512;
 /// How many destinations a transparent proxy may list.
 const LISTED_MAX: usize = 4096;
 
@@ -72,7 +74,14 @@ fn address_fault(address: &str) -> Option<&'static str> {
 
 impl Networking {
     fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+        let mut faults = self.size_faults();
+        // The other rules compare the address for each inbound.
+        if let Some(fault) = address_fault(&self.address).filter(|_| self.address.len() > ADDRESS_LEN_MAX) {
+            faults.add("address", fault);
+        }
+        if !faults.is_empty() {
+            return faults;
+        }
         if let Some(admin) = self.admin.filter(|admin| admin.port != 0) {
             faults.append(self.admin_faults(admin.port));
         }
@@ -88,7 +97,6 @@ impl Networking {
         if let Some(fault) = address_fault(&self.address) {
             faults.add("address", fault);
         }
-        faults.append(self.size_faults());
         for (i, inbound) in self.inbound.iter().enumerate() {
             if faults.is_full() {
                 return faults;

@@ -189,6 +189,9 @@ impl OtelAccessLogBackend {
         otel_backend_ref::check(&mut faults, self.backend_ref.as_ref());
         if let Some(body) = &self.body {
             check_body(&mut faults, body);
+            if values_in(body) > BODY_VALUES_MAX {
+                faults.add("body", format!("must not have more than {BODY_VALUES_MAX} fields and items"));
+            }
         }
         for (n, attribute) in self.attributes.iter().flatten().enumerate() {
             if let Some(message) = attribute_key_fault(&attribute.key) {
@@ -197,6 +200,17 @@ impl OtelAccessLogBackend {
             check_text(&mut faults, &format!("attributes[{n}].value"), &attribute.value);
         }
         faults
+    }
+}
+
+/// The body of a record is copied for each service and route, and a few bytes of JSON can need hundreds in memory.
+const BODY_VALUES_MAX: usize = 256;
+
+fn values_in(body: &Value) -> usize {
+    match body {
+        Value::Array(items) => items.iter().map(|item| 1 + values_in(item)).sum(),
+        Value::Object(fields) => fields.values().map(|field| 1 + values_in(field)).sum(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
     }
 }
 

@@ -133,7 +133,10 @@ fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Re
             return Err(format!("from: {NO_SECRETS}"));
         }
         match patch.op {
-            PatchOp::Remove if json.pointer(&path).is_none() => continue,
+            PatchOp::Remove if json.pointer(&path).is_none() => {
+                budget.add(&path, &Value::Null)?;
+                continue;
+            }
             PatchOp::Copy => budget.add_copy(&path, source)?,
             PatchOp::Move => budget.add(&path, source)?,
             _ => budget.add(&path, patch.value.as_ref().unwrap_or(&Value::Null))?,
@@ -154,14 +157,21 @@ fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Re
     Ok(())
 }
 
+/// A pointer is read again for each of its levels, and for each message.
+const POINTER_LEN_MAX: usize = 1024;
+
 /// The field of an operation that is wrong for every message, and why.
 pub(super) fn pointer_fault(patch: &JsonPatch) -> Option<(&'static str, String)> {
     let from = patch.from.as_deref().unwrap_or_default();
     if from.split('/').any(|part| SECRET_FIELDS.contains(&part)) {
         return Some(("from", NO_SECRETS.to_owned()));
     }
-    let too_deep = [("path", &*patch.path), ("from", from)].into_iter().find(|(_, path)| levels(path) > DEPTH_MAX);
-    too_deep.map(|(field, _)| (field, format!("must not have more than {DEPTH_MAX} levels")))
+    [("path", &*patch.path), ("from", from)].into_iter().find_map(|(field, path)| {
+        if levels(path) > DEPTH_MAX {
+            return Some((field, format!("must not have more than {DEPTH_MAX} levels")));
+        }
+        (path.len() > POINTER_LEN_MAX).then(|| (field, format!("must not be longer than {POINTER_LEN_MAX} bytes")))
+    })
 }
 
 fn has_secret(value: &Value) -> bool {

@@ -108,6 +108,8 @@ fn short_patches_make_no_large_or_deep_messages() {
     let copies = |path: &str, count| vec![json!({"op": "copy", "from": "/x", "path": path}); count];
     for (first, rest, text) in [
         (add(&"/a".repeat(20_000), json!(1)), vec![], "path: must not have more than 48 levels"),
+        (add(&format!("/{}", "a".repeat(2000)), json!(1)), vec![], "path: must not be longer than 1024 bytes"),
+        (add("/x", json!(1)), vec![json!({"op": "remove", "path": "/absent"}); 10_000], "add too much"),
         (add("/x", json!({})), copies("/x/a", 100), "result must not have more than 48 levels"),
         (add("/x", json!([])), copies("/x/-", 40), "a copy must not be larger"),
         (add("/x", json!("a".repeat(200_000))), copies("/y", 400), "add too much"),
