@@ -74,7 +74,7 @@ pub(crate) async fn admit(
     }
     let state = shared.store.snapshot();
     let presented = Credential { token: &credential, account: token.account() };
-    authenticate(shared, &state, &presented, node_id.as_ref().map_err(|e| *e), inline.as_ref())?;
+    let grants = authenticate(shared, &state, &presented, node_id.as_ref().map_err(|e| *e), inline.as_ref())?;
     let id = node_id.map_err(AdmissionError::InvalidNode)?;
     if let Some(inline) = &inline {
         require_workload_label(shared, &state, inline)?;
@@ -84,15 +84,23 @@ pub(crate) async fn admit(
         inline.check_metadata(&shared.settings)?;
     }
     let raw = raw.ok_or(AdmissionError::NoMetadata)?;
+    // The state holds former versions of all resources while the stream waits.
+    drop(state);
+    let slot = async {
+        if let Some(inline) = &inline {
+            register::prepare(shared, inline, &grants).await?;
+        }
+        take_slot(shared, id, token).await
+    };
     let mut slot = tokio::select! {
         biased;
-        slot = take_slot(shared, id, token) => slot?,
+        slot = slot => slot?,
         () = closed => return Err(AdmissionError::Closed),
     };
     // The proxy may have waited for the slot. What its token grants by now counts.
     let grants = if let Some(inline) = &inline {
         let grants = register::register(shared, inline, &credential).await?;
-        slot.deregisters();
+        slot.deregisters(grants.clone());
         grants
     } else {
         let state = shared.store.snapshot();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::Timestamp;
 
+use super::grants::Grants;
 use super::register::deregister_later;
 use crate::context::SharedContext;
 use crate::mesh::publisher::{MeshPublisher, ViewReceiver};
@@ -24,7 +25,8 @@ pub(crate) struct ConnectionSlot {
     pub(crate) offers: ViewReceiver,
     publisher: Arc<MeshPublisher>,
     shared: Arc<SharedContext>,
-    deregisters: bool,
+    /// The grants with which it has registered its Dataplane.
+    registered: Option<Grants>,
 }
 
 impl ConnectionSlot {
@@ -42,7 +44,7 @@ impl ConnectionSlot {
             }
         };
         let offers = tokio::time::timeout(HANDOVER_TIMEOUT, joined).await.ok()?;
-        Some(Self { id, stream, offers, publisher, shared: Arc::clone(shared), deregisters: false })
+        Some(Self { id, stream, offers, publisher, shared: Arc::clone(shared), registered: None })
     }
 
     pub(crate) fn publisher(&self) -> &Arc<MeshPublisher> {
@@ -50,8 +52,8 @@ impl ConnectionSlot {
     }
 
     /// Deletes the Dataplane some time after the stream ended.
-    pub(crate) fn deregisters(&mut self) {
-        self.deregisters = true;
+    pub(crate) fn deregisters(&mut self, grants: Grants) {
+        self.registered = Some(grants);
     }
 }
 
@@ -59,8 +61,8 @@ impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.publisher.leave(&self.id.name, self.stream);
         self.shared.insights.disconnected(self.stream, Timestamp::now());
-        if self.deregisters {
-            self.shared.spawn(deregister_later(Arc::clone(&self.shared), self.id.clone()));
+        if let Some(grants) = self.registered.take() {
+            self.shared.spawn(deregister_later(Arc::clone(&self.shared), self.id.clone(), grants));
         }
     }
 }

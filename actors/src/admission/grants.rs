@@ -78,6 +78,10 @@ impl<'a> Claimant<'a> {
         let Resource { meta, spec, .. } = dataplane;
         Self { id, labels: &meta.labels, spec, created: Some(meta.creation_time) }
     }
+
+    fn has_inbounds(self) -> bool {
+        self.spec.get::<Dataplane>().is_some_and(|dataplane| !dataplane.inbounds().is_empty())
+    }
 }
 
 /// A valid credential.
@@ -97,18 +101,21 @@ pub(crate) struct Grants {
     proof: Proof,
     /// Whether proxies are trusted as Kuma trusts them.
     as_kuma: bool,
+    /// The labels with which its proxy was admitted, and whether it had inbounds. They decide its identity and its service.
+    admitted: Arc<(Labels, bool)>,
 }
 
 impl Grants {
-    /// The grants of a credential.
-    pub(crate) fn of(proof: Proof, settings: &ActorSettings) -> Self {
-        Self { proof, as_kuma: settings.trust_inline_dataplanes }
+    /// The grants of a credential that is presented for this Dataplane.
+    pub(crate) fn of(proof: Proof, settings: &ActorSettings, claimant: Claimant<'_>) -> Self {
+        let admitted = Arc::new((claimant.labels.clone(), claimant.has_inbounds()));
+        Self { proof, as_kuma: settings.trust_inline_dataplanes, admitted }
     }
 
     /// Those of a proxy that needs no credential.
     #[cfg(test)]
     pub(crate) fn everything() -> Self {
-        Self { proof: Proof::Unneeded, as_kuma: false }
+        Self { proof: Proof::Unneeded, as_kuma: false, admitted: Arc::default() }
     }
 
     /// Checks a stored Dataplane that has changed, see [`Self::check_again`].
@@ -151,12 +158,17 @@ impl Grants {
         self.check_roles(state, settings, claimant)
     }
 
-    /// Whether a Dataplane that has changed still belongs to the connected proxy, and its roles are granted.
+    /// Whether a Dataplane that has changed still belongs to the connected proxy, and its roles are granted. A new MeshIdentity
+    /// ends no stream, so its identity is checked only if the Dataplane claims another one than at first.
     ///
     /// # Errors
     /// What is not granted.
     fn check_again(&self, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Result<(), NotGranted> {
         self.check_credential(state, claimant)?;
+        let (labels, has_inbounds) = &*self.admitted;
+        if claimant.labels != labels || claimant.has_inbounds() != *has_inbounds {
+            self.check_identity(state, settings, claimant)?;
+        }
         self.check_roles(state, settings, claimant)
     }
 
@@ -248,9 +260,8 @@ fn check_workload(
     claimant: Claimant<'_>,
 ) -> Result<(), NotGranted> {
     let Some(workload) = claimant.labels.get(WORKLOAD).filter(|_| claims.workload.is_empty()) else { return Ok(()) };
-    let has_inbounds = claimant.spec.get::<Dataplane>().is_some_and(|dataplane| !dataplane.inbounds().is_empty());
     let mut identities = state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
-    if has_inbounds
+    if claimant.has_inbounds()
         && identities.any(|identity| may_use_workload(path_template(identity, &Labels::new())))
         && !granted(claims, state, settings, claimant).contains_key(WORKLOAD)
     {

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use limits::Budget;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::WORKLOAD;
 use model::registry::MESH;
-use model::{Key, Labels, Spec};
+use model::{Key, Labels, Resource, Spec};
 use store::{CommitError, GuardFailure, Txn};
 use tracing::{info, warn};
 
@@ -37,7 +38,6 @@ pub(crate) async fn register(
     let mesh = Key::global(MESH, &inline.id.mesh);
     let labels = inline.stored_labels(settings);
     let presented = Credential { token: credential, account: None };
-    limit_changes(shared, inline, &labels).await;
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.snapshot();
         if state.get(&mesh).is_none() {
@@ -57,6 +57,12 @@ pub(crate) async fn register(
                 Txn::new().require_version(key.clone(), stored.meta.version)
             }
         };
+        // Another stream of the proxy may have changed the Dataplane, or used the budget, while this one waited for its slot.
+        let cost = cost_of_change(inline, &labels, state.get(&key).map(Arc::as_ref));
+        let budget = ports_budget(shared, &inline.id);
+        if !cost.is_zero() && budget.is_used_up() {
+            return Err(RegistrationError::Contended.into());
+        }
         let chosen = labels.get(WORKLOAD).filter(|_| grants.binds_only_name());
         if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, workload)) {
             return Err(RegistrationError::Workloads(WORKLOADS_MAX).into());
@@ -69,6 +75,7 @@ pub(crate) async fn register(
         let txn = txn.put_owned(key.clone(), labels.clone(), spec, mesh.clone());
         match shared.store.commit(txn).await {
             Ok(committed) => {
+                budget.charge(cost);
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");
                 return Ok(grants);
             }
@@ -82,28 +89,51 @@ pub(crate) async fn register(
     Err(RegistrationError::Contended.into())
 }
 
-/// Waits while the proxy has brought too many new ports or endpoints, which all other proxies get. They have
-/// a budget of their own, so that a proxy with many ports gets its first configuration at once.
-async fn limit_changes(shared: &SharedContext, inline: &InlineDataplane, labels: &Labels) {
+/// Refuses a proxy that may not replace the stored Dataplane, and waits for the budget of one that may. This comes before it takes
+/// the connection slot of that name, so that it neither keeps another proxy out nor spends that one's budgets.
+pub(crate) async fn prepare(
+    shared: &SharedContext,
+    inline: &InlineDataplane,
+    grants: &Grants,
+) -> Result<(), AdmissionError> {
+    let cost = {
+        let state = shared.store.snapshot();
+        let stored = state.get(&inline.id.dataplane()).map(Arc::as_ref);
+        if let Some(claimant) = stored.map(|stored| Claimant::stored(&inline.id, stored)) {
+            grants.check(&state, &shared.settings, claimant).map_err(|_| RegistrationError::Override)?;
+        }
+        cost_of_change(inline, &inline.stored_labels(&shared.settings), stored)
+    };
+    if !cost.is_zero() {
+        ports_budget(shared, &inline.id).available().await;
+    }
+    Ok(())
+}
+
+/// New ports and endpoints go to all other proxies. They have a budget of their own, so that a proxy with many ports gets its first
+/// configuration at once.
+fn ports_budget(shared: &SharedContext, id: &ProxyId) -> Budget {
+    shared.budget_of(&format!("ports of {id}"))
+}
+
+fn cost_of_change(inline: &InlineDataplane, labels: &Labels, stored: Option<&Resource>) -> Duration {
     const PORT_COST: Duration = Duration::from_millis(250);
     let ports = |spec: &Spec| -> BTreeSet<_> {
         let inbounds = spec.get::<Dataplane>().map_or(&[][..], Dataplane::inbounds).iter();
         // The order decides which of two ports with the same name counts.
         inbounds.map(|inbound| (inbound.port, inbound.name.clone(), inbound.protocol.clone())).enumerate().collect()
     };
-    let stored = shared.store.snapshot().get(&inline.id.dataplane()).cloned();
-    if stored.as_ref().is_some_and(|stored| stored.spec == inline.spec && stored.meta.labels == *labels) {
-        return;
+    if stored.is_some_and(|stored| stored.spec == inline.spec && stored.meta.labels == *labels) {
+        return Duration::ZERO;
     }
     // The ports of another workload are those of another service.
     let stored = stored.filter(|stored| stored.meta.labels.get(WORKLOAD) == labels.get(WORKLOAD));
     let (new, old) = (ports(&inline.spec), stored.map(|stored| ports(&stored.spec)).unwrap_or_default());
-    let cost = new.difference(&old).map(|_| PORT_COST).sum::<Duration>() + endpoints_cost(labels, new.len());
-    shared.budget_of(&format!("ports of {}", inline.id)).spend(cost).await;
+    new.difference(&old).map(|_| PORT_COST).sum::<Duration>() + endpoints_cost(labels, new.len())
 }
 
-/// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica.
-pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId) {
+/// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or it has become that of another proxy.
+pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, grants: Grants) {
     tokio::select! {
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
@@ -115,7 +145,7 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId) {
     let Some(stored) = state.get(&id.dataplane()) else { return };
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
-    if elsewhere {
+    if elsewhere || grants.check_stored(&state, &shared.settings, &id, stored).is_err() {
         return;
     }
     let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).delete(id.dataplane());

@@ -202,3 +202,35 @@ async fn a_closed_stream_does_not_wait_for_its_slot() {
     };
     tokio::task::LocalSet::new().run_until(test).await;
 }
+
+#[tokio::test]
+async fn a_proxy_does_not_wait_for_the_slot_of_a_dataplane_that_it_may_not_replace() {
+    let test = async {
+        let world = World::new().await;
+        let (of_other, inline) = (InlineDataplane::parse(&egress()).unwrap(), document(&json!([])));
+        let (key, labels) = (of_other.id.dataplane(), of_other.stored_labels(&world.shared.settings));
+        // Only the token with which it was registered grants its role.
+        let txn = Txn::new().put_owned(key, labels, of_other.spec.clone(), Key::global(MESH, "default"));
+        world.shared.store.commit(txn).await.unwrap();
+        let _slot = ConnectionSlot::take(&world.shared, of_other.id).await.unwrap();
+        let (first, token) = (first_request(Some(&inline)), HeaderToken::Valid { call: None });
+        let refused = admit(&world.shared, world.token(), &first, &token, async {}).await;
+        assert!(matches!(refused, Err(AdmissionError::Registration(RegistrationError::Override))), "{refused:?}");
+    };
+    LocalSet::new().run_until(test).await;
+}
+
+#[tokio::test]
+async fn ports_are_charged_as_they_are_new_when_they_are_written() {
+    let test = async {
+        let (world, few) = (World::new().await, document(&json!([])));
+        let mut many: serde_json::Value = serde_json::from_str(&few).unwrap();
+        many["networking"]["inbound"] = (1000..1200).map(|port| json!({"port": port})).collect();
+        for is_refused in [false, true] {
+            world.put_dataplane(&many.to_string()).await;
+            let refused = world.refusal_after(Some(&many.to_string()), world.put_dataplane(&few)).await;
+            assert_eq!(refused.is_some(), is_refused, "{refused:?}");
+        }
+    };
+    LocalSet::new().run_until(test).await;
+}

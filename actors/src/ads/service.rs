@@ -91,7 +91,7 @@ where
 #[cfg(test)]
 mod tests {
     use std::pin::Pin;
-    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
     use async_trait::async_trait;
     use futures::future::poll_fn;
@@ -105,12 +105,15 @@ mod tests {
     use crate::{ActorSettings, Authentication, ControlPlane, ReviewedAccount, TokenReviewer};
 
     /// A cluster that needs a while, and then refuses.
-    #[derive(Debug)]
-    struct Refusing;
+    #[derive(Debug, Default)]
+    struct Refusing {
+        questions: AtomicUsize,
+    }
 
     #[async_trait]
     impl TokenReviewer for Refusing {
         async fn review(&self, _: &str, _: Timestamp) -> Result<ReviewedAccount, String> {
+            self.questions.fetch_add(1, Ordering::Relaxed);
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             Err("unknown token".to_owned())
         }
@@ -134,7 +137,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn nothing_is_read_before_the_cluster_accepts_the_token() {
-        let authentication = Authentication::ServiceAccount(Arc::new(Refusing));
+        let authentication = Authentication::ServiceAccount(Arc::new(Refusing::default()));
         let settings = ActorSettings { authentication, ..ActorSettings::default() };
         let is_read = Arc::new(AtomicBool::new(false));
         let request = http::Request::post(DELTA).body(Requests(Arc::clone(&is_read))).unwrap();
@@ -147,5 +150,21 @@ mod tests {
         let status = Status::from_header_map(&trailers).unwrap();
         assert_eq!(status.message(), "authentication failed: unknown token");
         assert!(!is_read.load(Ordering::Relaxed));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_cluster_is_not_asked_about_streams_that_have_ended() {
+        let cluster = Arc::new(Refusing::default());
+        let authentication = Authentication::ServiceAccount(Arc::clone(&cluster) as _);
+        let settings = ActorSettings { authentication, ..ActorSettings::default() };
+        let streams = async {
+            let mut ads = ControlPlane::start_local(Arc::new(MemoryStore::new()), settings).ads();
+            let mut open = || ads.call(http::Request::post(DELTA).body(Requests(Arc::default())).unwrap());
+            (0..100).for_each(|_| drop(open()));
+            let mut last = open().await.unwrap().into_body();
+            poll_fn(|cx| Pin::new(&mut last).poll_frame(cx)).await;
+        };
+        LocalSet::new().run_until(streams).await;
+        assert_eq!(cluster.questions.load(Ordering::Relaxed), 1);
     }
 }

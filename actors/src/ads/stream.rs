@@ -1,11 +1,12 @@
 //! Admits a stream and starts its actor.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 
 use http::HeaderMap;
 use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
-use limits::{Client, LogLimit, Requester, Reservation, Unauthenticated};
+use limits::{Client, LogLimit, Requester, Reservation, SharesByKey, Unauthenticated};
 use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
@@ -14,7 +15,7 @@ use wire::BoundedDecoder;
 
 use super::request::WireRequest;
 use super::response_body::Outgoing;
-use crate::admission::{AdmissionError, HeaderToken, PresentedToken, admit};
+use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit};
 use crate::context::{CHANGE_COST, SharedContext};
 use crate::dataplane::DataplaneActor;
 use crate::proxy_id::ProxyId;
@@ -48,7 +49,7 @@ where
     };
     drop(headers);
     // Requests can be large, so none is decoded while the cluster is asked about the token.
-    let token = match client.in_time(HeaderToken::check(&shared, &presented)).await {
+    let token = match client.in_time(check_token(&shared, &client, &presented, out.closed())).await {
         Ok(Ok(token)) => token,
         Ok(Err(error)) => return refuse(&out, "", error).await,
         Err(why) => return end(&out, unauthenticated(why)).await,
@@ -79,6 +80,27 @@ where
         }
         Err(error) => refuse(&out, first.node.as_ref().map_or("", |node| &node.id), error).await,
     }
+}
+
+/// Checks the token of a stream. Addresses take turns to ask the cluster, and a stream waits only until `closed` ends. A question
+/// that was asked is not cancelled: the cluster would work on it all the same.
+async fn check_token(
+    shared: &SharedContext,
+    client: &Client,
+    presented: &PresentedToken,
+    closed: impl Future<Output = ()>,
+) -> Result<HeaderToken, AdmissionError> {
+    static REVIEWS: SharesByKey<IpAddr, 5> = SharesByKey::new();
+    let Authentication::ServiceAccount(_) = shared.settings.authentication else {
+        return HeaderToken::check(shared, presented).await;
+    };
+    let (_waiting, reviews) = (client.reserve(STREAM_BYTES), REVIEWS.of(&client.address()));
+    let _permit = tokio::select! {
+        biased;
+        () = closed => return Err(AdmissionError::Closed),
+        permit = reviews.acquire() => permit,
+    };
+    HeaderToken::check(shared, presented).await
 }
 
 /// Counts the turns and the memory of a client with a valid token: by the proxy that it names, or else by its address.
@@ -119,6 +141,9 @@ where
 
 /// Ends the stream of a proxy that is not admitted.
 async fn refuse(out: &mpsc::Sender<Outgoing>, node: &str, error: AdmissionError) {
+    if let AdmissionError::Closed = error {
+        return;
+    }
     let proxy = ProxyId::parse(node).map_or_else(|_| String::new(), |id| id.to_string());
     if REFUSALS.allows() {
         warn!(proxy, %error, "stream rejected");

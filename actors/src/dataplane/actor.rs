@@ -12,7 +12,7 @@ use futures::StreamExt;
 use limits::{AuthenticatedStream, Budget};
 use model::Timestamp;
 use store::Revision;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
@@ -81,8 +81,12 @@ pub(crate) struct DataplaneActor {
     own_dataplane: Option<Arc<DataplaneEntry>>,
     /// When it is used up, the requests of the proxy wait.
     budget: Budget,
+    /// Whether its next configuration waits for the budget.
+    offers_later: bool,
     /// How many causes of rejections are being searched.
     diagnoses: usize,
+    /// Only one of them waits in the queue of all proxies.
+    diagnosis_turn: Arc<Semaphore>,
     _counted: CountedStream,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
@@ -133,7 +137,9 @@ impl DataplaneActor {
                 grants: admitted.grants,
                 own_dataplane: None,
                 budget,
+                offers_later: false,
                 diagnoses: 0,
+                diagnosis_turn: Arc::new(Semaphore::new(1)),
                 _counted: counted,
                 slot: admitted.slot,
             }
@@ -270,15 +276,30 @@ impl DataplaneActor {
     }
 
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {
-        let first = self.offered.is_none().then(tokio::time::Instant::now);
+        let is_searching = self.offered.is_some() && !self.exclusions.is_empty();
+        if is_searching && self.budget.is_used_up() {
+            return self.offer_later(ctx);
+        }
+        let (is_first, started) = (self.offered.is_none(), tokio::time::Instant::now());
         self.generate();
-        // Later configurations are caused by others.
-        if let Some(started) = first {
+        // Other configurations are caused by others. But a proxy can make up rejections, whose causes are searched in each view.
+        if is_first || is_searching {
             self.budget.charge_work(started);
         }
         // The new configuration may have dropped a rejected resource.
         self.diagnose_rejections(ctx);
         self.pump(ctx);
+    }
+
+    fn offer_later(&mut self, ctx: &mut Context<Self>) {
+        if std::mem::replace(&mut self.offers_later, true) {
+            return;
+        }
+        let budget = self.budget.clone();
+        ctx.spawn(async move { budget.available().await }.into_actor(self).map(|(), actor, ctx| {
+            actor.offers_later = false;
+            actor.offer_newest(ctx);
+        }));
     }
 }
 

@@ -99,7 +99,7 @@ impl HealthService {
         let shared = Arc::clone(&self.shared);
         self.shared.spawn(async move {
             let draining = shared.draining.clone();
-            let served = draining.run_until_cancelled(serve(&shared, &client, &headers, requests, &out)).await;
+            let served = draining.run_until_cancelled(serve(&shared, &client, headers, requests, &out)).await;
             let end = served.unwrap_or_else(|| Err(Status::unavailable("the control plane is shutting down")));
             if let Err(status) = end {
                 // The proxy may have closed the stream already.
@@ -113,24 +113,25 @@ impl HealthService {
 async fn serve(
     shared: &Arc<SharedContext>,
     client: &Client,
-    headers: &HeaderMap,
+    headers: HeaderMap,
     mut requests: Streaming<HealthMessage>,
     out: &Out,
 ) -> Result<(), Status> {
     // Nothing that a stranger sends is decoded.
-    let token = PresentedToken::of(headers, Timestamp::now())?;
+    let token = PresentedToken::of(&headers, Timestamp::now())?;
+    drop(headers);
     let call = require_token(shared, &token)?;
     let name = identify(client, call.as_ref().map(OpenCall::caller));
     let budget = shared.budget_of(&name);
     // Only the streams of a token with a name are limited otherwise. Thousands of proxies can share another token.
+    let read = async {
+        budget.available().await;
+        budget.measure(introduction(&mut requests)).await
+    };
     let first = if call.is_some() {
         budget.spend(MESSAGE_COST).await;
-        client.in_time(budget.measure(introduction(&mut requests))).await
+        client.in_time(read).await
     } else {
-        let read = async {
-            budget.available().await;
-            budget.measure(introduction(&mut requests)).await
-        };
         client.first_message(read).await
     };
     let Some((id, metadata, len)) = first.map_err(unauthenticated)?? else {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use store::CommitError;
+use store::{CommitError, Op};
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
@@ -29,6 +29,9 @@ const FEW: usize = 16;
 /// are.
 const PACE: Duration = Duration::from_millis(10);
 
+/// A proxy chooses the size of its insight. So many bytes count as one more.
+const INSIGHT_BYTES: usize = 16 << 10;
+
 /// Pause after a failed write.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -52,14 +55,11 @@ pub(crate) async fn write(shared: Arc<SharedContext>) {
                 }
             }
             () = at(soon_at) => {
-                soon_at = None;
-                loop {
-                    let written = flush(&shared, Urgency::Soon).await;
-                    lately.written += written;
-                    if written == 0 {
-                        break;
-                    }
-                }
+                let written = flush(&shared, Urgency::Soon).await;
+                lately.written += written.weight();
+                let is_left = shared.insights.queue().most_urgent() >= Urgency::Soon;
+                let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(lately.patience()) };
+                soon_at = is_left.then(|| Instant::now() + pause);
                 if shared.insights.queue().most_urgent() >= Urgency::Later {
                     later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
                 }
@@ -67,7 +67,7 @@ pub(crate) async fn write(shared: Arc<SharedContext>) {
             () = at(later_at) => {
                 let written = flush(&shared, Urgency::Later).await;
                 let is_left = shared.insights.queue().most_urgent() >= Urgency::Later;
-                later_at = is_left.then(|| Instant::now() + PACE * u32::try_from(written).unwrap_or(u32::MAX));
+                later_at = is_left.then(|| Instant::now() + PACE * u32::try_from(written.weight()).unwrap_or(u32::MAX));
             }
             () = sleep_until(grow_at) => {
                 grow_at += growth;
@@ -78,8 +78,22 @@ pub(crate) async fn write(shared: Arc<SharedContext>) {
             () = shared.last_write.cancelled() => break,
         }
     }
-    while flush(&shared, Urgency::Later).await > 0 {}
+    while flush(&shared, Urgency::Later).await.count > 0 {}
     shared.all_written.cancel();
+}
+
+/// The size of a batch.
+#[derive(Clone, Copy, Default)]
+struct Written {
+    count: usize,
+    bytes: usize,
+}
+
+impl Written {
+    /// As how many usual insights it counts.
+    fn weight(self) -> usize {
+        self.count + self.bytes / INSIGHT_BYTES
+    }
 }
 
 /// Number of urgent writes since `since`; restarted every second.
@@ -108,21 +122,21 @@ async fn at(instant: Option<Instant>) {
 
 /// Writes a batch with at least the urgency `due`, and returns its size. After a failure each insight is
 /// retried alone, so that one deleted Dataplane does not block the others.
-async fn flush(shared: &SharedContext, due: Urgency) -> usize {
+async fn flush(shared: &SharedContext, due: Urgency) -> Written {
     let batch = shared.insights.queue().take(due, BATCH_LEN_MAX);
-    let count = batch.len();
-    let Err(failed) = commit(shared, &batch).await else { return count };
+    let mut written = Written { count: batch.len(), bytes: 0 };
+    let Err(failed) = commit(shared, &batch, &mut written).await else { return written };
     let mut still_failed = failed;
     if batch.len() > 1 {
         still_failed = Vec::new();
         for connection in batch {
-            if let Err(failed) = commit(shared, &[connection]).await {
+            if let Err(failed) = commit(shared, &[connection], &mut written).await {
                 still_failed.extend(failed);
             }
         }
     }
     if still_failed.is_empty() {
-        return count;
+        return written;
     }
     {
         let mut queue = shared.insights.queue();
@@ -130,14 +144,20 @@ async fn flush(shared: &SharedContext, due: Urgency) -> usize {
     }
     shared.insights.wake.notify_one();
     tokio::time::sleep(RETRY_PAUSE).await;
-    0
+    Written::default()
 }
 
 /// Writes these streams in one transaction; returns those to retry after a failure.
-async fn commit(shared: &SharedContext, batch: &[StreamInsight]) -> Result<(), Vec<StreamInsight>> {
+async fn commit(
+    shared: &SharedContext,
+    batch: &[StreamInsight],
+    written: &mut Written,
+) -> Result<(), Vec<StreamInsight>> {
     let state = shared.store.snapshot();
     let txn = transaction(&state, batch);
     let count = txn.ops.len();
+    written.bytes +=
+        txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 }).sum::<usize>();
     if count == 0 {
         return Ok(());
     }
@@ -172,5 +192,11 @@ mod tests {
         assert_eq!(lately.patience(), SOON);
         tokio::time::advance(SOON).await;
         assert_eq!(lately.patience(), AT_ONCE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_large_insight_counts_as_many() {
+        let written = Written { count: 1, bytes: 300 << 10 }.weight();
+        assert_eq!(RecentWrites { since: Instant::now(), written }.patience(), SOON);
     }
 }

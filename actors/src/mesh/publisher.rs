@@ -171,10 +171,16 @@ impl MeshPublisher {
             exclusions.remove(proxy);
             return;
         }
-        if exclusions.len() >= EXCLUSIONS_LEN_MAX {
-            exclusions.pop_first();
+        // Each has about a kilobyte. The proxy with most of them is forgotten first.
+        const REJECTIONS_MAX: usize = 32_768;
+        exclusions.insert(Arc::clone(proxy), excluded.on_new_stream());
+        while exclusions.len() > EXCLUSIONS_LEN_MAX
+            || exclusions.values().map(ExcludedPolicies::len).sum::<usize>() > REJECTIONS_MAX
+        {
+            let Some((most, _)) = exclusions.iter().max_by_key(|(_, excluded)| excluded.len()) else { break };
+            let most = Arc::clone(most);
+            exclusions.remove(&most);
         }
-        exclusions.insert(Arc::clone(proxy), excluded.clone());
     }
 
     /// Records what could not be applied to the proxy.

@@ -265,6 +265,29 @@ async fn a_stream_ends_when_its_dataplane_becomes_that_of_another_proxy() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_of_the_mesh_neither_keeps_nor_deletes_a_dataplane_that_gets_an_identity() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    world.put(MESH_IDENTITY, "all", identity(json!({"app": "payments"}), json!({}))).await;
+    let (token, document) = (issue(claims(|c| c.name.clear())), dataplane_document("web", &[]));
+    let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
+    proxy.begin().await;
+    proxy.next_clusters().await;
+    world.put_labelled(DATAPLANE, "web", PAYMENTS, dataplane_spec()).await;
+    assert!(proxy.end().await.message().contains("requires a workload-bound token"));
+    drop(proxy);
+    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    // This one is deregistered later.
+    let document = dataplane_document("later", &[]);
+    let mut later =
+        Proxy::with(world.channel().await, Some("default.later"), &[(RESOURCE, &document)], &[&token]).await;
+    later.begin().await;
+    later.next_clusters().await;
+    drop(later);
+    world.until_stored(|state| state.get(&Key::new(DATAPLANE, "default", "later")).is_none()).await;
+    assert!(world.store.snapshot().get(&Key::new(DATAPLANE, "default", "web")).is_some());
+}
+
 pub(crate) async fn revoke(world: &World, token: &str) {
     let payload = token.split('.').nth(1).unwrap();
     let claims: Value = serde_json::from_slice(

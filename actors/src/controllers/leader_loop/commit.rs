@@ -2,15 +2,19 @@
 //! can change it all the time. That must not keep back the addresses and identities of other services.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::labels::{NAMESPACE, ZONE};
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Timestamp};
-use store::{Atomicity, CommitError, Op, State, Txn};
+use store::{Atomicity, CommitError, GuardFailure, Op, State, Txn};
 
 /// The time between two attempts to write refused resources.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+/// After so many conflicts in a row, the other resources are written without the one that keeps changing.
+const CONFLICTS_MAX: u32 = 2;
 
 /// Resources whose change was refused. A refusal can take a second, so passes leave them out. After a pause they are tried
 /// again, until the first of them is refused. Zones and namespaces take turns.
@@ -21,6 +25,8 @@ pub(super) struct RefusedResources {
     retry_at: Timestamp,
     /// Whose resource ended the last attempt.
     last_author: Author,
+    /// How many passes in a row have had a conflict.
+    conflicts: u32,
 }
 
 /// The zone and the namespace of a resource.
@@ -66,8 +72,12 @@ impl RefusedResources {
             self.counts.retain(|key, _| changed.contains(key));
         }
         if !usual.is_empty() {
-            match (commit(usual.clone()).await, atomicity) {
-                (Err(conflict @ CommitError::Guard(_)), Atomicity::Transaction) => return Err(conflict),
+            let result = commit(usual.clone()).await;
+            self.conflicts = if let Err(CommitError::Guard(_)) = result { self.conflicts.saturating_add(1) } else { 0 };
+            match (result, atomicity) {
+                (Err(conflict @ CommitError::Guard(_)), Atomicity::Transaction) if self.conflicts <= CONFLICTS_MAX => {
+                    return Err(conflict);
+                }
                 (Err(CommitError::Refused(_) | CommitError::Guard(_)), _) => {
                     self.commit_parts(usual, &mut commit).await?;
                 }
@@ -91,7 +101,8 @@ impl RefusedResources {
     where
         F: Future<Output = Result<T, CommitError>>,
     {
-        let mut retries: Vec<_> = parts(txn).into_iter().filter_map(|(key, part)| Some((key?, part))).collect();
+        let mut retries: Vec<_> =
+            parts(txn).into_iter().filter_map(|(of, part)| Some((of.resource()?, part))).collect();
         retries.sort_by_cached_key(|(key, _)| {
             let author = author(state, key);
             (author <= self.last_author, author, self.counts.get(key).copied())
@@ -114,13 +125,24 @@ impl RefusedResources {
     where
         F: Future<Output = Result<T, CommitError>>,
     {
-        let mut result = Ok(());
-        for (key, part) in parts(txn) {
-            match (commit(part).await, key) {
-                (Ok(_), _) => {}
-                (Err(error @ CommitError::Refused(_)), key) => self.refused(key, &error),
-                (Err(conflict @ CommitError::Guard(_)), Some(_)) => result = Err(conflict),
-                (Err(error), _) => return Err(error),
+        // The services of a mesh must not rely on identities that were not written.
+        let (mut result, mut without_identities) = (Ok(()), BTreeSet::new());
+        for (of, part) in parts(txn) {
+            if matches!(&of, Part::Resource(key) if without_identities.contains(&key.mesh)) {
+                continue;
+            }
+            match commit(part).await {
+                Ok(_) => {}
+                Err(error @ CommitError::Refused(_)) => self.refused(of.resource(), &error),
+                Err(conflict @ CommitError::Guard(_))
+                    if !matches!(conflict, CommitError::Guard(GuardFailure::Term { .. })) =>
+                {
+                    if let Part::Identities(mesh) = of {
+                        without_identities.insert(mesh);
+                    }
+                    result = Err(conflict);
+                }
+                Err(error) => return Err(error),
             }
         }
         result
@@ -149,9 +171,26 @@ impl RefusedResources {
     }
 }
 
-/// A transaction for each resource. Identities, their keys and their trusts stay together, and come first.
-fn parts(txn: Txn) -> BTreeMap<Option<Key>, Txn> {
-    let part_of = |key: &Key| (![MESH_IDENTITY, MESH_TRUST, SECRET].contains(&key.kind)).then(|| key.clone());
+/// What is written together, in the order of writing.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    /// The identities of a mesh, their keys and their trusts.
+    Identities(Arc<str>),
+    Resource(Key),
+}
+
+impl Part {
+    fn resource(self) -> Option<Key> {
+        if let Self::Resource(key) = self { Some(key) } else { None }
+    }
+}
+
+/// A transaction for each part.
+fn parts(txn: Txn) -> BTreeMap<Part, Txn> {
+    let part_of = |key: &Key| match [MESH_IDENTITY, MESH_TRUST, SECRET].contains(&key.kind) {
+        true => Part::Identities(Arc::clone(&key.mesh)),
+        false => Part::Resource(key.clone()),
+    };
     let mut parts: BTreeMap<_, Txn> = BTreeMap::new();
     for op in txn.ops {
         parts.entry(part_of(op.key())).or_default().ops.push(op);
@@ -168,7 +207,6 @@ fn parts(txn: Txn) -> BTreeMap<Option<Key>, Txn> {
 #[cfg(test)]
 mod tests {
     use model::registry::{MESH, MESH_SERVICE};
-    use store::GuardFailure;
 
     use super::*;
 
@@ -239,5 +277,27 @@ mod tests {
         pass(refused, 0, &all, &all).await;
         assert_eq!(pass(refused, 10, &all, &all[..3]).await.1, ["a"]);
         assert_eq!(pass(refused, 20, &all, &all[..3]).await.1, ["web", "b"]);
+    }
+
+    #[tokio::test]
+    async fn an_identity_that_keeps_changing_keeps_back_only_its_mesh() {
+        let keys = [(MESH_IDENTITY, "evil"), (MESH_IDENTITY, "shop"), (MESH_SERVICE, "evil"), (MESH_SERVICE, "shop")];
+        let txn = keys.into_iter().fold(Txn::new(), |txn, (kind, mesh)| txn.delete(Key::new(kind, mesh, "a")));
+        let (mut refused, mut written) = (RefusedResources::default(), Vec::new());
+        for _ in 0..=CONFLICTS_MAX {
+            let commit = |part: Txn| {
+                let first = part.ops[0].key().clone();
+                let conflicts = (first.kind, &*first.mesh) == (MESH_IDENTITY, "evil");
+                written.extend((!conflicts).then(|| (first.kind, first.mesh.to_string())));
+                std::future::ready(if conflicts {
+                    Err(CommitError::Guard(GuardFailure::Exists(first)))
+                } else {
+                    Ok(())
+                })
+            };
+            let (state, now) = (State::default(), Timestamp::UNIX_EPOCH);
+            assert!(refused.commit_pass(txn.clone(), &state, now, Atomicity::Transaction, commit).await.is_err());
+        }
+        assert_eq!(written, [MESH_IDENTITY, MESH_SERVICE].map(|kind| (kind, "shop".to_owned())));
     }
 }

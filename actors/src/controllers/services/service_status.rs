@@ -86,15 +86,20 @@ impl<'a> MeshIdentities<'a> {
         }
     }
 
-    /// The SPIFFE IDs that the ready identities give to the dataplanes.
+    /// The SPIFFE IDs that the ready identities give to the dataplanes. They go to every caller, so those beyond a limit are left out.
     fn identities_of(&self, dataplanes: &[Arc<Resource>]) -> Vec<ServiceIdentity> {
-        let mut ids = BTreeSet::new();
-        for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
+        const BYTES_MAX: usize = 256 << 10;
+        let (mut ids, mut bytes) = (BTreeSet::new(), 0);
+        'all: for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
             let Some(spec) = identity.spec::<MeshIdentity>() else { continue };
             for dataplane in dataplanes.iter().filter(|d| spec.specificity(&d.meta.labels).is_some()) {
-                if let Ok(id) = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, self.zone) {
-                    ids.insert(id);
+                let Ok(id) = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, self.zone) else { continue };
+                bytes += if ids.contains(&id) { 0 } else { id.len() };
+                if bytes > BYTES_MAX {
+                    tracing::warn!(dataplane = %dataplane.key, "a service has too many SPIFFE IDs, callers refuse further ones");
+                    break 'all;
                 }
+                ids.insert(id);
             }
         }
         ids.into_iter().map(|value| ServiceIdentity { kind: ServiceIdentityType::SpiffeId, value }).collect()

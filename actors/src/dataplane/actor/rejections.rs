@@ -39,8 +39,11 @@ impl DataplaneActor {
                 rejection: rejection.clone(),
                 view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
             };
-            let budget = self.budget.clone();
-            let finding = async move { diagnosis.run(&shared, &publisher, budget).await };
+            let (budget, turn) = (self.budget.clone(), Arc::clone(&self.diagnosis_turn));
+            let finding = async move {
+                let _turn = turn.acquire().await;
+                diagnosis.run(&shared, &publisher, budget).await
+            };
             ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
         }
     }
