@@ -32,6 +32,7 @@ use crate::settings::{Loaded, StoreSettings};
 const FAILED: u8 = 2;
 
 fn main() -> ExitCode {
+    limits::limit_panic_messages();
     match execute(Cli::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

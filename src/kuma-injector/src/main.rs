@@ -47,6 +47,7 @@ struct RunFlags {
 }
 
 fn main() -> ExitCode {
+    limits::limit_panic_messages();
     let outcome = match Cli::parse().command {
         Command::Version => {
             println!("Kuma: {}", env!("CARGO_PKG_VERSION"));

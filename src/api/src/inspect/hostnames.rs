@@ -7,8 +7,10 @@ use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::selector::LabelSelector;
 use model::kri::display_name;
 use model::labels::{NAMESPACE, ORIGIN, Site, ZONE};
+use model::names::DNS_NAME_LEN_MAX;
 use model::{Key, Kind, Labels, Resource, registry};
 use serde_json::{Value, json};
+use store::State;
 
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -23,9 +25,10 @@ pub(crate) async fn hostnames(call: Call) -> Answer {
     let service = state.get(&key).ok_or_else(|| Problem::not_found("could not retrieve service"))?;
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for labels in seen_as(service, &call.settings().site) {
-        for generator in generators(&state) {
+        for generator in generators(&state, service) {
             let selects = selector(generator, kind).is_some_and(|selector| selector.matches(&labels));
-            if let Some(hostname) = selects.then(|| render(&generator.template, service, &labels)).flatten() {
+            let hostname = selects.then(|| render(&generator.template, service, &labels)).flatten();
+            if let Some(hostname) = hostname.filter(|hostname| hostname.len() <= DNS_NAME_LEN_MAX) {
                 found.entry(hostname).or_default().insert(zone_of(service));
             }
         }
@@ -43,8 +46,12 @@ pub(crate) async fn hostnames(call: Call) -> Answer {
     Ok(json::response(&json!({ "items": items, "total": total })))
 }
 
-fn generators(state: &store::State) -> impl Iterator<Item = &HostnameGenerator> {
-    state.of_kind(registry::HOSTNAME_GENERATOR).filter_map(|generator| generator.spec::<HostnameGenerator>())
+/// The generators that are tried. Zones can send very many, so those of other zones than that of the service come last.
+fn generators<'a>(state: &'a State, service: &Resource) -> Vec<&'a HostnameGenerator> {
+    const GENERATORS_MAX: usize = 1024;
+    let mut all: Vec<_> = state.of_kind(registry::HOSTNAME_GENERATOR).collect();
+    all.sort_by_key(|generator| generator.label(ZONE).is_some_and(|zone| Some(zone) != service.label(ZONE)));
+    all.into_iter().take(GENERATORS_MAX).filter_map(|generator| generator.spec::<HostnameGenerator>()).collect()
 }
 
 fn service_kind(path: &str) -> Result<Kind, Problem> {

@@ -22,6 +22,10 @@ use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::{json, paging};
 
+/// Proxies and zones choose the names of versions and backends. Further ones, and longer ones, count as unknown.
+const NAMES_MAX: usize = 256;
+const NAME_LEN_MAX: usize = 512;
+
 /// `GET /mesh-insights`.
 pub(crate) async fn mesh_insights(call: Call) -> Answer {
     let title = "Could not retrieve resources";
@@ -72,12 +76,12 @@ fn count(state: &State, mesh: &str) -> MeshInsight {
         let version = insight.and_then(|i| i.last_subscription()).and_then(|s| s.version.as_ref());
         let kuma_dp = version.and_then(|v| v.kuma_dp.as_ref()).map_or("", |v| &v.version);
         let envoy = version.and_then(|v| v.envoy.as_ref()).map_or("", |v| &v.version);
-        health.count(versions.kuma_dp.entry(or_unknown(kuma_dp)).or_default());
-        health.count(versions.envoy.entry(or_unknown(envoy)).or_default());
+        health.count_by(kuma_dp, &mut versions.kuma_dp);
+        health.count_by(envoy, &mut versions.envoy);
         if let Some(certificate) = insight.and_then(|insight| insight.mtls.as_ref()) {
-            health.count(mtls.issued_backends.entry(or_unknown(&certificate.issued_backend)).or_default());
-            for backend in &certificate.supported_backends {
-                health.count(mtls.supported_backends.entry(backend.clone()).or_default());
+            health.count_by(&certificate.issued_backend, &mut mtls.issued_backends);
+            for backend in certificate.supported_backends.iter().take(NAMES_MAX) {
+                health.count_by(backend, &mut mtls.supported_backends);
             }
         }
     }
@@ -98,10 +102,6 @@ fn count(state: &State, mesh: &str) -> MeshInsight {
 
 fn total_of(count: usize) -> ResourceStat {
     ResourceStat { total: u32::try_from(count).unwrap_or(u32::MAX) }
-}
-
-fn or_unknown(text: &str) -> String {
-    if text.is_empty() { "unknown".to_owned() } else { text.to_owned() }
 }
 
 fn is_insight(kind: Kind) -> bool {
@@ -127,6 +127,13 @@ impl Health {
             0 => Self::Offline,
             _ => Self::PartiallyDegraded,
         }
+    }
+
+    /// Counts for a version or a backend.
+    fn count_by(self, name: &str, stats: &mut BTreeMap<String, DataplaneStat>) {
+        let is_kept =
+            !name.is_empty() && name.len() <= NAME_LEN_MAX && (stats.len() < NAMES_MAX || stats.contains_key(name));
+        self.count(stats.entry(if is_kept { name } else { "unknown" }.to_owned()).or_default());
     }
 
     fn count(self, stat: &mut DataplaneStat) {
@@ -233,4 +240,17 @@ fn services(state: &State) -> DataplaneStat {
         health.count(&mut stat);
     }
     stat
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_insight_has_few_versions_and_backends() {
+        let mut stats = BTreeMap::new();
+        Health::Online.count_by(&"a".repeat(1000), &mut stats);
+        (0..1000).for_each(|name| Health::Online.count_by(&name.to_string(), &mut stats));
+        assert_eq!((stats.len(), stats["0"].total, stats["unknown"].total), (NAMES_MAX, 1, 746));
+    }
 }

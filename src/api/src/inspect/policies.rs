@@ -1,10 +1,12 @@
 //! The effective policies of a proxy, an inbound, an outbound, or a route of an outbound.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Kind, Kri, registry};
 use policy::matches_hash::matches_hash;
-use policy::{InboundKey, ResourceRule, ResourceRules};
+use policy::{InboundKey, InboundRule, ResourceRule, ResourceRules};
+use serde::Serialize;
 use serde_json::{Value, json};
 use store::State;
 
@@ -13,7 +15,7 @@ use super::{policy_kinds, summary};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
-use crate::response::json;
+use crate::response::json::{self, Items};
 
 /// Policies that route requests.
 const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
@@ -51,17 +53,22 @@ pub(crate) async fn of_inbound(call: Call) -> Answer {
     let view = view(&call, &state)?;
     let inbound = kri(&call, "inbound")?;
     let key = find_inbound(&view, &inbound.section).ok_or_else(|| Problem::not_found("Could not retrieve inbound"))?;
-    let confs = policy_kinds().filter_map(|kind| {
-        let rules = view.rules(kind)?;
-        let rules = rules.inbound.get(&key).filter(|rules| !rules.rules.is_empty())?;
-        let origins = summary::policy_origins(rules.rules.iter().map(|rule| &rule.origin));
-        let rules = rules
-            .rules
-            .iter()
-            .map(|rule| json!({ "conf": rule.conf.value(), "kri": rule.origin.policy.kri.to_string() }));
-        Some(json!({ "kind": kind.name, "origins": origins, "rules": rules.collect::<Vec<_>>() }))
+    let of_kind = |kind| Some((kind, Arc::clone(view.rules(kind)?.inbound.get(&key)?)));
+    let all: Vec<_> = policy_kinds().filter_map(of_kind).filter(|(_, rules)| !rules.rules.is_empty()).collect();
+    let show = |rule: &InboundRule| json!({ "conf": rule.conf.value(), "kri": rule.origin.policy.kri.to_string() });
+    let shown = all.iter().map(|(kind, rules)| InboundPolicy {
+        kind: kind.name,
+        origins: summary::policy_origins(rules.rules.iter().map(|rule| &rule.origin)),
+        rules: Items(move || rules.rules.iter().map(show)),
     });
-    policies(confs.collect())
+    json::bounded_response(&BTreeMap::from([("policies", shown.collect::<Vec<_>>())]))
+}
+
+#[derive(Serialize)]
+struct InboundPolicy<R> {
+    kind: &'static str,
+    origins: Vec<Value>,
+    rules: R,
 }
 
 /// The inbound or listener with this section name, otherwise the one with this port.

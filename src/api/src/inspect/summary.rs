@@ -1,6 +1,8 @@
 //! The JSON of resources, policies and rules in the responses of the inspect endpoints.
 
-use model::{Kri, Resource};
+use std::collections::BTreeSet;
+
+use model::Resource;
 use policy::{Policy, RuleOrigin};
 use serde_json::{Value, json};
 
@@ -17,13 +19,8 @@ pub(super) fn policy_origin(policy: &Policy) -> Value {
 
 /// The policies that contribute, without duplicates, in order.
 pub(super) fn policy_origins<'a>(origins: impl Iterator<Item = &'a RuleOrigin>) -> Vec<Value> {
-    let mut seen: Vec<&Kri> = Vec::new();
-    for origin in origins {
-        if !seen.contains(&&origin.policy.kri) {
-            seen.push(&origin.policy.kri);
-        }
-    }
-    seen.into_iter().map(|kri| json!({ "kri": kri.to_string() })).collect()
+    let mut seen = BTreeSet::new();
+    origins.filter(|origin| seen.insert(&origin.policy.kri)).map(|origin| policy_origin(&origin.policy)).collect()
 }
 
 /// The item of a policy that a rule comes from.

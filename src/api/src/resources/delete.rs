@@ -1,7 +1,7 @@
 //! Deletes a resource and the resources that it owns.
 
 use identity::Action;
-use model::kinds::references::is_own_secret;
+use model::kinds::references::is_stored_secret;
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
@@ -41,8 +41,7 @@ pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
 
 /// Whether a mesh has Secrets that the control plane did not make. They would be deleted with it.
 fn has_stored_secrets(state: &State, mesh: &str) -> bool {
-    let mut secrets = state.in_mesh(registry::SECRET, mesh);
-    secrets.any(|secret| !is_own_secret(secret, state.in_mesh(registry::MESH_IDENTITY, mesh)))
+    state.in_mesh(registry::SECRET, mesh).any(|secret| is_stored_secret(secret))
 }
 
 /// Refuses to delete a mesh with dataplanes or a zone that is connected.

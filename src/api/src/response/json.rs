@@ -3,7 +3,9 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, header};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
+
+use crate::response::errors::Problem;
 
 /// How many times longer a text may become when it is indented, and what each text may have. Zones and proxies send
 /// texts: without a limit, some kilobytes of brackets would become gigabytes.
@@ -86,8 +88,46 @@ pub(crate) fn document(compact: &str) -> Response {
 pub(crate) fn response(value: &impl Serialize) -> Response {
     match serde_json::to_string(value) {
         Ok(compact) => document(&compact),
-        Err(error) => crate::response::errors::Problem::internal("Could not write the answer", error).into(),
+        Err(error) => Problem::internal("Could not write the answer", error).into(),
     }
+}
+
+/// A list whose items are made while it is written.
+pub(crate) struct Items<F>(pub(crate) F);
+
+impl<F, I> Serialize for Items<F>
+where
+    F: Fn() -> I,
+    I: IntoIterator<Item: Serialize>,
+{
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0())
+    }
+}
+
+/// As [`response`], for an answer that repeats parts of resources, so that it can be far longer than they are. Its lists
+/// should be [`Items`].
+///
+/// # Errors
+/// When it is too long.
+pub(crate) fn bounded_response(value: &impl Serialize) -> Result<Response, Problem> {
+    const LEN_MAX: usize = 32 << 20;
+    struct Bounded(Vec<u8>);
+    impl std::io::Write for Bounded {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            if self.0.len() + bytes.len() > LEN_MAX {
+                return Err(std::io::Error::other(format!("the answer would have more than {LEN_MAX} bytes")));
+            }
+            self.0.write(bytes)
+        }
+
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+    let mut text = Bounded(Vec::new());
+    serde_json::to_writer(&mut text, value).map_err(|why| Problem::refused("Could not write the answer", why))?;
+    Ok(document(&String::from_utf8_lossy(&text.0)))
 }
 
 #[cfg(test)]
@@ -113,5 +153,12 @@ mod tests {
         assert!(indent(&nested(100)).len() > 5000, "usual documents are indented");
         assert_eq!(indent(&nested(200_000)).len(), 400_001);
         assert!(indent(&format!("{}1", "[1,".repeat(20_000))).len() < 300_000);
+    }
+
+    #[test]
+    fn an_answer_without_end_is_refused() {
+        let item = "a".repeat(100_000);
+        assert!(bounded_response(&Items(|| std::iter::repeat_n(&item, 3))).is_ok());
+        assert!(bounded_response(&Items(|| std::iter::repeat(&item))).is_err());
     }
 }

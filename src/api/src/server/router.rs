@@ -11,14 +11,12 @@ use axum::response::Response;
 use http::Method;
 use identity::User;
 use limits::{Client, Requester};
-use tower_http::CompressionLevel;
-use tower_http::compression::CompressionLayer;
 
 use crate::request::auth;
 use crate::request::routes::{Routes, Template, base_path, template};
 use crate::response::errors::Refusal;
 use crate::server::cors::{self, Cors};
-use crate::server::{gui, kuma_paths};
+use crate::server::{compression, gui, kuma_paths};
 use crate::settings::ApiState;
 use crate::tokens;
 
@@ -50,7 +48,7 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
         .layer(from_fn_with_state(api, gui::answer))
         .layer(from_fn(refuse_several_hosts))
         .layer(from_fn(measure))
-        .layer(CompressionLayer::new().quality(CompressionLevel::Fastest))
+        .layer(from_fn(compression::answer))
 }
 
 async fn measure(request: Request, next: Next) -> Response {

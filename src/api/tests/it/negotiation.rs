@@ -79,6 +79,13 @@ async fn answers_are_compressed_for_those_who_ask() {
 }
 
 #[tokio::test]
+async fn a_short_body_that_needs_much_memory_is_refused() {
+    let mesh = json!({ "type": "Mesh", "name": "m", "x": vec![json!({}); 120_000] });
+    let answer = Server::new().local("PUT /meshes/m", Some(mesh)).await;
+    assert!(answer.status == 400 && answer.text.contains("expected fewer fields and items"), "{}", answer.text);
+}
+
+#[tokio::test]
 async fn a_body_without_end_is_cut_off() {
     let server = Server::new();
     let huge = json!({ "type": "Mesh", "name": "m", "x": "a".repeat(17 << 20) });

@@ -25,7 +25,7 @@ pub(super) async fn answer(
             if REFUSALS.allows() {
                 tracing::info!(proxy = %id, %error, "rejected the notice of a proxy that it stops");
             }
-            Err((StatusCode::FORBIDDEN, format!("{error}\n")))
+            Err((StatusCode::FORBIDDEN, limits::short_reason(&error) + "\n"))
         }
     }
 }

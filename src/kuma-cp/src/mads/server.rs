@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use http_server::Json;
+use http_server::{BodyFault, Json};
 use limits::ParsingRoom;
 use model::kinds::duration::GoDuration;
 use model::registry::MESH;
@@ -79,7 +79,10 @@ fn bad_request(title: &str, detail: &str) -> Response {
 async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Body) -> Response {
     let body = match http_server::read_body(body, BODY_LEN_MAX).await {
         Ok(body) => body,
-        Err(fault) => return (StatusCode::PAYLOAD_TOO_LARGE, fault.to_string()).into_response(),
+        Err(fault @ BodyFault::TooLong(_)) => {
+            return (StatusCode::PAYLOAD_TOO_LARGE, fault.to_string()).into_response();
+        }
+        Err(fault @ BodyFault::Broken(_)) => return bad_request("Could not read request body", &fault.to_string()),
     };
     let request: Request = match serde_json::from_slice(&body) {
         Ok(request) => request,
@@ -92,9 +95,11 @@ async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Bo
     };
     let client = request.node.unwrap_or_default().id;
     let deadline = Instant::now() + timeout;
-    // The watch begins before the first check, so that no change is missed.
-    let mut watch = mads.store.watch(None, KindFilter::All);
+    let mut checked = None;
     loop {
+        // A new watch each time, because one keeps the changes that it has not delivered. It begins at the last check but one, so
+        // that a change which had not reached the views is not missed.
+        let mut watch = mads.store.watch(checked.replace(mads.store.snapshot().revision()), KindFilter::All);
         let (version, resources) = mads.assignments(&client);
         if version != request.version_info {
             return Json(json!({"version_info": version, "resources": resources, "type_url": TYPE})).into_response();
