@@ -19,7 +19,7 @@ pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(&st
     let mut faults = Violations::new();
     let Some(service) = spec.get::<MeshService>() else { return faults };
     let len: usize = service.identities.iter().map(|identity| IDENTITY_LEN + identity.value.len()).sum();
-    if len * service.ports.len() > LEN_MAX {
+    if len * service.ports.len().max(1) > LEN_MAX {
         faults.add("spec.identities", format!("must not be longer than {LEN_MAX} bytes, counted once for each port"));
     }
     let is_foreign = |other: &&str| *other != zone && (*other != UNNAMED_ZONE || exists(other));

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use identity::RsaPublicKey;
+use imbl::OrdSet;
 use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::secret::Secret;
-use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL};
-use model::{KdsFlags, Key, Resource, Spec, registry};
+use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
+use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
 
 use super::copy_name::{PUBLIC, copy_name};
 use super::origin::{is_kept_back, is_of_global, zone_of};
@@ -49,6 +50,8 @@ pub struct ZonePeer {
     pub gets_all_secrets: bool,
     /// Labels that begin with one of these are left out (`multizone.global.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
+    /// See [`Self::name_of_global`]. Copies of other zones with these names are not sent: they would replace them.
+    pub names_of_global: OrdSet<(Kind, String)>,
 }
 
 impl ZonePeer {
@@ -63,7 +66,23 @@ impl ZonePeer {
             secrets: SecretReferences::default(),
             gets_all_secrets: false,
             skipped_labels: Arc::new([]),
+            names_of_global: OrdSet::new(),
         }
+    }
+
+    /// The name in the zone of a resource of the global control plane, if a zone could give that name to its own. That is so if it
+    /// has the labels of a zone or a namespace, as exported policies have.
+    pub(crate) fn name_of_global(&self, resource: &Resource) -> Option<(Kind, String)> {
+        let kind = resource.key.kind;
+        let has_origin = || resource.label(ZONE).or(resource.label(NAMESPACE)).is_some();
+        let is_at_risk = kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES) && is_of_global(resource) && has_origin();
+        is_at_risk.then(|| (kind, copy_name(&resource.key, &mut self.labels(resource))))
+    }
+
+    fn labels(&self, resource: &Resource) -> Labels {
+        let mut labels = resource.meta.labels.clone();
+        labels.retain(|label, _| !self.skipped_labels.iter().any(|prefix| label.starts_with(prefix.as_str())));
+        labels
     }
 
     fn admits(&self, resource: &Resource) -> bool {
@@ -90,8 +109,7 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
         return None;
     }
     let (key, kind) = (&resource.key, resource.key.kind);
-    let mut labels = resource.meta.labels.clone();
-    labels.retain(|label, _| !zone.skipped_labels.iter().any(|prefix| label.starts_with(prefix.as_str())));
+    let mut labels = zone.labels(resource);
     let mut name = key.name.to_string();
     let is_whole = !kind.is_policy || is_of_global(resource);
     let mut spec = if is_whole { resource.spec.clone() } else { for_other_zones(resource, zone_of(resource))? };
@@ -102,6 +120,9 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     }
     if !kind.skip_kds_hash {
         name = copy_name(key, &mut labels);
+    }
+    if !is_of_global(resource) && zone.names_of_global.contains(&(kind, name.clone())) {
+        return None;
     }
     labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status: None })

@@ -182,9 +182,11 @@ async fn send_resources(
     // `keep` receives as long as this runs.
     let note = |what| drop(exchanged.send(what));
     let end = tokio::select! {
-        end = kds::publish(&*context.store, publisher, requests, send, note) => status(&end),
-        why = zone.keep(notes) => Some(why),
+        // Nothing is sent after its token was revoked.
+        biased;
         why = context.end(&credential) => Some(why),
+        why = zone.keep(notes) => Some(why),
+        end = kds::publish(&*context.store, publisher, requests, send, note) => status(&end),
     };
     zone.disconnect().await;
     if let Some(status) = end {
@@ -202,7 +204,7 @@ async fn take_resources(
 ) {
     let zone = credential.zone.as_str();
     let inbox = Inbox::new(Arc::clone(&context.store), Sender::Zone { name: zone.into() });
-    let inbox = inbox.limited_to(context.settings.zone_size_max);
+    let inbox = inbox.limited_to(context.settings.zone_size_max).charged_to(credential.budget.clone());
     let subscriber = Subscriber::new(zone, Direction::ToGlobal);
     let own = NodeMetadata::own(&context.settings.instance_id, &context.settings.version, "");
     let send = |request| kds::send(&requests, Ok(request));
@@ -214,8 +216,9 @@ async fn take_resources(
         context.connected.note(zone, |status| replace_refused(&mut status.refused_by_global, kind, refused));
     };
     let why = tokio::select! {
-        end = kds::subscribe(inbox, subscriber, &own, responses, send, note) => status(&end),
+        biased;
         why = context.end(&credential) => Some(why),
+        end = kds::subscribe(inbox, subscriber, &own, responses, send, note) => status(&end),
     };
     if let Some(status) = why {
         tracing::warn!(zone, error = status.message(), "the stream with resources of a zone ends");

@@ -64,6 +64,7 @@ impl ZoneLink for LinkService {
         })?;
         let (outgoing, changes, later) = Outgoing::open();
         let Opened { hello, inbox, outbox, subscription } = opened;
+        let inbox = inbox.charged_to(credential.budget.clone());
         let outbox = outbox.with_sent_revisions(slot.sent.clone());
         let received = slot.sent.borrow().passed();
         slot.status.send_modify(|status| {

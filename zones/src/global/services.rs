@@ -9,7 +9,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::service::{Interceptor, Routes};
 use tonic::{Request, Status};
 
-use super::admission::{Unpacking, ZoneCredential};
+use super::admission::{CountedAnswers, Unpacking, ZoneCredential};
 use super::connected_zones::ConnectedZones;
 use super::context::GlobalContext;
 use super::insight::GlobalInstances;
@@ -45,9 +45,12 @@ pub(crate) fn kds_services(context: &Arc<GlobalContext>) -> Routes {
 }
 
 /// A service that only admitted zones reach.
-fn admitted<S>(context: &Arc<GlobalContext>, service: S) -> InterceptedService<S, impl Interceptor + Clone + use<S>> {
+fn admitted<S>(
+    context: &Arc<GlobalContext>,
+    service: S,
+) -> InterceptedService<CountedAnswers<S>, impl Interceptor + Clone + use<S>> {
     let context = Arc::clone(context);
-    InterceptedService::new(service, move |call| context.admit(call))
+    InterceptedService::new(CountedAnswers(service), move |call| context.admit(call))
 }
 
 /// The zone that makes a call to such a service.

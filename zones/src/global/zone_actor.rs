@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use actix::prelude::*;
+use futures::{FutureExt, StreamExt};
 use jiff::Timestamp;
+use limits::Budget;
 use model::registry;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -40,18 +42,27 @@ pub(super) struct OpenedLink {
 pub(super) struct ZoneActor {
     context: Arc<GlobalContext>,
     slot: ZoneSlot,
-    credential: ZoneCredential,
+    /// Keeps the call open, and its connection authenticated.
+    _call: ZoneCredential,
     /// Taken while a message is committed.
     inbox: Option<Inbox>,
     subscription: Subscription,
     outgoing: Outgoing,
     questions: Questions,
     unanswered: Unanswered,
-    /// Ends the task that sends changes.
-    _shipping: DropGuard,
+    /// Cancelled when the link must end, or the actor has stopped.
+    ended: CancellationToken,
+    _stopped: DropGuard,
 }
 
 impl Message for Shipped {
+    type Result = ();
+}
+
+/// The link must end; the zone is told this.
+struct EndLink(Status);
+
+impl Message for EndLink {
     type Result = ();
 }
 
@@ -61,21 +72,25 @@ impl ZoneActor {
         let OpenedLink { slot, credential, inbox, outbox, subscription, outgoing, changes, questions, messages } = link;
         let own_context = Arc::clone(&context);
         context.arbiters.spawn(move |ctx: &mut Context<Self>| {
-            ctx.add_stream(messages);
+            ctx.add_stream(paced(messages, credential.budget.clone()));
             ctx.add_stream(ReceiverStream::new(questions));
-            let shipping = CancellationToken::new();
-            let (stop, actor) = (shipping.clone(), ctx.address());
-            actix_rt::spawn(async move { stop.run_until_cancelled(ship(outbox, changes, actor)).await });
+            let (ended, actor, call) = (CancellationToken::new(), ctx.address(), credential.clone());
+            let end =
+                until_end(Arc::clone(&own_context), credential, slot.closing.clone(), subscription.id().to_owned());
+            // In a task of its own: the actor notices nothing while it stores a message, and a zone chooses how long that takes.
+            let run = until_ended(end, ship(outbox, changes, actor.clone()), ended.clone());
+            actix_rt::spawn(async move { run.await.into_iter().for_each(|why| actor.do_send(EndLink(why))) });
             Self {
                 context: own_context,
                 slot,
-                credential,
+                _call: call,
                 inbox: Some(inbox),
                 subscription,
                 outgoing,
                 questions: Questions::default(),
                 unanswered: Unanswered::default(),
-                _shipping: shipping.drop_guard(),
+                _stopped: ended.clone().drop_guard(),
+                ended,
             }
         });
     }
@@ -89,7 +104,9 @@ impl ZoneActor {
     fn receive(&mut self, changes: Changes, ctx: &mut Context<Self>) {
         let Some(mut inbox) = self.inbox.take() else { return };
         let received = async move { (inbox.receive(changes).await, inbox) };
-        ctx.wait(received.into_actor(self).map(|(received, inbox), actor, ctx| {
+        let received = self.ended.clone().run_until_cancelled_owned(received);
+        ctx.wait(received.into_actor(self).map(|received, actor, ctx| {
+            let Some((received, inbox)) = received else { return };
             actor.inbox = Some(inbox);
             actor.stored(received, ctx);
         }));
@@ -147,6 +164,49 @@ impl ZoneActor {
     }
 }
 
+/// Waits until the link must end, and gives what the zone is told.
+async fn until_end(
+    context: Arc<GlobalContext>,
+    credential: ZoneCredential,
+    closing: CancellationToken,
+    id: String,
+) -> Status {
+    let replaced = insight::until_replaced(&*context.store, &credential.zone, &id);
+    tokio::select! {
+        biased;
+        why = context.end(&credential) => why,
+        _ = closing.run_until_cancelled(replaced) => Status::unavailable("another connection of this zone took over"),
+    }
+}
+
+/// Runs `ship` until `end` gives a reason, and then cancels `ended`. Nothing is sent once there is one. `None` if somebody else
+/// has cancelled it.
+async fn until_ended(
+    end: impl Future<Output = Status>,
+    ship: impl Future<Output = ()>,
+    ended: CancellationToken,
+) -> Option<Status> {
+    let _ended = ended.drop_guard_ref();
+    tokio::select! {
+        biased;
+        why = ended.run_until_cancelled(end) => why,
+        why = ship.then(|()| std::future::pending()) => why,
+    }
+}
+
+/// Lets other tasks run before each message, and charges it. An actor would take all that are there without a break.
+fn paced<T>(messages: impl Stream<Item = T>, budget: Budget) -> impl Stream<Item = T> {
+    /// Each message counts as so many more bytes.
+    const MESSAGE_BYTES: usize = 512;
+    messages.then(move |message| {
+        let budget = budget.clone();
+        async move {
+            budget.charge_bytes(MESSAGE_BYTES);
+            budget.run(|| message).await
+        }
+    })
+}
+
 /// Sends the changes of the store to the zone.
 async fn ship(mut outbox: Outbox, changes: mpsc::Sender<Changes>, actor: Addr<ZoneActor>) {
     let mut types = BTreeSet::new();
@@ -169,17 +229,6 @@ impl Actor for ZoneActor {
     fn started(&mut self, ctx: &mut Self::Context) {
         tracing::info!(zone = %self.slot.zone, "zone connected");
         metrics::gauge!("kds_zone_active_connections", "zone_name" => self.slot.zone.to_string()).increment(1.0);
-        let (context, credential) = (Arc::clone(&self.context), self.credential.clone());
-        let end = async move { context.end(&credential).await };
-        ctx.spawn(end.into_actor(self).map(|why, actor, ctx| actor.close(why, ctx)));
-        let (context, subscription) = (Arc::clone(&self.context), self.subscription.id().to_owned());
-        let (zone, closing) = (Arc::clone(&self.slot.zone), self.slot.closing.clone());
-        let closed = async move {
-            closing.run_until_cancelled(insight::until_replaced(&*context.store, &zone, &subscription)).await;
-        };
-        ctx.spawn(closed.into_actor(self).map(|(), actor, ctx| {
-            actor.close(Status::unavailable("another connection of this zone took over"), ctx);
-        }));
         let settings = &self.context.settings;
         ctx.run_interval(settings.insight_flush_interval, Self::write_insight);
         // Shows that this instance lives; see the controller that closes subscriptions without a heartbeat.
@@ -235,6 +284,14 @@ impl StreamHandler<AskedQuestion> for ZoneActor {
     fn finished(&mut self, _: &mut Self::Context) {}
 }
 
+impl Handler<EndLink> for ZoneActor {
+    type Result = ();
+
+    fn handle(&mut self, EndLink(why): EndLink, ctx: &mut Self::Context) {
+        self.close(why, ctx);
+    }
+}
+
 impl Handler<Shipped> for ZoneActor {
     type Result = ();
 
@@ -245,5 +302,24 @@ impl Handler<Shipped> for ZoneActor {
             status.behind += 1;
         });
         self.unanswered.push(shipped);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn other_zones_are_served_between_the_messages_of_one() {
+        let other = tokio::spawn(async {});
+        assert_eq!(paced(futures::stream::iter(0..3), Budget::default()).count().await, 3);
+        assert!(other.is_finished());
+    }
+
+    #[tokio::test]
+    async fn a_revoked_zone_gets_nothing_more_and_its_message_is_not_finished() {
+        let (ended, revoked) = (CancellationToken::new(), async { Status::unauthenticated("revoked") });
+        let why = until_ended(revoked, async { panic!("changes are sent") }, ended.clone()).await;
+        assert!(why.is_some() && ended.is_cancelled());
     }
 }

@@ -142,7 +142,6 @@ impl Publisher {
     fn next(&mut self, kind: Kind) -> Option<DeltaDiscoveryResponse> {
         // Secrets come before the resources that refer to them, and go after them.
         let must_wait = REFERRING_KINDS.contains(&kind) && self.is_behind(SECRET);
-        let are_in_use = kind == SECRET && REFERRING_KINDS.into_iter().any(|kind| self.is_behind(kind));
         let exchange = self.exchanges.get_mut(&kind).filter(|exchange| exchange.unanswered.is_none() && !must_wait)?;
         if exchange.rest.is_empty() {
             let Difference { changed, removed } = self.view.since(&exchange.sent, kind);
@@ -153,6 +152,10 @@ impl Publisher {
             exchange.removed.extend(removed);
             exchange.rest = encode(changed).collect();
         }
+        // This can compare all resources of a kind, so it is asked only if it matters.
+        let removes_secrets = kind == SECRET && !exchange.removed.is_empty();
+        let are_in_use = removes_secrets && REFERRING_KINDS.into_iter().any(|kind| self.is_behind(kind));
+        let exchange = self.exchanges.get_mut(&kind)?;
         let removed = if are_in_use { BTreeSet::new() } else { std::mem::take(&mut exchange.removed) };
         if exchange.rest.is_empty() && removed.is_empty() {
             return None;

@@ -97,7 +97,13 @@ pub(crate) async fn publish(
                 None => return StreamEnd::Closed,
             },
             changed = changes.next() => match changed {
-                Some(_) => ready = publisher.advance(store.snapshot()),
+                Some(_) => {
+                    // The newest state stands for all changes that wait. Before it is sent, the caller can notice a revoked token.
+                    let state = store.snapshot();
+                    changes = store.watch(Some(state.revision()), KindFilter::All);
+                    tokio::task::yield_now().await;
+                    ready = publisher.advance(state);
+                }
                 None => return StreamEnd::Stopped,
             },
         }

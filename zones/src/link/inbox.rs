@@ -3,24 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use limits::Budget;
 use model::registry::{SECRET, ZONE};
 use model::{Key, Kind, Resource};
 use prost::Message;
-use store::{CommitError, Op, Revision, State, Store, Txn};
+use store::{CommitError, Guard, Op, Revision, Snapshot, State, Store, Txn};
 use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
-use super::parsing::Unparsed;
 use super::position::{ExchangeState, Position};
 use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
+use super::steps::{Steps, Unparsed};
 use super::stored_name::{sent_key, stored_key};
-use crate::flow::ResourceCopy;
+use crate::flow::{Refused, ResourceCopy};
 
 /// About how many bytes one transaction takes. What belongs together but is larger comes in several.
 const TXN_BYTES: usize = 4 * 1024 * 1024;
 /// The same for the memory of its parsed resources.
 const TXN_MEMORY: usize = 64 << 20;
+
+/// Validation can take so many times as long as parsing, because it compiles regular expressions.
+const VALIDATION_FACTOR: usize = 16;
 
 /// Why changes could not be received. The link is closed, and goes on where it stopped when it is opened again.
 #[derive(Debug, thiserror::Error)]
@@ -65,6 +69,8 @@ pub struct Inbox {
     /// About how many bytes may be stored of the sender, and are.
     stored_bytes_max: usize,
     stored_bytes: usize,
+    /// For work that the sender can make long; `None` if it is trusted.
+    budget: Option<Budget>,
 }
 
 /// Changes of one kind, by a protocol without positions.
@@ -75,6 +81,9 @@ pub(crate) struct KindChanges {
     pub(crate) puts: Unparsed,
     pub(crate) deletes: Vec<proto::ResourceId>,
 }
+
+/// A change after validation; `None` is a deletion.
+type Validated = (Key, Option<Result<ResourceCopy, Refused>>);
 
 /// How much has been received.
 enum Progress {
@@ -103,6 +112,7 @@ impl Inbox {
             reported,
             stored_bytes_max: usize::MAX,
             stored_bytes: 0,
+            budget: None,
         }
     }
 
@@ -113,6 +123,11 @@ impl Inbox {
         self.stored_bytes = governed.map(|stored| stored_size(stored)).sum();
         self.stored_bytes_max = bytes;
         self
+    }
+
+    /// Charges long work to this budget.
+    pub(crate) fn charged_to(self, budget: Budget) -> Self {
+        Self { budget: Some(budget), ..self }
     }
 
     /// How far the sender's store has been received.
@@ -137,8 +152,7 @@ impl Inbox {
     /// When it cannot be committed.
     pub async fn receive(&mut self, message: proto::Changes) -> Result<Option<proto::Received>, InboxError> {
         if message.full && self.unnamed.is_none() {
-            let state = self.store.snapshot();
-            self.unnamed = Some(self.governed(state.iter()));
+            self.unnamed = Some(self.governed(None).await);
             self.exchange.refused.clear();
         }
         let len = message.encoded_len();
@@ -172,8 +186,7 @@ impl Inbox {
     /// When they cannot be committed.
     pub(crate) async fn receive_kind(&mut self, changes: KindChanges) -> Result<Vec<RefusedResource>, InboxError> {
         if changes.is_full {
-            let state = self.store.snapshot();
-            self.unnamed = Some(self.governed(state.of_kind(changes.kind)));
+            self.unnamed = Some(self.governed(Some(changes.kind)).await);
             self.exchange.refused.retain(|refused| refused.kind != changes.kind.name);
         }
         self.gather(changes.puts, changes.deletes).await?;
@@ -192,7 +205,7 @@ impl Inbox {
                 Err(error) => tracing::debug!(%error, "a deletion of an unknown type"),
             }
         }
-        while let Some(resources) = puts.next().await? {
+        while let Some(resources) = puts.next(self.budget.as_ref()).await? {
             for resource in resources {
                 self.put(resource);
                 if self.bytes >= TXN_BYTES || self.memory >= TXN_MEMORY {
@@ -206,9 +219,20 @@ impl Inbox {
         Ok(())
     }
 
-    /// The keys of resources that the sender decides over.
-    fn governed<'a>(&self, stored: impl Iterator<Item = &'a Arc<Resource>>) -> BTreeSet<Key> {
-        stored.filter(|stored| self.sender.governs(stored)).map(|stored| stored.key.clone()).collect()
+    /// The keys of resources that the sender decides over, of one kind or of all. A few bytes can ask for this search.
+    async fn governed(&self, kind: Option<Kind>) -> BTreeSet<Key> {
+        let search = || {
+            let state = self.store.snapshot();
+            let key = |stored: &Arc<Resource>| self.sender.governs(stored).then(|| stored.key.clone());
+            match kind {
+                Some(kind) => state.of_kind(kind).filter_map(key).collect(),
+                None => state.iter().filter_map(key).collect(),
+            }
+        };
+        match &self.budget {
+            Some(budget) => budget.run(search).await,
+            None => search(),
+        }
     }
 
     fn put(&mut self, ReceivedResource { id, copy }: ReceivedResource) {
@@ -254,24 +278,31 @@ impl Inbox {
         if matches!(progress, Progress::Complete(_)) {
             self.delete_absent(&state);
         }
-        (self.bytes, self.memory) = (0, 0);
+        let changes = self.validated(&state).await?;
         let mut txn = self.guarded();
-        for (key, copy) in std::mem::take(&mut self.changes) {
+        for (key, copy) in changes {
             let stored = state.get(&key).map(Arc::as_ref);
             let Some(copy) = copy else {
-                if let Some(stored) = stored.filter(|stored| self.sender.governs(stored)) {
+                let Some(stored) = stored.filter(|stored| self.sender.governs(stored)) else { continue };
+                if self.sender.would_delete_secrets(&state, stored) {
+                    let reason = "the mesh is not deleted, because it has Secrets that were stored in this zone: delete them, \
+                                  then create and delete the mesh again on the global control plane";
+                    self.refuse(&self.sent_id(&key), &reason);
+                } else {
                     self.stored_bytes = self.stored_bytes.saturating_sub(stored_size(stored));
                     txn = txn.delete(key);
                 }
                 continue;
             };
             let id = self.sent_id(&key);
-            match self.sender.accept(copy, stored, &state) {
+            match copy {
                 Ok(copy) if stored.is_some_and(|stored| copy.equals(stored)) => {
                     self.exchange.refused.retain(|refused| !refused.is(&id));
                 }
                 Ok(copy) if self.has_room(&copy, stored) => {
                     self.exchange.refused.retain(|refused| !refused.is(&id));
+                    // Another zone can get the name while this one waits for its validation.
+                    txn.guards.extend((stored.is_none() && self.sender.zone().is_some()).then_some(Guard::Absent(key)));
                     txn = txn.put_with(self.sender.put(copy));
                 }
                 Ok(_) => {
@@ -295,6 +326,22 @@ impl Inbox {
             return Ok(());
         }
         self.write(txn).await
+    }
+
+    /// Takes what has gathered: each copy as it is to be stored in `state`, or why it is not.
+    async fn validated(&mut self, state: &Snapshot) -> Result<Vec<Validated>, InboxError> {
+        let (sender, state) = (self.sender.clone(), state.clone());
+        let validate = move |(key, copy): (Key, Option<ResourceCopy>)| {
+            let copy = copy.map(|copy| sender.accept(copy, state.get(&key).map(Arc::as_ref), &state));
+            Ok((key, copy))
+        };
+        let changes = Box::new(std::mem::take(&mut self.changes).into_iter().map(validate));
+        let (mut steps, mut all) = (Steps::new(changes, VALIDATION_FACTOR * self.bytes), Vec::new());
+        (self.bytes, self.memory) = (0, 0);
+        while let Some(done) = steps.next(self.budget.as_ref()).await? {
+            all.extend(done);
+        }
+        Ok(all)
     }
 
     /// Whether a copy can be stored in place of `stored`. Then it counts.
@@ -321,7 +368,7 @@ impl Inbox {
         let committed = match self.store.commit(whole).await {
             // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {
-                self.write_in_parts(&txn.ops).await?;
+                self.write_in_parts(&txn).await?;
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
             }
@@ -332,10 +379,13 @@ impl Inbox {
     }
 
     /// Commits the operations in their order. A part that is refused is halved; a single operation is noted.
-    async fn write_in_parts(&mut self, ops: &[Op]) -> Result<(), InboxError> {
-        let mut parts = vec![ops];
+    async fn write_in_parts(&mut self, whole: &Txn) -> Result<(), InboxError> {
+        let guards: BTreeMap<_, _> = whole.guards.iter().filter_map(|guard| Some((guard.key()?, guard))).collect();
+        let mut parts = vec![whole.ops.as_slice()];
         while let Some(part) = parts.pop() {
-            match (self.store.commit(Txn { ops: part.to_vec(), ..self.guarded() }).await, part) {
+            let mut txn = Txn { ops: part.to_vec(), ..self.guarded() };
+            txn.guards.extend(part.iter().filter_map(|op| guards.get(op.key())).map(|guard| (*guard).clone()));
+            match (self.store.commit(txn).await, part) {
                 (Err(CommitError::Refused(why)), [op]) => self.refuse(&self.sent_id(op.key()), &why),
                 (Err(CommitError::Refused(_)), [_, _, ..]) => parts.extend(part.chunks(part.len().div_ceil(2)).rev()),
                 (committed, _) => drop(committed?),

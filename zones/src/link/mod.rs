@@ -6,25 +6,25 @@
 mod inbox;
 mod message;
 mod outbox;
-mod parsing;
 mod position;
 mod receiver;
 mod refused_resource;
 mod sender;
 mod sent_revisions;
+mod steps;
 mod stored_name;
 
 pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};
 pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 pub use outbox::Outbox;
-pub(crate) use parsing::Unparsed;
 pub(crate) use position::is_same_store;
 pub use position::{Position, PositionError, store_id};
 pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;
 pub use sender::Sender;
 pub(crate) use sent_revisions::{Concern, SentRevisions};
+pub(crate) use steps::Unparsed;
 
 #[cfg(test)]
 mod tests;

@@ -17,7 +17,7 @@ const STORE_ID: &str = "zone-link-store-id";
 const STORE_ID_LEN_MAX: usize = 256;
 /// The version of the rules that say what is sent. It is a part of the identifier: after a release that changed the rules,
 /// the other side gets everything again, and with that loses what it must not have any more.
-const RULES: u32 = 3;
+const RULES: u32 = 4;
 
 /// A place in the feed of another store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

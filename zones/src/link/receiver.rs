@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::kinds::references::{REFERRING_KINDS, secrets_read_for};
 use model::kinds::zone::Zone;
 use model::registry::ZONE;
-use model::{Change, Key, Resource};
+use model::{Change, KdsFlags, Key, Resource, registry};
 use store::{ChangeBatch, State};
 
 use crate::flow::{ResourceCopy, SecretReferences, ZoneIdentity, ZonePeer, to_global, to_zone};
@@ -29,13 +29,16 @@ impl Receiver {
         }
     }
 
-    /// Learns what a state says of the receiver: which zones are disabled, and which Secrets it needs.
+    /// Learns what a state says of the receiver: which zones are disabled, which Secrets it needs, and which names are taken.
     pub(crate) fn look_at(&mut self, state: &State) {
         let Self::Zone(peer) = self else { return };
         let disabled = state.of_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
         peer.disabled = disabled.map(|zone| Arc::clone(&zone.key.name)).collect();
         let referring = REFERRING_KINDS.into_iter().flat_map(|kind| state.of_kind(kind));
         peer.secrets = SecretReferences::of(referring.map(Arc::as_ref));
+        let kinds = registry::KINDS.iter().copied().filter(|kind| kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES));
+        let resources = kinds.flat_map(|kind| state.of_kind(kind));
+        peer.names_of_global = resources.filter_map(|resource| peer.name_of_global(resource)).collect();
     }
 
     /// Learns the same from the batch that follows.
@@ -43,6 +46,12 @@ impl Receiver {
         let Self::Zone(peer) = self else { return };
         for change in &batch.changes {
             peer.secrets.follow(change);
+            let [before, after] =
+                [&change.before, &change.after].map(|resource| peer.name_of_global(resource.as_ref()?));
+            if let Some(name) = before {
+                peer.names_of_global.remove(&name);
+            }
+            peer.names_of_global.extend(after);
             if change.key.kind == ZONE && is_enabled(change.after.as_ref()) {
                 peer.disabled.remove(&change.key.name);
             } else if change.key.kind == ZONE {
@@ -60,7 +69,9 @@ impl Receiver {
     /// Whether resources that did not change are sent alike to both, apart from Secrets.
     pub(crate) fn is_alike(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Zone(one), Self::Zone(other)) => one.disabled == other.disabled,
+            (Self::Zone(one), Self::Zone(other)) => {
+                one.disabled == other.disabled && one.names_of_global == other.names_of_global
+            }
             (one, other) => one == other,
         }
     }
@@ -77,12 +88,14 @@ impl Receiver {
         resources.flat_map(|resource| secrets_read_for(resource)).collect()
     }
 
-    /// Whether the batch enables or disables a zone. That changes what is sent of resources that did not change.
+    /// Whether the batch enables or disables a zone, or takes a name that a zone may have used. That changes what is sent of
+    /// resources that did not change.
     pub(super) fn is_changed_by(&self, batch: &ChangeBatch) -> bool {
-        let is_switched = |change: &Change| {
-            change.key.kind == ZONE && is_enabled(change.before.as_ref()) != is_enabled(change.after.as_ref())
-        };
-        matches!(self, Self::Zone(_)) && batch.changes.iter().any(is_switched)
+        let Self::Zone(peer) = self else { return false };
+        batch.changes.iter().any(|Change { key, before, after }| {
+            let [old, new] = [before, after].map(|resource| peer.name_of_global(resource.as_ref()?));
+            old != new || key.kind == ZONE && is_enabled(before.as_ref()) != is_enabled(after.as_ref())
+        })
     }
 }
 

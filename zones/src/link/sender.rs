@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use model::registry::{DATAPLANE, MESH, ZONE};
+use model::kinds::references::is_stored_secret;
+use model::registry::{DATAPLANE, MESH, SECRET, ZONE};
 use model::{Key, Resource};
 use store::{Put, State, StatusChange};
 
@@ -72,6 +73,14 @@ impl Sender {
     pub(super) fn may_delete(&self, state: &State, stored: &Resource) -> bool {
         let is_in_use = || state.in_mesh(DATAPLANE, &stored.key.name).next().is_some();
         !(matches!(self, Self::Global { .. }) && stored.key.kind == MESH && is_in_use())
+    }
+
+    /// Whether this is a mesh with Secrets of the zone's administrator. Who deletes it on the global control plane cannot see them,
+    /// and may have no right to delete Secrets.
+    pub(super) fn would_delete_secrets(&self, state: &State, stored: &Resource) -> bool {
+        let mesh = &stored.key.name;
+        let is_of_zone = |secret| !self.governs(secret) && is_stored_secret(secret);
+        stored.key.kind == MESH && state.in_mesh(SECRET, mesh).map(Arc::as_ref).any(is_of_zone)
     }
 
     pub(super) fn put(&self, copy: ResourceCopy) -> Put {

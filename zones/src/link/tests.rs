@@ -164,6 +164,55 @@ async fn a_mesh_with_proxies_is_not_lost_when_its_zone_joins_a_global_control_pl
 }
 
 #[tokio::test]
+async fn secrets_of_a_zone_are_not_deleted_with_their_mesh_on_the_global_control_plane() {
+    let world = World::new().await;
+    for mesh in ["with", "without"] {
+        write(&world.global, MESH, "", mesh, &[], json!({})).await;
+    }
+    world.to_zone().await;
+    write(&world.zone, SECRET, "with", "key", &[(ORIGIN, "zone")], json!({"data": "YQ=="})).await;
+    let deleted = Txn::new().delete(Key::global(MESH, "with")).delete(Key::global(MESH, "without"));
+    world.global.commit(deleted).await.unwrap();
+    world.to_zone().await;
+    assert_eq!(names(&world.zone, MESH), ["with"]);
+}
+
+#[tokio::test]
+async fn a_zone_replaces_no_policy_of_the_global_control_plane_that_has_its_label() {
+    let world = World::new().await;
+    let name = model::names::synced_name("default", "audit", &["west", "shop"]);
+    let place = [(ZONE_LABEL, "west"), (model::labels::NAMESPACE, "shop"), (model::labels::DISPLAY_NAME, "audit")];
+    let of_zone = [&place[..], &[(ORIGIN, "zone"), (model::labels::POLICY_ROLE, "producer")]].concat();
+    let target = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "api"}});
+    let of_producer = |time| json!({"to": [{"targetRef": target, "default": {"connectionTimeout": time}}]});
+    let received = async || {
+        world.to_zone().await;
+        world.zone.snapshot().get(&Key::new(MESH_TIMEOUT, "default", &name)).unwrap().spec.json().to_owned()
+    };
+    write(&world.global, MESH_TIMEOUT, "default", &name, &of_zone, of_producer("1s")).await;
+    assert!(received().await.contains("1s"));
+    write(&world.global, MESH_TIMEOUT, "default", "audit", &place, timeout("7s")).await;
+    write(&world.global, MESH_TIMEOUT, "default", &name, &of_zone, of_producer("2s")).await;
+    assert!(received().await.contains("7s"));
+    world.global.commit(Txn::new().delete(Key::new(MESH_TIMEOUT, "default", &name))).await.unwrap();
+    assert!(received().await.contains("7s"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
+    let (global, budget) = (World::new().await.global, limits::Budget::default());
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).charged_to(budget.clone());
+    let copy = to_global(&resource("pay", Labels::new()), &ZoneIdentity::new("east")).unwrap();
+    inbox.receive(proto::Changes { puts: vec![message::resource(&copy)], ..Default::default() }).await.unwrap();
+    budget.charge(std::time::Duration::from_secs(60));
+    let complete = inbox.receive(proto::Changes { position: Some(Default::default()), ..Default::default() });
+    let of_west =
+        write(&global, MESH_SERVICE, "default", &copy.key.name, &[(ORIGIN, "zone"), (ZONE_LABEL, "west")], json!({}));
+    assert!(tokio::join!(biased; complete, of_west).0.is_err());
+    assert_eq!(global.snapshot().get(&copy.key).unwrap().label(ZONE_LABEL), Some("west"));
+}
+
+#[tokio::test]
 async fn a_disabled_zone_is_hidden_from_the_others() {
     let world = World::new().await;
     write(&world.global, ZONE, "", "west", &[], json!({})).await;

@@ -94,17 +94,14 @@ pub enum ZoneRefused {
 
 impl From<ZoneRefused> for Status {
     fn from(refused: ZoneRefused) -> Self {
+        let reason = limits::short_reason(&refused);
         match refused {
-            ZoneRefused::Nameless | ZoneRefused::BadName(_) => Self::invalid_argument(refused.to_string()),
-            ZoneRefused::WithoutToken { .. } | ZoneRefused::BadToken { .. } => {
-                Self::unauthenticated(refused.to_string())
-            }
-            ZoneRefused::TokenOfOther { .. } | ZoneRefused::OtherScope { .. } => {
-                Self::permission_denied(refused.to_string())
-            }
-            ZoneRefused::TooManyCalls { .. } => Self::resource_exhausted(refused.to_string()),
-            ZoneRefused::TooOld { .. } => Self::failed_precondition(refused.to_string()),
-            ZoneRefused::NameTaken { .. } => Self::already_exists(refused.to_string()),
+            ZoneRefused::Nameless | ZoneRefused::BadName(_) => Self::invalid_argument(reason),
+            ZoneRefused::WithoutToken { .. } | ZoneRefused::BadToken { .. } => Self::unauthenticated(reason),
+            ZoneRefused::TokenOfOther { .. } | ZoneRefused::OtherScope { .. } => Self::permission_denied(reason),
+            ZoneRefused::TooManyCalls { .. } => Self::resource_exhausted(reason),
+            ZoneRefused::TooOld { .. } => Self::failed_precondition(reason),
+            ZoneRefused::NameTaken { .. } => Self::already_exists(reason),
         }
     }
 }
@@ -130,7 +127,7 @@ impl ZoneAuthentication {
         }
         check(&zone, token.as_deref(), state, Timestamp::now())?;
         let call = calls.open(&zone).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { budget: budgets.of(&zone), zone, token, _call: Arc::new(call), _stream: None })
+        Ok(ZoneCredential { budget: budgets.of(&zone), zone, token, call: Arc::new(call), _stream: None })
     }
 }
 

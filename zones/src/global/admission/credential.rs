@@ -23,7 +23,7 @@ pub(crate) struct ZoneCredential {
     pub(crate) token: Option<String>,
     /// For the work that the zone causes.
     pub(crate) budget: Budget,
-    pub(crate) _call: Arc<OpenCall>,
+    pub(crate) call: Arc<OpenCall>,
     /// Keeps the connection of the call authenticated.
     pub(crate) _stream: Option<Arc<AuthenticatedStream>>,
 }

@@ -1,0 +1,78 @@
+//! A call counts as open until its answers are sent. Otherwise a zone could end call after call, and leave their answers unread.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
+use http_body_util::BodyExt;
+use limits::OpenCall;
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
+use tonic::server::NamedService;
+use tower::Service;
+
+use super::ZoneCredential;
+
+/// A service whose answers keep their call open.
+#[derive(Clone)]
+pub(crate) struct CountedAnswers<S>(pub(crate) S);
+
+impl<S: NamedService> NamedService for CountedAnswers<S> {
+    const NAME: &'static str = S::NAME;
+}
+
+impl<S> Service<Request<Body>> for CountedAnswers<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Future: Send + 'static>,
+{
+    type Response = Response<Body>;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<Response<Body>, S::Error>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let call = request.extensions().get::<ZoneCredential>().map(|zone| Arc::clone(&zone.call));
+        self.0.call(request).map_ok(|response| response.map(|body| counted(body, call))).boxed()
+    }
+}
+
+/// The connection can keep the last data after it has dropped the body, so both hold the call.
+fn counted(body: Body, call: Option<Arc<OpenCall>>) -> Body {
+    let hold = move |data| Bytes::from_owner(Unsent { data, _call: call.clone() });
+    Body::new(body.map_frame(move |frame| frame.map_data(&hold)))
+}
+
+struct Unsent {
+    data: Bytes,
+    _call: Option<Arc<OpenCall>>,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::Full;
+    use limits::OpenCalls;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_call_of_a_zone_is_open_until_its_answers_are_sent() {
+        let calls = OpenCalls::at_most(1);
+        let mut body = counted(Body::new(Full::new(Bytes::from("answer"))), calls.open("east").map(Arc::new));
+        assert!(calls.open("east").is_none());
+        let unsent = body.frame().await;
+        drop(body);
+        assert!(calls.open("east").is_none());
+        drop(unsent);
+        assert!(calls.open("east").is_some());
+    }
+}
