@@ -13,9 +13,10 @@ const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.'
 
 /// Whether an object or a namespace can have this name. In a path, others would lead to something else.
 pub fn is_object_name(name: &str) -> bool {
+    const LEN_MAX: usize = 253;
     // Some kinds allow colons.
     let is_usual = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte);
-    !matches!(name, "" | "." | "..") && name.bytes().all(is_usual)
+    !matches!(name, "" | "." | "..") && name.len() <= LEN_MAX && name.bytes().all(is_usual)
 }
 
 /// Objects of one kind, in one namespace or in all.
@@ -102,7 +103,9 @@ mod tests {
         for name in ["web", "web-1.a", "system:node", "a_b"] {
             assert!(is_object_name(name), "{name}");
         }
-        for name in ["", ".", "..", "a/status", "../a", "a?watch=true", "a#", "%2e%2e", "a b", "a\n", "ä"] {
+        for name in
+            ["", ".", "..", "a/status", "../a", "a?watch=true", "a#", "%2e%2e", "a b", "a\n", "ä", &"a".repeat(254)]
+        {
             assert!(!is_object_name(name), "{name}");
         }
     }

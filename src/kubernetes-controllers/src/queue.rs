@@ -1,6 +1,12 @@
 //! Work that waits. Namespaces take turns, so that a busy one keeps no other waiting.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A turn that takes longer is followed by a pause.
+const LONG_TURN: Duration = Duration::from_millis(10);
 
 /// Something that is done for a namespace.
 pub(crate) trait OfNamespace: Clone + Ord {
@@ -100,6 +106,36 @@ impl<T: OfNamespace> Extend<T> for FairQueue<T> {
     }
 }
 
+/// A namespace chooses how long its turns take, and nothing else is done meanwhile. So after a long turn it pauses for the
+/// same time, in which the others can take many short ones.
+#[derive(Debug, Default)]
+pub(crate) struct Pauses {
+    ends: BTreeMap<String, Instant>,
+}
+
+impl Pauses {
+    /// Counts a turn that ends now.
+    pub(crate) fn count(&mut self, namespace: &str, began: Instant) {
+        let length = began.elapsed();
+        if length > LONG_TURN {
+            let end = self.ends.entry(namespace.to_owned()).or_insert(began);
+            *end = (*end).max(began) + 2 * length;
+        }
+    }
+
+    /// Whether a turn may begin.
+    pub(crate) fn allow(&self, namespace: &str, urgency: Urgency) -> bool {
+        urgency == Urgency::Critical || !self.ends.contains_key(namespace)
+    }
+
+    /// Ends those that are over, and tells when the next one is.
+    pub(crate) fn next_end(&mut self) -> Option<Instant> {
+        let now = Instant::now();
+        self.ends.retain(|_, end| *end > now);
+        self.ends.values().min().copied()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -122,5 +158,20 @@ mod tests {
         let order: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
         assert_eq!(order, ["evil_d", "shop_a", "evil_b", "evil_a", "evil_c"]);
         assert!(queue.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_namespace_pauses_after_a_long_turn() {
+        let (mut pauses, second) = (Pauses::default(), Duration::from_secs(1));
+        for (namespace, length) in [("shop", LONG_TURN), ("evil", second)] {
+            let began = Instant::now();
+            tokio::time::advance(length).await;
+            pauses.count(namespace, began);
+        }
+        assert_eq!(pauses.next_end(), Some(Instant::now() + second));
+        assert!(pauses.allow("shop", Urgency::Usual) && pauses.allow("evil", Urgency::Critical));
+        assert!(!pauses.allow("evil", Urgency::Urgent));
+        tokio::time::advance(second).await;
+        assert_eq!((pauses.next_end(), pauses.allow("evil", Urgency::Usual)), (None, true));
     }
 }

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::actions::Sidecars;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::plan::{Plan, Planner, is_generated};
-use crate::queue::{FairQueue, OfNamespace, Urgency};
+use crate::queue::{FairQueue, OfNamespace, Pauses, Urgency};
 use crate::task::{Outcome, Task, TaskContext};
 use crate::view::ClusterView;
 use crate::work::{Work, source_of};
@@ -62,11 +62,11 @@ pub async fn run(
 ) {
     let lead = |_| {
         let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-        let (work, queue, running, paused, later, faults) = Default::default();
+        let (work, queue, pauses, running, unfinished, later, faults) = Default::default();
         let context =
             TaskContext { api: api.clone(), sidecars: Arc::clone(&sidecars), instance: settings.instance.clone() };
         let (store, settings) = (&store, &settings);
-        Runner { context, store, settings, view, work, queue, running, paused, later, faults }.run()
+        Runner { context, store, settings, view, work, queue, pauses, running, unfinished, later, faults }.run()
     };
     let routes = |now| gateway_api::run(&api, &store, &settings, now);
     let definitions = |_| network_definitions::run(&api, settings.has_cni_plugin);
@@ -88,10 +88,11 @@ struct Runner<'a> {
     /// To be done, and not yet in the queue: it is new, or being done once more.
     work: BTreeSet<Work>,
     queue: FairQueue<Work>,
+    pauses: Pauses,
     /// A task does a part of it now.
     running: Running,
     /// Its next part is in the queue.
-    paused: BTreeMap<Work, Progress>,
+    unfinished: BTreeMap<Work, Progress>,
     /// Failed: when it is due again.
     later: BTreeMap<Work, (Instant, Backoff)>,
     /// What users were told of work that cannot be done.
@@ -117,6 +118,10 @@ impl Running {
     }
 }
 
+fn may_begin<'a>(running: &'a Running, pauses: &'a Pauses, concurrency: usize) -> impl Fn(&str, Urgency) -> bool + 'a {
+    move |namespace, urgency| pauses.allow(namespace, urgency) && running.has_room(concurrency, namespace, urgency)
+}
+
 /// Work that has begun.
 struct Progress {
     /// What is left when the running task has ended.
@@ -137,10 +142,9 @@ impl Runner<'_> {
         let mut known = HashSet::new();
         let mut changes = Vec::new();
         loop {
-            let due = self.later.values().map(|(at, _)| *at).min();
+            let due = self.later.values().map(|(at, _)| *at).chain(self.pauses.next_end()).min();
             let concurrency = self.settings.concurrency;
-            let has_next =
-                self.queue.has_next(|namespace, urgency| self.running.has_room(concurrency, namespace, urgency));
+            let has_next = self.queue.has_next(may_begin(&self.running, &self.pauses, concurrency));
             tokio::select! {
                 () = &mut watches => return,
                 _ = news.recv_many(&mut changes, NEWS_MAX) => {
@@ -161,10 +165,14 @@ impl Runner<'_> {
                 self.enqueue();
             }
             // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
-            if let Some((work, urgency)) =
-                self.queue.pop_where(|namespace, urgency| self.running.has_room(concurrency, namespace, urgency))
-                && let Some((task, progress)) = without_blocking_others(|| self.begin(&work))
-            {
+            let Some((work, urgency)) = self.queue.pop_where(may_begin(&self.running, &self.pauses, concurrency))
+            else {
+                continue;
+            };
+            let began = Instant::now();
+            let begun = without_blocking_others(|| self.begin(&work));
+            self.pauses.count(work.namespace(), began);
+            if let Some((task, progress)) = begun {
                 let (task, abort) = abortable(self.context.clone().perform(task));
                 self.running.0.insert(work.clone(), RunningTask { urgency, progress, abort });
                 // Aborted work is planned again.
@@ -178,7 +186,7 @@ impl Runner<'_> {
         let addresses = &mut self.view.addresses;
         for work in self.work.extract_if(.., |work| !self.running.0.contains_key(work)) {
             // Its objects have changed, so it is planned again.
-            self.paused.remove(&work);
+            self.unfinished.remove(&work);
             self.queue.add(work.clone(), addresses.urgency(&work));
         }
         // What is left has a task, which may wait for a sidecar that does not answer.
@@ -204,7 +212,7 @@ impl Runner<'_> {
         let state = self.store.snapshot();
         let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
         let planner = Planner { view: &self.view, state: &state, settings, zone };
-        if let Some(mut progress) = self.paused.remove(work) {
+        if let Some(mut progress) = self.unfinished.remove(work) {
             let part = planner.next_part(&mut progress.rest);
             return Some((Task::Write(Box::new(part)), progress));
         }
@@ -234,7 +242,7 @@ impl Runner<'_> {
         }
         // If its objects have changed meanwhile, it is planned again.
         if !progress.rest.is_empty() && !self.work.contains(&work) {
-            self.paused.insert(work.clone(), progress);
+            self.unfinished.insert(work.clone(), progress);
             return self.queue.add(work.clone(), self.view.addresses.urgency(&work));
         }
         match progress.outcome {

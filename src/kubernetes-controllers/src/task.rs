@@ -61,12 +61,14 @@ impl TaskContext {
         let PodOwner { namespace, kind, name } = &owner;
         let folder = if kind == "Job" { "/apis/batch/v1" } else { "/apis/apps/v1" };
         let path = format!("{folder}/namespaces/{namespace}/{}s/{name}", kind.to_lowercase());
-        let found = if is_name(name) { self.api.find::<MetadataView>(&path).await } else { Ok(None) };
+        // The author of a Pod can write any text as the name of its owner.
+        let found = if is_object_name(name) { self.api.find::<MetadataView>(&path).await } else { Ok(None) };
         let above = match found {
             Ok(found) => found.map(|found| found.metadata.owner_references).unwrap_or_default(),
             Err(error) => return Outcome::Failed(error.retry_after()),
         };
-        let top = above.into_iter().find(|top| ["Deployment", "CronJob"].contains(&&*top.kind) && is_name(&top.name));
+        let top =
+            above.into_iter().find(|top| ["Deployment", "CronJob"].contains(&&*top.kind) && is_object_name(&top.name));
         let top = top.map(|top| OwnerReference { kind: top.kind, name: top.name, ..OwnerReference::default() });
         let metadata =
             ObjectMeta { name: name.clone(), owner_references: top.into_iter().collect(), ..ObjectMeta::default() };
@@ -125,11 +127,6 @@ impl TaskContext {
             tracing::debug!(%error, reason = report.reason, "could not create an event");
         }
     }
-}
-
-/// The author of a Pod can write any text as the name of its owner.
-fn is_name(name: &str) -> bool {
-    name.len() <= 253 && is_object_name(name)
 }
 
 fn created(kind: Kind) -> Option<&'static str> {

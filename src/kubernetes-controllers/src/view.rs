@@ -97,9 +97,14 @@ impl ClusterView {
                 self.take_objects(sight, |space| &mut space.services, concerns, work);
             }
             ClusterNews::EndpointSlices(sight) => {
-                let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
-                    work::of_slice(space, old, new, work);
-                };
+                let is_list = matches!(sight, Sight::All(_));
+                let concerns =
+                    |space: &mut NamespaceView, old: Option<&EndpointSliceView>, new: Option<&_>, work: &mut _| {
+                        match new.or(old).filter(|_| is_list) {
+                            Some(slice) => work::of_listed_slice(space, slice, work),
+                            None => work::of_slice(space, old, new, work),
+                        }
+                    };
                 self.take_objects(sight, |space| &mut space.slices, concerns, work);
             }
             ClusterNews::Namespaces(sight) => {
@@ -139,15 +144,17 @@ impl ClusterView {
                 replace(space, &metadata.name, None);
             }
             Sight::All(all) => {
-                let names: BTreeSet<_> = all.items.iter().map(|Arriving(object)| id(object.metadata())).collect();
-                for (namespace, space) in &mut self.namespaces {
-                    let is_gone = |name: &String| !names.contains(&(namespace.clone(), name.clone()));
-                    let known: Vec<_> = list(space).iter().map(|object| object.metadata().name.clone()).collect();
-                    known.iter().filter(|name| is_gone(name)).for_each(|name| replace(space, name, None));
-                }
+                let mut listed: BTreeMap<String, Vec<T>> = BTreeMap::new();
                 for Arriving(object) in all.items {
-                    let (namespace, name) = id(object.metadata());
-                    replace(self.namespaces.entry(namespace).or_default(), &name, Some(object));
+                    listed.entry(object.metadata().namespace.clone()).or_default().push(object);
+                }
+                listed.keys().for_each(|namespace| _ = self.namespaces.entry(namespace.clone()).or_default());
+                for (namespace, space) in &mut self.namespaces {
+                    let (old, new) = (std::mem::take(list(space)), listed.remove(namespace).unwrap_or_default());
+                    let mut old: BTreeMap<_, _> = old.iter().map(|object| (&object.metadata().name, object)).collect();
+                    new.iter().for_each(|new| concerns(space, old.remove(&new.metadata().name), Some(new), work));
+                    old.into_values().for_each(|old| concerns(space, Some(old), None, work));
+                    *list(space) = new;
                 }
             }
         }
@@ -228,10 +235,6 @@ impl ClusterView {
     }
 }
 
-fn id(metadata: &ObjectMeta) -> (String, String) {
-    (metadata.namespace.clone(), metadata.name.clone())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -250,5 +253,20 @@ mod tests {
             });
         }
         assert_eq!(view.namespaces["shop"].jobs.iter().map(|job| &job.name).collect::<Vec<_>>(), ["used", "c"]);
+    }
+
+    #[test]
+    fn a_list_replaces_all_objects_and_leaves_the_search_for_the_turn_of_their_namespace() {
+        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        for names in [0..50_000, 49_999..50_001] {
+            let slice = |name: u32| {
+                let metadata = ObjectMeta { namespace: "shop".into(), name: name.to_string(), ..ObjectMeta::default() };
+                Arriving(EndpointSliceView { metadata, ..EndpointSliceView::default() })
+            };
+            let list = kubernetes_api::ObjectList { items: names.map(slice).collect(), metadata: Default::default() };
+            view.take(ClusterNews::EndpointSlices(Sight::All(list)), &mut work);
+        }
+        assert_eq!(view.namespaces["shop"].slices.len(), 2);
+        assert_eq!(work, [Work::Search { namespace: "shop".into() }].into());
     }
 }

@@ -142,6 +142,12 @@ pub(crate) fn of_slice(
     }
 }
 
+/// The same for one of a whole list, for each of which [`of_slice`] would pass over the objects of the namespace.
+pub(crate) fn of_listed_slice(view: &mut NamespaceView, slice: &EndpointSliceView, work: &mut BTreeSet<Work>) {
+    view.unsearched.all = true;
+    work.insert(Work::Search { namespace: slice.metadata.namespace.clone() });
+}
+
 /// Does one search of a namespace, which takes at most one pass over its objects.
 pub(crate) fn search(namespace: &str, view: &mut NamespaceView, ignored_labels: &[String], work: &mut BTreeSet<Work>) {
     if view.unsearched.all {

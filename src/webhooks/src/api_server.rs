@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use kubernetes_api::{Collection, KubernetesApi, is_object_name};
 use serde_json::Value;
 
-use crate::cluster::{ClusterReadError, ClusterReader, ObjectType};
+use crate::cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, ObjectType, PlacedDataplane, types};
 
 #[async_trait]
 impl ClusterReader for KubernetesApi {
@@ -23,6 +23,16 @@ impl ClusterReader for KubernetesApi {
         }
         let objects = KubernetesApi::list(self, &Collection::new(of.path(namespace))).await;
         objects.map(|list| list.items).map_err(|error| ClusterReadError { of, source: error.into() })
+    }
+
+    async fn dataplane_meshes(&self, namespace: &str) -> Result<DataplaneMeshes, ClusterReadError> {
+        if !is_place(namespace) {
+            return Ok(DataplaneMeshes::new());
+        }
+        let of = types::DATAPLANES;
+        let list = KubernetesApi::list(self, &Collection::new(of.path(namespace))).await;
+        list.map(|list| PlacedDataplane::meshes(list.items))
+            .map_err(|error| ClusterReadError { of, source: error.into() })
     }
 }
 

@@ -1,13 +1,17 @@
 //! Bodies of requests. Nobody authenticates here, so strangers in the cluster get little memory and time.
 
+use std::borrow::Cow;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use http_server::{BodyFault, read_body};
-use limits::{Client, Share, Shares, parsed_json_len};
+use limits::{Client, OpenCall, OpenCalls, Share, Shares, SharesByKey, parsed_json_len};
+use serde::Deserialize;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Bodies up to this size, in bytes, are read at once: nearly all of them.
-const SMALL_LEN_MAX: usize = 256 << 10;
+pub(crate) const SMALL_LEN_MAX: usize = 256 << 10;
 /// The most bytes of a body: the old and the new object, of which the API server takes 3 MiB each.
 const LEN_MAX: usize = 7 << 20;
 /// How many larger ones are read from one address at the same time.
@@ -23,6 +27,14 @@ const PARSED_LEN_MAX: u32 = 16 << 20;
 /// What each review counts at least. That limits the questions to the API server to 32 at a time for an address.
 const PARSED_LEN_MIN: u32 = 512 << 10;
 
+/// All real reviews come from the few addresses of API servers. So one namespace has only a part of the memory of an address, or
+/// one review, and its further ones wait behind its own.
+static PARSED_OF_NAMESPACES: SharesByKey<String, { NAMESPACE_LEN_MAX as usize }> = SharesByKey::new();
+const NAMESPACE_LEN_MAX: u32 = 4 << 20;
+/// How many small and large reviews of a namespace are open at an address. Each has one of its connections.
+static OPEN_SMALL: LazyLock<OpenCalls> = LazyLock::new(|| OpenCalls::at_most(64));
+static OPEN_LARGE: LazyLock<OpenCalls> = LazyLock::new(|| OpenCalls::at_most(4));
+
 /// Why a body was not read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BodyError {
@@ -34,21 +46,29 @@ pub(crate) enum BodyError {
     Late,
     #[error("the review is incomplete")]
     Broken,
+    #[error("too many objects of this namespace wait for their review, try again later")]
+    Busy,
 }
 
-/// A body, and the memory that is reserved for parsing and answering it.
-type Reserved = (Bytes, Share);
+/// What is reserved for parsing and answering a review.
+pub(crate) struct Reserved {
+    _open: OpenCall,
+    _of_namespace: Option<OwnedSemaphorePermit>,
+    _of_address: Share,
+}
 
 /// Reads the body of a request.
-pub(crate) async fn read(client: &Client, length: Option<usize>, body: Body) -> Result<Reserved, BodyError> {
+pub(crate) async fn read(client: &Client, length: Option<usize>, body: Body) -> Result<(Bytes, Reserved), BodyError> {
     let read = async {
-        if length.is_some_and(|length| length <= SMALL_LEN_MAX) {
+        let body = if length.is_some_and(|length| length <= SMALL_LEN_MAX) {
             // When too many others are read, the oldest of them ends.
-            client.first_message(collect(client, body, SMALL_LEN_MAX)).await.map_err(|_| BodyError::Late)?
+            client.first_message(collect(body, SMALL_LEN_MAX)).await.map_err(|_| BodyError::Late)??
         } else {
             let _place = LARGE.take(client, 1).await;
-            collect(client, body, LEN_MAX).await
-        }
+            collect(body, LEN_MAX).await?
+        };
+        let reserved = reserve(client, &body).await?;
+        Ok((body, reserved))
     };
     if length.is_some_and(|length| length > LEN_MAX) {
         return Err(BodyError::TooLong);
@@ -56,12 +76,58 @@ pub(crate) async fn read(client: &Client, length: Option<usize>, body: Body) -> 
     tokio::time::timeout(TIMEOUT, read).await.map_err(|_| BodyError::Late)?
 }
 
-async fn collect(client: &Client, body: Body, len_max: usize) -> Result<Reserved, BodyError> {
-    let body = read_body(body, len_max).await.map_err(|fault| match fault {
+async fn collect(body: Body, len_max: usize) -> Result<Bytes, BodyError> {
+    read_body(body, len_max).await.map_err(|fault| match fault {
         BodyFault::TooLong(_) => BodyError::TooLong,
         BodyFault::Broken(_) => BodyError::Broken,
-    })?;
-    let len = u32::try_from(parsed_json_len(&body)).ok().filter(|len| *len <= PARSED_LEN_MAX);
+    })
+}
+
+async fn reserve(client: &Client, body: &[u8]) -> Result<Reserved, BodyError> {
+    let len = u32::try_from(parsed_json_len(body)).ok().filter(|len| *len <= PARSED_LEN_MAX);
     let len = len.ok_or(BodyError::TooManyValues)?.max(PARSED_LEN_MIN);
-    Ok((body, PARSED.take(client, len).await))
+    let sender = format!("{} {:.63}", client.address(), namespace_of(body));
+    let open = if body.len() <= SMALL_LEN_MAX { &OPEN_SMALL } else { &OPEN_LARGE };
+    let open = open.open(&sender).ok_or(BodyError::Busy)?;
+    let _waiting = client.reserve(body.len());
+    // The semaphore is never closed.
+    let of_namespace = PARSED_OF_NAMESPACES.of(&sender).acquire_many_owned(len.min(NAMESPACE_LEN_MAX)).await.ok();
+    Ok(Reserved { _open: open, _of_namespace: of_namespace, _of_address: PARSED.take(client, len).await })
+}
+
+/// The namespace of a review. Nothing else of it is kept in memory.
+fn namespace_of(body: &[u8]) -> Cow<'_, str> {
+    #[derive(Deserialize)]
+    struct Review<'a> {
+        #[serde(borrow)]
+        request: Request<'a>,
+    }
+    #[derive(Deserialize)]
+    struct Request<'a> {
+        #[serde(borrow)]
+        namespace: Cow<'a, str>,
+    }
+    serde_json::from_slice::<Review<'_>>(body).map(|review| review.request.namespace).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::poll;
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn reviews_of_one_namespace_keep_no_others_waiting() {
+        let review = |namespace, items| json!({"request": {"namespace": namespace, "object": vec![json!({}); items]}});
+        let (client, evil) = (Client::default(), review("evil", 20_000).to_string());
+        let _answered = reserve(&client, evil.as_bytes()).await.unwrap();
+        let mut waiting: Vec<_> = (1..64).map(|_| Box::pin(reserve(&client, evil.as_bytes()))).collect();
+        for review in &mut waiting {
+            assert!(poll!(review).is_pending());
+        }
+        assert!(matches!(reserve(&client, evil.as_bytes()).await, Err(BodyError::Busy)));
+        let of_shop = review("shop", 10).to_string();
+        assert!(poll!(Box::pin(reserve(&client, of_shop.as_bytes()))).is_ready());
+    }
 }

@@ -1,9 +1,11 @@
 //! What the webhooks read of the cluster.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
 
 use async_trait::async_trait;
+use serde::Deserialize;
 use serde_json::Value;
 
 /// A type of objects, as the paths of the API server name it.
@@ -76,6 +78,49 @@ pub trait ClusterReader: Send + Sync + 'static {
     /// # Errors
     /// [`ClusterReadError`] when they cannot be read.
     async fn list(&self, of: ObjectType, namespace: &str) -> Result<Vec<Value>, ClusterReadError>;
+
+    /// The meshes that have Dataplanes in a namespace, or in each when `namespace` is empty.
+    ///
+    /// # Errors
+    /// [`ClusterReadError`] when they cannot be read.
+    async fn dataplane_meshes(&self, namespace: &str) -> Result<DataplaneMeshes, ClusterReadError> {
+        let dataplanes = self.list(types::DATAPLANES, namespace).await?;
+        Ok(PlacedDataplane::meshes(dataplanes.iter().filter_map(|object| PlacedDataplane::deserialize(object).ok())))
+    }
+}
+
+/// The meshes that have Dataplanes, by namespace.
+pub type DataplaneMeshes = BTreeMap<String, BTreeSet<String>>;
+
+/// Where a Dataplane is. A whole one needs a hundred times the memory.
+#[derive(Deserialize)]
+pub(crate) struct PlacedDataplane {
+    mesh: Option<String>,
+    metadata: PlacedMetadata,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PlacedMetadata {
+    namespace: String,
+    labels: MeshLabel,
+}
+
+#[derive(Default, Deserialize)]
+struct MeshLabel {
+    #[serde(rename = "kuma.io/mesh")]
+    mesh: Option<String>,
+}
+
+impl PlacedDataplane {
+    pub(crate) fn meshes(dataplanes: impl IntoIterator<Item = Self>) -> DataplaneMeshes {
+        let mut meshes = DataplaneMeshes::new();
+        for Self { mesh, metadata } in dataplanes {
+            let mesh = mesh.or(metadata.labels.mesh).unwrap_or_else(|| "default".to_owned());
+            meshes.entry(metadata.namespace).or_default().insert(mesh);
+        }
+        meshes
+    }
 }
 
 /// Objects that could not be read: the API server was away, or it refused.

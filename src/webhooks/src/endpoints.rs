@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
+use axum::body::Bytes;
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
@@ -11,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use http_server::Json;
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
-use limits::{Client, LogLimit, ParsingRoom, Share};
+use limits::{Client, LogLimit, ParsingRoom};
 use serde_json::Value;
 
 use crate::body;
@@ -21,6 +22,8 @@ use crate::webhook::{Webhook, Webhooks};
 const TIMEOUT: Duration = Duration::from_secs(8);
 
 static REVIEWS: ParsingRoom = ParsingRoom::new();
+/// Large reviews can take long to check. Others do not wait for them.
+static LARGE_REVIEWS: ParsingRoom = ParsingRoom::new();
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
 /// The paths of some webhooks.
@@ -28,31 +31,52 @@ pub fn router(webhooks: &Arc<Webhooks>, served: &[Webhook]) -> Router {
     let mut router = Router::new();
     for webhook in served.iter().copied() {
         let webhooks = Arc::clone(webhooks);
-        let answer = move |request: Request| async move { answer(&webhooks, webhook, request).await };
+        let answer = move |request: Request| receive(webhooks, webhook, request);
         router = router.route(webhook.path(), post(answer));
     }
     router.layer(from_fn_with_state(&REVIEWS, http_server::for_strangers))
 }
 
-async fn answer(webhooks: &Webhooks, webhook: Webhook, request: Request) -> Response {
-    let (request, _memory) = match read(request).await {
+async fn receive(webhooks: Arc<Webhooks>, webhook: Webhook, request: Request) -> Response {
+    let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
+    let (body, reserved) = match read(&client, request).await {
         Ok(read) => read,
-        Err((status, reason)) => {
-            if REFUSALS.allows() {
-                tracing::warn!(path = webhook.path(), reason, "received a request that is not an admission review");
-            }
-            return (status, reason).into_response();
+        Err((status, reason)) => return refuse(webhook, status, reason),
+    };
+    let room = if body.len() > body::SMALL_LEN_MAX { &LARGE_REVIEWS } else { &REVIEWS };
+    let answered = async move {
+        let (_reserved, request) = (reserved, parse(&body));
+        drop(body);
+        match request {
+            Ok(request) => answer(&webhooks, webhook, &request).await,
+            Err(reason) => refuse(webhook, StatusCode::BAD_REQUEST, reason),
         }
     };
+    // It runs to its end, also if the client disconnects: the API server goes on working on its questions.
+    match tokio::spawn(async move { room.run_future_for(&client, answered).await }).await {
+        Ok(Ok(response)) => response,
+        // The panic was printed.
+        Ok(Err(_)) | Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+fn refuse(webhook: Webhook, status: StatusCode, reason: String) -> Response {
+    if REFUSALS.allows() {
+        tracing::warn!(path = webhook.path(), reason, "received a request that is not an admission review");
+    }
+    (status, reason).into_response()
+}
+
+async fn answer(webhooks: &Webhooks, webhook: Webhook, request: &AdmissionRequest) -> Response {
     let started = Instant::now();
-    let outcome = tokio::time::timeout(TIMEOUT, webhooks.review(webhook, &request)).await.unwrap_or_else(|_| {
+    let outcome = tokio::time::timeout(TIMEOUT, webhooks.review(webhook, request)).await.unwrap_or_else(|_| {
         let message = format!("the API server did not answer the control plane within {TIMEOUT:?}");
         Err(Refusal::Failed { code: 504, message })
     });
     let result = match &outcome {
         Ok(_) => "allowed",
         Err(refusal) => {
-            log(webhook, &request, refusal);
+            log(webhook, request, refusal);
             "refused"
         }
     };
@@ -73,19 +97,18 @@ fn log(webhook: Webhook, request: &AdmissionRequest, refusal: &Refusal) {
     }
 }
 
-/// Reads the question of a request, and reserves its memory.
-async fn read(request: Request) -> Result<(AdmissionRequest, Share), (StatusCode, String)> {
-    let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
+/// Reads the body of a request, and reserves its memory.
+async fn read(client: &Client, request: Request) -> Result<(Bytes, body::Reserved), (StatusCode, String)> {
     let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    let (body, memory) = body::read(&client, length, request.into_body()).await.map_err(|error| {
+    body::read(client, length, request.into_body()).await.map_err(|error| {
         let status = match error {
             body::BodyError::TooLong | body::BodyError::TooManyValues => StatusCode::PAYLOAD_TOO_LARGE,
             body::BodyError::Late => StatusCode::REQUEST_TIMEOUT,
+            body::BodyError::Busy => StatusCode::TOO_MANY_REQUESTS,
             body::BodyError::Broken => StatusCode::BAD_REQUEST,
         };
         (status, error.to_string())
-    })?;
-    Ok((parse(&body).map_err(|reason| (StatusCode::BAD_REQUEST, reason))?, memory))
+    })
 }
 
 fn parse(body: &[u8]) -> Result<AdmissionRequest, String> {
@@ -96,6 +119,13 @@ fn parse(body: &[u8]) -> Result<AdmissionRequest, String> {
     }
     if !review["request"].is_object() {
         return Err("request: expected an object".to_owned());
+    }
+    // The parser takes a list for the fields of an object, and its readers would not agree on what it means.
+    for field in ["object", "oldObject"] {
+        let object = &review["request"][field];
+        if [object, &object["metadata"]].iter().any(|part| part.is_array()) {
+            return Err(format!("request.{field}: expected an object, also as its metadata"));
+        }
     }
     admission::request(&review).map_err(|error| {
         let reason = std::error::Error::source(&error).map(ToString::to_string).unwrap_or_default();

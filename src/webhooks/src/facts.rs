@@ -1,6 +1,8 @@
 //! What an answer needs to know of the cluster: as little as possible is read for it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 use kubernetes::admission::{AdmissionRequest, AdmissionSettings, ClusterState, WriteOperation, needs_mesh};
 use kubernetes::objects::{MetadataView, ObjectMeta, read};
@@ -9,14 +11,14 @@ use model::labels;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use crate::cluster::{ClusterReadError, ClusterReader, types};
+use crate::cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, types};
 
 /// The part of the cluster that one request is about.
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) namespace_labels: BTreeMap<String, String>,
     meshes: BTreeMap<String, String>,
-    dataplane_meshes: BTreeMap<String, BTreeSet<String>>,
+    dataplane_meshes: Arc<DataplaneMeshes>,
     connected_zones: BTreeSet<String>,
 }
 
@@ -44,11 +46,12 @@ impl Facts {
         cluster: &dyn ClusterReader,
         request: &AdmissionRequest,
         settings: &AdmissionSettings,
+        lists: &SharedLists,
     ) -> Result<Self, ClusterReadError> {
         let mut facts = Self::default();
         let name = request.name.as_str();
         match (request.kind.kind.as_str(), request.operation) {
-            ("Mesh", WriteOperation::Delete) => facts.read_dataplanes(cluster, "").await?,
+            ("Mesh", WriteOperation::Delete) => facts.dataplane_meshes = lists.next(cluster).await?,
             ("Zone", WriteOperation::Delete) => {
                 let insight = cluster.get(types::ZONE_INSIGHTS, "", name).await?;
                 if insight.is_some_and(|insight| is_online(&insight)) {
@@ -69,7 +72,10 @@ impl Facts {
         let mut facts = Self::default();
         let namespace = request.namespace.as_str();
         facts.namespace_labels = namespace_labels(cluster, namespace).await?;
-        facts.read_dataplanes(cluster, namespace).await?;
+        // Lists can be long, and everybody can send a review. The semaphore is never closed.
+        static LISTS: Semaphore = Semaphore::const_new(2);
+        let _permit = LISTS.acquire().await;
+        facts.dataplane_meshes = Arc::new(cluster.dataplane_meshes(namespace).await?);
         Ok(facts)
     }
 
@@ -82,17 +88,32 @@ impl Facts {
         }
         Ok(())
     }
+}
 
-    async fn read_dataplanes(&mut self, cluster: &dyn ClusterReader, namespace: &str) -> Result<(), ClusterReadError> {
-        // Lists can be long, and everybody can send a review. The semaphores are never closed.
-        static OF_CLUSTER: Semaphore = Semaphore::const_new(1);
-        static OF_NAMESPACE: Semaphore = Semaphore::const_new(2);
-        let _permit = if namespace.is_empty() { &OF_CLUSTER } else { &OF_NAMESPACE }.acquire().await;
-        for dataplane in cluster.list(types::DATAPLANES, namespace).await? {
-            let meshes = self.dataplane_meshes.entry(metadata(&dataplane).namespace).or_default();
-            meshes.insert(mesh(&dataplane).to_owned());
+/// Lists the Dataplanes of the cluster, one list at a time. Everybody can send a review, so those that wait share the next list.
+#[derive(Debug)]
+pub(crate) struct SharedLists {
+    turn: Semaphore,
+    /// The last list, and when it began.
+    last: Mutex<Option<(Instant, Arc<DataplaneMeshes>)>>,
+}
+
+impl SharedLists {
+    pub(crate) fn new() -> Self {
+        Self { turn: Semaphore::new(1), last: Mutex::default() }
+    }
+
+    /// The result of a list that begins after this call.
+    async fn next(&self, cluster: &dyn ClusterReader) -> Result<Arc<DataplaneMeshes>, ClusterReadError> {
+        let (asked, last) = (Instant::now(), || self.last.lock().unwrap_or_else(PoisonError::into_inner));
+        let _turn = self.turn.acquire().await;
+        if let Some((_, meshes)) = last().clone().filter(|(began, _)| *began > asked) {
+            return Ok(meshes);
         }
-        Ok(())
+        let began = Instant::now();
+        let meshes = Arc::new(cluster.dataplane_meshes("").await?);
+        *last() = Some((began, Arc::clone(&meshes)));
+        Ok(meshes)
     }
 }
 
@@ -118,4 +139,35 @@ pub(crate) fn metadata(object: &Value) -> ObjectMeta {
 
 fn is_online(insight: &Value) -> bool {
     read::<ZoneInsight>(&insight["spec"]).is_ok_and(|insight| insight.is_online())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+    use crate::cluster::ObjectType;
+
+    /// Counts lists.
+    struct Counting(AtomicUsize);
+
+    #[async_trait::async_trait]
+    impl ClusterReader for Counting {
+        async fn get(&self, _: ObjectType, _: &str, _: &str) -> Result<Option<Value>, ClusterReadError> {
+            Ok(None)
+        }
+
+        async fn list(&self, _: ObjectType, _: &str) -> Result<Vec<Value>, ClusterReadError> {
+            self.0.fetch_add(1, Ordering::Relaxed);
+            tokio::task::yield_now().await;
+            Ok(Vec::new())
+        }
+    }
+
+    #[tokio::test]
+    async fn reviews_that_wait_share_one_list_of_dataplanes() {
+        let (cluster, lists) = (Counting(AtomicUsize::new(0)), SharedLists::new());
+        futures::future::try_join_all((0..20).map(|_| lists.next(&cluster))).await.unwrap();
+        assert_eq!(cluster.0.load(Ordering::Relaxed), 2, "the first one began before the others came");
+    }
 }

@@ -16,7 +16,7 @@ mod settings;
 mod webhook;
 
 pub use certificate::{CertificateKeeper, CertificateSettings, KeeperError};
-pub use cluster::{ClusterReadError, ClusterReader, ObjectType, types};
+pub use cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, ObjectType, types};
 pub use control_plane::{ControlPlaneWebhooks, WebhookStartError, server_address};
 pub use endpoints::router;
 pub use server::{BindError, WebhookServer};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use http_server::{Http2Settings, HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
+use http_server::{ClientTimeouts, HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
 use limits::{Gate, GateLimits};
 use rustls::ServerConfig;
 use tls_files::{ServedCertificate, TlsFileError, TlsFiles};
@@ -25,13 +25,12 @@ const LIMITS: GateLimits = GateLimits {
 };
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// API servers speak HTTP/2, and some reviews are large.
-const HTTP: Http2Settings = Http2Settings {
-    read_header_timeout: Duration::from_secs(120),
-    ping_interval: Duration::from_secs(30),
-    pong_timeout: Duration::from_secs(15),
-    windows: (256 << 10, 1 << 20),
-    streams_max: 200,
+/// Only HTTP/1.1 is served, which API servers prefer for webhooks. With HTTP/2 a stranger could keep megabytes of read buffers
+/// on each connection. API servers close idle connections after 90 seconds.
+const TIMEOUTS: ClientTimeouts = ClientTimeouts {
+    headers: Some(Duration::from_secs(120)),
+    idle: Some(Duration::from_secs(120)),
+    write: Some(Duration::from_secs(30)),
 };
 /// How long open requests may take when the server stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -77,7 +76,7 @@ impl WebhookServer {
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(Arc::clone(&certificate) as _);
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
         let server = listen(address, ("admission webhooks", "admission"), Some(Arc::new(config))).await?;
         Ok(Self { server, certificate: Some(certificate), router })
     }
@@ -117,7 +116,7 @@ async fn listen(
         name,
         tls,
         tls_timeout: HANDSHAKE_TIMEOUT,
-        versions: HttpVersions::Http1And2(HTTP),
+        versions: HttpVersions::Http1(TIMEOUTS),
         drain_timeout: DRAIN_TIMEOUT,
         connections: OpenConnections::default(),
         gate: Gate::new(label, LIMITS),

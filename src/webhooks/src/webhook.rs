@@ -7,7 +7,7 @@ use kubernetes::admission::{self, AdmissionRequest, AdmissionSettings, Allowance
 use kubernetes::injector::{InjectorSettings, ProxyDefaults};
 
 use crate::cluster::{ClusterReadError, ClusterReader};
-use crate::facts::Facts;
+use crate::facts::{Facts, SharedLists};
 
 /// A webhook, named by what it does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +69,7 @@ pub struct WebhookSettings {
 pub struct Webhooks {
     pub(crate) settings: WebhookSettings,
     pub(crate) cluster: Arc<dyn ClusterReader>,
+    lists: SharedLists,
 }
 
 impl std::fmt::Debug for Webhooks {
@@ -80,7 +81,7 @@ impl std::fmt::Debug for Webhooks {
 impl Webhooks {
     /// Webhooks of a cluster.
     pub fn new(settings: WebhookSettings, cluster: Arc<dyn ClusterReader>) -> Self {
-        Self { settings, cluster }
+        Self { settings, cluster, lists: SharedLists::new() }
     }
 
     /// Whether a write may go on, and what is changed in the object.
@@ -97,7 +98,7 @@ impl Webhooks {
                 admission::add_owner(request, settings, &facts.state())
             }
             Webhook::Validator => {
-                let facts = Facts::of_resource(cluster, request, settings).await.map_err(unreadable)?;
+                let facts = Facts::of_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
                 admission::check_resource(request, settings, &facts.state())
             }
             Webhook::SecretValidator => admission::check_secret(request),

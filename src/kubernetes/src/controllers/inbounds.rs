@@ -70,22 +70,22 @@ fn is_sidecar_ready(pod: &PodView) -> bool {
 
 /// The inbounds of a Pod, one a port. Of several Services on a port, the first that can take traffic counts.
 pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView]) -> Vec<Inbound> {
-    let (mut found, ports) = (Vec::<Inbound>::new(), PodPorts::of(pod));
+    let (mut found, mut places, ports) = (Vec::<Inbound>::new(), BTreeMap::new(), PodPorts::of(pod));
     for service in services.iter().filter(|service| service.spec.service_type != "ExternalName") {
         let is_selected = service.matches(&pod.metadata.labels, &[]);
         // A Service with more has no MeshService.
         for port in service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX + 1) {
-            let Some(inbound) = ports.find(port).map(|target| inbound(is_selected, service, port, &target)) else {
-                continue;
-            };
+            let Some(target) = ports.find(port) else { continue };
             // The Dataplane will be refused.
             if found.len() > PORTS_MAX {
                 return found;
             }
-            match found.iter_mut().find(|other| other.port == inbound.port) {
-                Some(other) if rank(inbound.state) < rank(other.state) => *other = inbound,
+            let state = state(is_selected, &target);
+            let place = *places.entry(target.number).or_insert(found.len());
+            match found.get_mut(place) {
+                Some(other) if rank(state) < rank(other.state) => *other = inbound(state, service, port, &target),
                 Some(_) => {}
-                None => found.push(inbound),
+                None => found.push(inbound(state, service, port, &target)),
             }
         }
     }
@@ -103,14 +103,17 @@ fn rank(state: InboundState) -> u8 {
     }
 }
 
-fn inbound(is_selected: bool, service: &ServiceView, port: &ServicePortView, target: &FoundPort<'_>) -> Inbound {
-    let state = if !is_selected {
+fn state(is_selected: bool, target: &FoundPort<'_>) -> InboundState {
+    if !is_selected {
         InboundState::Ignored
     } else if target.is_ready {
         InboundState::Ready
     } else {
         InboundState::NotReady
-    };
+    }
+}
+
+fn inbound(state: InboundState, service: &ServiceView, port: &ServicePortView, target: &FoundPort<'_>) -> Inbound {
     Inbound {
         port: target.number.into(),
         name: target.name.to_owned(),

@@ -68,7 +68,8 @@ impl Serving {
             WebhookServer::bind(([127, 0, 0, 1], 0).into(), files, router(&webhooks, &Webhook::ALL)).await.unwrap();
         let url = format!("https://localhost:{}", bound.address().unwrap().port());
         let stop = CancellationToken::new();
-        let tls = client_config(&Trust::Pem(pair.certificate_pem), None).unwrap();
+        let mut tls = client_config(&Trust::Pem(pair.certificate_pem), None).unwrap();
+        tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let client = reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy().build().unwrap();
         Self { url, client, server: tokio::spawn(bound.run(stop.clone())), stop }
     }
