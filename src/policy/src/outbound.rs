@@ -182,16 +182,16 @@ impl ResolvedSet {
             authors::limit(&mut for_mesh, 0, &mut made.left_out);
             add(Kri::mesh(&mesh.key.name), mesh, for_mesh.clone());
         }
-        let mut copies = authors::Copies::new(set, named.mesh.iter().map(|(_, entry)| *entry));
+        let mut copies = authors::Copies::new(set, &for_mesh);
         for (destination, entries) in authors::in_turns(named.destinations.iter().map(|(kri, named)| (*kri, named))) {
             let entries = copies.limit(entries, &mut made.left_out);
             let mut all = items(&mut entries.iter().map(|(rank, _, entry)| (*rank, *entry)));
             let sections: BTreeMap<_, _> = entries.iter().map(|(rank, section, _)| (rank, section)).collect();
-            let named_sections: BTreeSet<_> = sections.values().collect();
-            all.extend(copies.limit_for_mesh(&for_mesh, named_sections.len(), &mut made.left_out));
-            all.sort_by_key(|(rank, _)| *rank);
+            // Items for the mesh have their own limit. The owner of a service must not push them out with more ports.
             authors::limit(&mut all, destination.ports.len(), &mut made.left_out);
-            for section in named_sections {
+            all.extend(for_mesh.iter().cloned());
+            all.sort_by_key(|(rank, _)| *rank);
+            for section in sections.values().collect::<BTreeSet<_>>() {
                 let own =
                     all.iter().filter(|(rank, _)| sections.get(rank).is_none_or(|s| s.is_empty() || s == section));
                 add(destination.kri.with_section(section), &destination.resource, own.cloned().collect());

@@ -41,7 +41,7 @@ pub fn check<T: Message + Name>(message: &T) -> Result<(), BrokenConstraint> {
 pub fn check_encoded(full_name: &str, bytes: &[u8]) -> Result<(), BrokenConstraint> {
     let Some(descriptor) = descriptors().get_message_by_name(full_name) else { return Ok(()) };
     match DynamicMessage::decode(descriptor, bytes) {
-        Ok(message) => check_message(&message, "", DEPTH_MAX),
+        Ok(message) => check_message(&message, &String::new, DEPTH_MAX),
         Err(why) => Err(BrokenConstraint { field: String::new(), expected: why.to_string() }),
     }
 }
@@ -61,7 +61,8 @@ fn below(path: &str, field: &FieldDescriptor) -> String {
     if path.is_empty() { field.json_name().to_owned() } else { format!("{path}.{}", field.json_name()) }
 }
 
-fn check_message(message: &DynamicMessage, path: &str, depth: usize) -> Result<(), BrokenConstraint> {
+/// `path` is only made for a fault, because it repeats the keys of maps, which can be long.
+fn check_message(message: &DynamicMessage, path: &dyn Fn() -> String, depth: usize) -> Result<(), BrokenConstraint> {
     let descriptor = message.descriptor();
     let Some(depth) = depth.checked_sub(1) else { return Ok(()) };
     if descriptor.full_name() == "google.protobuf.Any" {
@@ -74,11 +75,11 @@ fn check_message(message: &DynamicMessage, path: &str, depth: usize) -> Result<(
         if is_required && !group.fields().any(|field| message.has_field(&field)) {
             let names: Vec<_> = group.fields().map(|field| field.json_name().to_owned()).collect();
             let expected = format!("one of {} is required", names.join(", "));
-            return Err(BrokenConstraint { field: path.to_owned(), expected });
+            return Err(BrokenConstraint { field: path(), expected });
         }
     }
     for field in descriptor.fields() {
-        let path = || below(path, &field);
+        let path = || below(&path(), &field);
         if let Some(rules) = OPTIONS.rules.as_ref().filter(|option| field.options().has_extension(option)) {
             let options = field.options();
             let rules = options.get_extension(rules);
@@ -99,20 +100,20 @@ fn check_message(message: &DynamicMessage, path: &str, depth: usize) -> Result<(
 /// Checks the messages in a field.
 fn check_inside(value: &Value, path: &dyn Fn() -> String, depth: usize) -> Result<(), BrokenConstraint> {
     match value {
-        Value::Message(inner) => check_message(inner, &path(), depth),
+        Value::Message(inner) => check_message(inner, path, depth),
         Value::List(items) => {
             let mut messages = items.iter().enumerate().filter_map(|(i, item)| Some((i, item.as_message()?)));
-            messages.try_for_each(|(i, item)| check_message(item, &format!("{}[{i}]", path()), depth))
+            messages.try_for_each(|(i, item)| check_message(item, &|| format!("{}[{i}]", path()), depth))
         }
         Value::Map(entries) => {
             let mut messages = entries.iter().filter_map(|(key, entry)| Some((key, entry.as_message()?)));
-            messages.try_for_each(|(key, entry)| check_message(entry, &format!("{}[{key:?}]", path()), depth))
+            messages.try_for_each(|(key, entry)| check_message(entry, &|| format!("{}[{key:?}]", path()), depth))
         }
         _ => Ok(()),
     }
 }
 
-fn check_packed(message: &DynamicMessage, path: &str) -> Result<(), BrokenConstraint> {
+fn check_packed(message: &DynamicMessage, path: &dyn Fn() -> String) -> Result<(), BrokenConstraint> {
     let (url, value) = (message.get_field_by_name("type_url"), message.get_field_by_name("value"));
     let (Some(url), Some(value)) = (url.as_deref().and_then(Value::as_str), value.as_deref().and_then(Value::as_bytes))
     else {
@@ -120,7 +121,7 @@ fn check_packed(message: &DynamicMessage, path: &str) -> Result<(), BrokenConstr
     };
     let name = url.rsplit('/').next().unwrap_or_default();
     check_encoded(name, value).map_err(|broken| {
-        let field = if broken.field.is_empty() { path.to_owned() } else { format!("{path}.{}", broken.field) };
+        let field = if broken.field.is_empty() { path() } else { format!("{}.{}", path(), broken.field) };
         BrokenConstraint { field, ..broken }
     })
 }

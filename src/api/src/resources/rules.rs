@@ -35,6 +35,7 @@ pub(crate) fn check(body: &Claims<'_>, key: &Key, settings: &Settings) -> Violat
     }
     let check_origin = !settings.disable_origin_label_validation;
     faults.append(labels::check_write(kind, &key.mesh, body.labels, &settings.site, check_origin));
+    faults.append(labels::check_size(body.labels));
     faults.append(names::check_name(body.name));
     if kind.scope == Scope::Mesh {
         faults.append(names::check_mesh(body.mesh));

@@ -86,6 +86,27 @@ async fn a_short_body_that_needs_much_memory_is_refused() {
 }
 
 #[tokio::test]
+async fn what_is_copied_for_each_endpoint_or_service_is_short() {
+    let server = Server::new();
+    server.mesh("m").await;
+    let external = |count| json!({"match": {"port": 80, "protocol": "tcp"}, "endpoints": vec![json!({"address": "10.0.0.1", "port": 80}); count]});
+    let collector =
+        json!({"backendRef": {"kind": "MeshOpenTelemetryBackend", "labels": {"a": "b"}}, "body": vec![0; 257]});
+    let backends = json!([{"type": "OpenTelemetry", "openTelemetry": collector}]);
+    let log = json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"backends": backends}}]});
+    for (kind, labels, spec, expected) in [
+        ("MeshExternalService", 129, external(1), "must be at most 128"),
+        ("MeshExternalService", 1, external(257), "must have at most 256 items"),
+        ("MeshAccessLog", 1, log, "must not have more than 256 fields and items"),
+    ] {
+        let labels: serde_json::Map<_, _> = (0..labels).map(|n| (format!("label-{n}"), json!("a"))).collect();
+        let body = json!({"type": kind, "mesh": "m", "name": "a", "labels": labels, "spec": spec});
+        let answer = server.local(&format!("PUT /meshes/m/{}s/a", kind.to_lowercase()), Some(body)).await;
+        assert!(answer.status == 400 && answer.text.contains(expected), "{}", answer.text);
+    }
+}
+
+#[tokio::test]
 async fn a_body_without_end_is_cut_off() {
     let server = Server::new();
     let huge = json!({ "type": "Mesh", "name": "m", "x": "a".repeat(17 << 20) });

@@ -233,6 +233,11 @@ impl SpecType for MeshExternalService {
         if !PROTOCOLS.contains(&self.matched.protocol.as_str()) {
             faults.add("spec.match.protocol", one_of("protocol", PROTOCOLS));
         }
+        // Each gets a copy of the labels in zone egresses.
+        const ENDPOINTS_MAX: usize = 256;
+        if self.endpoints().len() > ENDPOINTS_MAX {
+            faults.add("spec.endpoints", format!("must have at most {ENDPOINTS_MAX} items"));
+        }
         if let Some(extension) = &self.extension {
             if extension.kind.is_empty() {
                 faults.add("spec.extension.type", MUST_NOT_BE_EMPTY);

@@ -77,10 +77,12 @@ pub(super) fn limit(items: &mut Vec<(Rank, RuleOrigin)>, ports: usize, left_out:
 /// Zone and namespace; `None` for the operator.
 type Author<'a> = Option<(&'a str, &'a str)>;
 
-/// The memory for the copies of items in the rules of one proxy, by author. No author pays for the items or ports of another.
+/// The memory for the copies of items in the rules of one proxy. The author who names a destination or a port pays for its rule.
 pub(super) struct Copies<'a> {
     set: &'a PolicySet,
     authors: BTreeMap<Author<'a>, Allowance>,
+    /// The bytes of the items for the whole mesh, which are in each rule. Only the operator and the namespace of the proxy have such.
+    for_mesh: usize,
 }
 
 #[derive(Default)]
@@ -89,8 +91,6 @@ struct Allowance {
     selectors: usize,
     /// Those of them that select proxies of others, so that he needs no proxy of his own for each.
     selectors_of_others: usize,
-    /// The bytes of his items for the whole mesh, which are in each rule.
-    for_mesh: usize,
     used: usize,
 }
 
@@ -115,43 +115,15 @@ pub(super) fn in_turns<'a, T>(destinations: impl Iterator<Item = (&'a Kri, T)>) 
 }
 
 impl<'a> Copies<'a> {
-    pub(super) fn new(set: &'a PolicySet, for_mesh: impl Iterator<Item = ToEntry>) -> Self {
+    pub(super) fn new(set: &'a PolicySet, for_mesh: &[(Rank, RuleOrigin)]) -> Self {
         let mut authors: BTreeMap<_, Allowance> = BTreeMap::new();
         for policy in set.policies().iter().filter(|policy| policy.spec.target_ref.kind != RefKind::Mesh) {
             let own = authors.entry(policy.author()).or_default();
             own.selectors += 1;
             own.selectors_of_others += usize::from(policy.is_of_producer());
         }
-        for entry in for_mesh {
-            let policy = &set.policies()[entry.policy as usize];
-            authors.entry(policy.author()).or_default().for_mesh += policy.item_memory[entry.item as usize];
-        }
-        Self { set, authors }
-    }
-
-    /// Those of the items for the whole mesh whose authors have memory left for so many more copies. Others decide how many rules
-    /// there are, so items of a usual size are free.
-    pub(super) fn limit_for_mesh(
-        &mut self,
-        items: &[(Rank, RuleOrigin)],
-        rules: usize,
-        left_out: &mut BTreeMap<Key, TooLarge>,
-    ) -> Vec<(Rank, RuleOrigin)> {
-        const FREE_BYTES: usize = 16 << 10;
-        let mut items = items.to_vec();
-        for (author, own) in
-            self.authors.iter_mut().filter(|(author, own)| author.is_some() && own.for_mesh > FREE_BYTES)
-        {
-            let used = own.used + rules * (own.for_mesh - FREE_BYTES);
-            if used <= own.of_namespace() {
-                own.used = used;
-                continue;
-            }
-            for (_, item) in items.extract_if(.., |(_, item)| item.policy.author() == *author) {
-                left_out.insert(item.policy.resource.key.clone(), TooLarge::Copies(own.of_namespace()));
-            }
-        }
-        items
+        let for_mesh = for_mesh.iter().map(|(_, item)| item.policy.item_memory[item.rule_index]).sum();
+        Self { set, authors, for_mesh }
     }
 
     /// Those of the items that name a destination whose authors have memory left for it. Each port that an author names gets a
@@ -161,7 +133,7 @@ impl<'a> Copies<'a> {
         entries: &'e [SectionEntry],
         left_out: &mut BTreeMap<Key, TooLarge>,
     ) -> Vec<&'e SectionEntry> {
-        /// A rule without the items of its author.
+        /// A rule counts at least so much besides the items of its author.
         const RULE_BYTES: usize = 2 << 10;
         let policy_of = |entry: &ToEntry| &*self.set.policies()[entry.policy as usize];
         // By author: his sections, and the bytes of his items without and with one.
@@ -175,7 +147,7 @@ impl<'a> Copies<'a> {
         for (author, (sections, [for_all, for_one])) in named {
             let own = self.authors.entry(author).or_default();
             let most = if author.is_some() { own.of_namespace() } else { 256 << 20 };
-            let used = own.used + sections.len() * (RULE_BYTES + own.for_mesh + for_all) + for_one;
+            let used = own.used + sections.len() * (RULE_BYTES.max(self.for_mesh) + for_all) + for_one;
             if used <= most { own.used = used } else { _ = beyond.insert(author, most) }
         }
         let is_kept = |(_, _, entry): &&SectionEntry| {

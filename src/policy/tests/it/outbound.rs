@@ -251,13 +251,27 @@ fn a_negative_port_hides_no_other() {
 }
 
 #[test]
-fn a_large_item_for_the_mesh_counts_for_the_services_that_others_name() {
+fn who_names_a_service_pays_for_the_copy_of_items_for_the_mesh() {
     let services: Vec<_> = (0..150).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
-    let of_operator =
-        timeout("all", &[], to(json!([{"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {}}])));
-    for (len, left_out) in [(10, 0), (900, 1)] {
+    let target = json!({"kind": "MeshService", "labels": {"x": "y"}});
+    let naming = timeout("naming", &["role=consumer", "ns=shop"], to(json!([{"targetRef": target, "default": {}}])));
+    for (len, left_out) in [(10, &[][..]), (900, &["naming"])] {
         let item = json!({"targetRef": {"kind": "Mesh"}, "default": {"body": vec![json!({}); len]}});
-        let policies = [Arc::clone(&of_operator), timeout("own", &["role=consumer", "ns=shop"], to(json!([item])))];
-        assert_eq!(rules(&policies, &services, &web(&["ns=shop"])).to.left_out().len(), left_out);
+        let rules =
+            rules(&[Arc::clone(&naming), timeout("all", &[], to(json!([item])))], &services, &web(&["ns=shop"]));
+        assert_eq!(rules.to.left_out().keys().map(|key| &*key.name).collect::<Vec<_>>(), left_out);
     }
+}
+
+#[test]
+fn many_ports_of_a_service_push_out_no_item_for_the_mesh() {
+    let ports: Vec<_> = (1..=256).map(|port| json!({"port": port})).collect();
+    let padded = resource(registry::MESH_SERVICE, "backend", &[], json!({"ports": ports}));
+    let for_mesh = to(json!([{"targetRef": {"kind": "Mesh"}, "default": {"text": "a".repeat(2000)}}]));
+    let policies = [
+        timeout("own", &["role=consumer", "ns=shop"], for_mesh),
+        timeout("naming", &[], to(json!([{"targetRef": backend(), "default": {}}]))),
+    ];
+    let rules = rules(&policies, &[padded], &web(&["ns=shop"]));
+    assert!(computed(&rules, "kri_msvc_m___backend_1").unwrap()["text"].is_string());
 }

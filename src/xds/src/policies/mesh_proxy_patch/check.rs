@@ -4,6 +4,7 @@ use model::Violations;
 use model::kinds::mesh_proxy_patch::{JsonPatch, MeshProxyPatch, ModOperation};
 use prost::{Message, Name};
 
+use super::budget::Budget;
 use super::patch::{pointer_fault, read_json};
 use crate::constraints;
 use crate::envoy::cluster::Cluster;
@@ -11,6 +12,9 @@ use crate::envoy::hcm::HttpFilter;
 use crate::envoy::listener::{Filter, Listener};
 use crate::envoy::route::VirtualHost;
 use crate::json::from_json_of_any_version;
+
+/// The values of a policy must fit into the budget of a proxy with so many clusters and listeners.
+const USUAL_RESOURCES: usize = 64;
 
 /// Messages that Envoy would reject. A change of an existing message may be only a part of one, so only its syntax is
 /// checked.
@@ -20,6 +24,7 @@ pub fn faults(spec: &MeshProxyPatch) -> Violations {
         // The rules of the kind say so.
         return faults;
     }
+    let budget = Budget::of(USUAL_RESOURCES);
     for (i, modification) in spec.default.append_modifications.iter().flatten().enumerate() {
         let mut check = |name: &str, patches: &Option<Vec<JsonPatch>>, fault: Option<String>| {
             let path = format!("spec.default.appendModifications[{i}].{name}");
@@ -33,26 +38,35 @@ pub fn faults(spec: &MeshProxyPatch) -> Violations {
             }
         };
         if let Some(one) = &modification.cluster {
-            check("cluster", &one.json_patches, fault::<Cluster>(&one.operation, one.value.as_deref()));
+            check("cluster", &one.json_patches, fault::<Cluster>(&one.operation, one.value.as_deref(), &budget));
         }
         if let Some(one) = &modification.listener {
-            check("listener", &one.json_patches, fault::<Listener>(&one.operation, one.value.as_deref()));
+            check("listener", &one.json_patches, fault::<Listener>(&one.operation, one.value.as_deref(), &budget));
         }
         if let Some(one) = &modification.network_filter {
-            check("networkFilter", &one.json_patches, fault::<Filter>(&one.operation, one.value.as_deref()));
+            check("networkFilter", &one.json_patches, fault::<Filter>(&one.operation, one.value.as_deref(), &budget));
         }
         if let Some(one) = &modification.http_filter {
-            check("httpFilter", &one.json_patches, fault::<HttpFilter>(&one.operation, one.value.as_deref()));
+            check("httpFilter", &one.json_patches, fault::<HttpFilter>(&one.operation, one.value.as_deref(), &budget));
         }
         if let Some(one) = &modification.virtual_host {
-            check("virtualHost", &one.json_patches, fault::<VirtualHost>(&one.operation, one.value.as_deref()));
+            check(
+                "virtualHost",
+                &one.json_patches,
+                fault::<VirtualHost>(&one.operation, one.value.as_deref(), &budget),
+            );
         }
     }
     faults
 }
 
-fn fault<T: Message + Name + Default>(operation: &ModOperation, value: Option<&str>) -> Option<String> {
-    let json = read_json(Some(value?));
+fn fault<T: Message + Name + Default>(
+    operation: &ModOperation,
+    value: Option<&str>,
+    budget: &Budget,
+) -> Option<String> {
+    // The two bytes `{}` can become a message of two kilobytes.
+    let json = read_json(Some(value?)).and_then(|json| budget.add("", &json).map(|()| json));
     let message = json.and_then(|json| from_json_of_any_version::<T>(&json).map_err(|error| error.to_string()));
     match message {
         Ok(_) if *operation == ModOperation::Patch => None,
@@ -100,5 +114,11 @@ mod tests {
         let expected = "spec.default.appendModifications: all values together must not be longer than 1048576 bytes";
         assert_eq!(found.to_string(), expected);
         assert!(faults(spec.get().expect("a patch")).is_empty());
+    }
+
+    #[test]
+    fn a_short_value_with_many_messages_is_not_converted() {
+        let value = format!("routes: [{}]", "{},".repeat(100_000));
+        assert!(faults_of(json!({"virtualHost": {"operation": "Add", "value": value}})).contains("add too much"));
     }
 }
