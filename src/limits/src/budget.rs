@@ -12,6 +12,8 @@ use crate::gate::lock;
 const BURST: Duration = Duration::from_secs(15);
 /// The highest cost of measured work. It is far below [`BURST`], so one slow step on a busy machine delays nobody.
 const COST_MAX: Duration = Duration::from_secs(5);
+/// The longest time until the bucket is full again. It belongs to a name, whose next owner must not wait for hours.
+const DEBT_MAX: Duration = Duration::from_secs(200);
 /// A client may use one of so many parts of a thread.
 const THREAD_PARTS: u32 = 10;
 /// The cost of one received byte: after a burst of 120 MB, a client can send 8 MB a second.
@@ -32,7 +34,8 @@ impl Budget {
     /// Counts a step that may be repeated once in the time `cost`.
     pub fn charge(&self, cost: Duration) {
         let mut full_at = lock(&self.0);
-        *full_at = (*full_at).max(Instant::now()) + cost;
+        let now = Instant::now();
+        *full_at = ((*full_at).max(now) + cost).min(now + DEBT_MAX);
     }
 
     /// Counts work that has kept a thread busy since `started`.
@@ -142,5 +145,13 @@ mod tests {
         let (budget, started) = (Budget::default(), Instant::now());
         budget.measure(async { while started.elapsed() < Duration::from_millis(100) {} }).await;
         assert!(!budget.missing().is_zero());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nobody_waits_for_hours_because_of_former_work() {
+        let (budget, started) = (Budget::default(), Instant::now());
+        (0..200).for_each(|_| budget.charge(Duration::from_secs(100)));
+        budget.available().await;
+        assert_eq!(started.elapsed(), DEBT_MAX - BURST);
     }
 }

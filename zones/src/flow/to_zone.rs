@@ -85,7 +85,8 @@ impl ZonePeer {
         labels
     }
 
-    fn admits(&self, resource: &Resource) -> bool {
+    /// Whether it may get a copy of the resource.
+    pub(crate) fn admits(&self, resource: &Resource) -> bool {
         let kind = resource.key.kind;
         if is_kept_back(resource) || stays(&resource.key) {
             return false;

@@ -28,7 +28,7 @@ use crate::kds::{
     self, Answered, HASH_SUFFIX, MULTI_ZONE_GENERATORS, NodeMetadata, PRODUCER_POLICIES, Publisher, QUEUE_LEN_MAX,
     StreamEnd, Subscriber,
 };
-use crate::link::{Inbox, Receiver, Sender};
+use crate::link::{Inbox, Receiver};
 
 /// Name of a global control plane on a stream.
 const IDENTIFIER: &str = "global";
@@ -203,8 +203,8 @@ async fn take_resources(
     requests: mpsc::Sender<Result<DeltaDiscoveryRequest, Status>>,
 ) {
     let zone = credential.zone.as_str();
-    let inbox = Inbox::new(Arc::clone(&context.store), Sender::Zone { name: zone.into() });
-    let inbox = inbox.limited_to(context.settings.zone_size_max).charged_to(credential.budget.clone());
+    let inbox =
+        Inbox::of_zone(Arc::clone(&context.store), zone, context.settings.zone_size_max, &credential.budget).await;
     let subscriber = Subscriber::new(zone, Direction::ToGlobal);
     let own = NodeMetadata::own(&context.settings.instance_id, &context.settings.version, "");
     let send = |request| kds::send(&requests, Ok(request));

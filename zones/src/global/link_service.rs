@@ -13,13 +13,14 @@ use tonic::{Request, Response, Status, Streaming};
 use wire::zone_link::zone_link_server::{ZoneLink, ZoneLinkServer};
 use wire::zone_link::{GlobalHello, GlobalMessage, ZoneHello, ZoneMessage, global_message, zone_message};
 
+use super::admission::ZoneCredential;
 use super::context::GlobalContext;
 use super::insight;
 use super::outgoing::Outgoing;
 use super::services::caller;
 use super::subscription::{Protocol, Subscription, ZoneIntroduction, check_introduction};
 use super::zone_actor::{OpenedLink, ZoneActor};
-use crate::link::{Inbox, Outbox, Position, Receiver, Sender, is_same_store, store_id};
+use crate::link::{Inbox, Outbox, Position, Receiver, is_same_store, store_id};
 
 /// The longest message. One has about 256 KiB, or one resource, and a store takes no resource that is as long.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
@@ -58,13 +59,12 @@ impl ZoneLink for LinkService {
         let (slot, questions) =
             context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
         slot.status.send_modify(|status| status.version.clone_from(&hello.version));
-        let opened = self.open(&zone, hello, credential.token.is_some()).await.map_err(|error| {
+        let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
             Status::unavailable(error)
         })?;
         let (outgoing, changes, later) = Outgoing::open();
         let Opened { hello, inbox, outbox, subscription } = opened;
-        let inbox = inbox.charged_to(credential.budget.clone());
         let outbox = outbox.with_sent_revisions(slot.sent.clone());
         let received = slot.sent.borrow().passed();
         slot.status.send_modify(|status| {
@@ -97,7 +97,8 @@ struct Opened {
 
 impl LinkService {
     /// Notes the connection, and finds where both sides go on.
-    async fn open(&self, zone: &str, of_zone: ZoneHello, has_token: bool) -> Result<Opened, String> {
+    async fn open(&self, credential: &ZoneCredential, of_zone: ZoneHello) -> Result<Opened, String> {
+        let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
         let GlobalContext { store, settings, .. } = &*self.context;
         let introduction = ZoneIntroduction {
             instance: of_zone.instance,
@@ -110,8 +111,7 @@ impl LinkService {
         let kept = settings.subscriptions_max;
         insight::connected(&**store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
         let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
-        let inbox =
-            Inbox::new(Arc::clone(store), Sender::Zone { name: zone.into() }).limited_to(settings.zone_size_max);
+        let inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max, &credential.budget).await;
         let received = inbox.position().filter(|position| position.store == of_zone.store);
         let hello = GlobalHello {
             store: own_id.clone(),

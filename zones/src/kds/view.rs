@@ -49,7 +49,8 @@ impl View {
     pub(super) fn shrink_if_old(&mut self, kind: Kind, newest: &Self) {
         let revision = self.state.revision();
         if self.state.len() > self.state.count(kind) && newest.state.since(revision).is_none() {
-            self.state = State::restore(revision, self.state.of_kind(kind).map(|kept| (**kept).clone())).into();
+            let sent = self.state.of_kind(kind).filter(|resource| self.receiver.may_get(resource));
+            self.state = State::restore(revision, sent.map(|kept| (**kept).clone())).into();
         }
     }
 

@@ -125,6 +125,12 @@ impl Inbox {
         self
     }
 
+    /// The inbox for a zone, with its limit and its budget. It counts all that is stored of the zone, which can take long.
+    pub(crate) async fn of_zone(store: Arc<dyn Store>, zone: &str, bytes_max: usize, budget: &Budget) -> Self {
+        let inbox = Self::new(store, Sender::Zone { name: zone.into() }).charged_to(budget.clone());
+        budget.run(|| inbox.limited_to(bytes_max)).await
+    }
+
     /// Charges long work to this budget.
     pub(crate) fn charged_to(self, budget: Budget) -> Self {
         Self { budget: Some(budget), ..self }

@@ -29,6 +29,11 @@ impl Receiver {
         }
     }
 
+    /// `false` if it gets no copy. What waits for a zone must not keep that zone's own resources, which it can replace at will.
+    pub(crate) fn may_get(&self, resource: &Resource) -> bool {
+        if let Self::Zone(zone) = self { zone.admits(resource) } else { true }
+    }
+
     /// Learns what a state says of the receiver: which zones are disabled, which Secrets it needs, and which names are taken.
     pub(crate) fn look_at(&mut self, state: &State) {
         let Self::Zone(peer) = self else { return };
