@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Status, Streaming};
 use wire::zone_link::{Changes, Received, ZoneMessage, ZoneReport, zone_message};
 
-use super::admission::ZoneCredential;
+use super::admission::{MESSAGE_BYTES, ZoneCredential};
 use super::connected_zones::{AskedQuestion, ZoneSlot};
 use super::context::GlobalContext;
 use super::insight;
@@ -196,8 +196,6 @@ async fn until_ended(
 
 /// Lets other tasks run before each message, and charges it. An actor would take all that are there without a break.
 fn paced<T>(messages: impl Stream<Item = T>, budget: Budget) -> impl Stream<Item = T> {
-    /// Each message counts as so many more bytes.
-    const MESSAGE_BYTES: usize = 512;
     messages.then(move |message| {
         let budget = budget.clone();
         async move {

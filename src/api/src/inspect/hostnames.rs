@@ -24,8 +24,9 @@ pub(crate) async fn hostnames(call: Call) -> Answer {
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
     let service = state.get(&key).ok_or_else(|| Problem::not_found("could not retrieve service"))?;
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let generators = generators(&state, service);
     for labels in seen_as(service, &call.settings().site) {
-        for generator in generators(&state, service) {
+        for generator in &generators {
             let selects = selector(generator, kind).is_some_and(|selector| selector.matches(&labels));
             let hostname = selects.then(|| render(&generator.template, service, &labels)).flatten();
             if let Some(hostname) = hostname.filter(|hostname| hostname.len() <= DNS_NAME_LEN_MAX) {

@@ -10,4 +10,4 @@ pub use authentication::{ZoneAuthentication, ZoneRefused};
 pub(crate) use counted_answers::CountedAnswers;
 pub(crate) use credential::ZoneCredential;
 pub(crate) use refusals::Refusals;
-pub(crate) use unpacking::Unpacking;
+pub(crate) use unpacking::{MESSAGE_BYTES, Unpacking};

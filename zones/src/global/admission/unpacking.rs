@@ -25,8 +25,8 @@ const PREFIX_LEN: usize = 5;
 const SLICE_LEN: usize = 256;
 /// After this time other tasks run.
 const STEP_TIME: Duration = Duration::from_millis(1);
-/// Each message counts as so many more bytes.
-const MESSAGE_BYTES: usize = 512;
+/// Each message of a zone counts as so many more bytes.
+pub(crate) const MESSAGE_BYTES: usize = 512;
 
 /// A service that gets its messages unpacked.
 #[derive(Clone)]
