@@ -68,6 +68,13 @@ fn command_line(pid: u32) -> String {
     std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default().replace('\0', " ")
 }
 
+/// Whether the agent has made all its files. A socket is made in a hidden folder, which is removed a moment after
+/// the socket has appeared.
+fn is_complete(work: &Path) -> bool {
+    let is_hidden = |entry: std::fs::DirEntry| entry.file_name().as_encoded_bytes().starts_with(b".");
+    FILES.iter().all(|file| work.join(file).exists()) && !std::fs::read_dir(work).unwrap().flatten().any(is_hidden)
+}
+
 #[tokio::test]
 async fn neither_the_token_nor_a_file_is_for_other_users() {
     let dir = tempfile::tempdir().unwrap();
@@ -80,7 +87,7 @@ async fn neither_the_token_nor_a_file_is_for_other_users() {
     assert!(own.contains("--name=web") && !own.contains(TOKEN), "the same process, without the token: {own}");
     let work = dir.path().join("work");
     let inherited = dir.path().join("envoy.files");
-    while !FILES.iter().all(|file| work.join(file).exists()) || !inherited.exists() {
+    while !is_complete(&work) || !inherited.exists() {
         assert!(agent.try_wait().unwrap().is_none(), "the agent ended");
         tokio::task::yield_now().await;
     }
