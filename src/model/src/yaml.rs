@@ -8,7 +8,7 @@
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
 
-mod merges;
+mod cost;
 mod write;
 
 pub use write::{to_string, to_string_multiple};
@@ -39,27 +39,17 @@ pub struct BadYaml {
 ///
 /// # Errors
 /// [`BadYaml`] for malformed text, and documents that exhaust the limits on
-/// nesting and aliases.
+/// nesting, tags, merges and aliases.
 pub fn read_all(text: &str) -> Result<Vec<Value>, BadYaml> {
     let aliased_nodes = ALIASED_NODES_MAX.min(text.len().saturating_mul(ALIASED_NODES_BY_BYTE));
     let aliased_bytes = ALIASED_BYTES_MAX.min(text.len().saturating_mul(ALIASED_BYTES_BY_BYTE));
-    let merges_max = match merges::copy_more_than(aliased_nodes, text) {
-        Some(true) => {
-            let message = format!("expected merges (<<) of at most {aliased_nodes} nodes, together with their aliases");
-            return Err(BadYaml { message });
-        }
-        Some(false) => MERGES_MAX,
-        // The reader says what is wrong, unless it finds a merge first.
-        None => 0,
-    };
+    cost::check(text, aliased_nodes).map_err(|why| BadYaml { message: why.to_string() })?;
     let options = serde_saphyr::options! {
         legacy_octal_numbers: true,
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         with_snippet: false,
         budget: serde_saphyr::budget! {
-            max_merge_keys: merges_max,
-            // A node is kept once for each anchor around it.
-            max_recorded_anchor_events: 5 * ALIASED_NODES_MAX,
+            max_merge_keys: MERGES_MAX,
             // An escape sequence is at least half as long as the character that it stands for.
             max_total_scalar_bytes: aliased_bytes.saturating_add(text.len().saturating_mul(2)),
         },

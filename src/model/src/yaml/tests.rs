@@ -65,6 +65,24 @@ fn merges_within_merges_do_not_multiply_their_content() {
 }
 
 #[test]
+fn long_tags_and_keys_that_are_no_scalars_do_not_reach_the_reader() {
+    let long = "x".repeat(100);
+    for (text, expected) in [
+        (format!("a: &a !{long} 0\nb: *a"), "tag of at most"),
+        (format!("a: !{long} []"), "tag of at most"),
+        (format!("a: !<{long}> {{}}"), "tag of at most"),
+        (format!("%TAG !e! tag:{long}\n---\na: !e!b 0"), "tag of at most"),
+        ("? ? ? {a, b}".to_owned(), "as the key at line 1"),
+        ("a: &a [1]\n*a : 2".to_owned(), "as the key at line 2"),
+        ("- ".repeat(200), "depth of at most"),
+    ] {
+        let refused = read(&text).expect_err(&text).message;
+        assert!(refused.contains(expected), "{text}: {refused}");
+    }
+    assert_eq!(read("\u{feff}a: &a !!str 1\n*a : [[b]]\n? c\n"), Ok(json!({"a": "1", "1": [["b"]], "c": null})));
+}
+
+#[test]
 fn malformed_text_is_refused() {
     for text in ["a: [1", "a: b: c"] {
         assert!(read(text).is_err(), "{text}");
@@ -184,8 +202,10 @@ proptest! {
 #[test]
 fn anchors_within_anchors_do_not_multiply_their_content() {
     let opened: String = (0..30).map(|level| format!("&a{level} [")).collect();
-    let refused = read(&format!("{opened}{}{}", "1,".repeat(10_000), "]".repeat(30))).expect_err("30 copies");
-    assert!(refused.message.to_lowercase().contains("anchor"), "{refused}");
+    for count in [100, 10_000] {
+        let refused = read(&format!("{opened}{}{}", "1,".repeat(count), "]".repeat(30))).expect_err("30 copies");
+        assert!(refused.message.contains("anchor"), "{refused}");
+    }
 }
 
 #[test]
