@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use self::fields::INTERVAL_MIN;
 use crate::descriptor::Kind;
-use crate::envoy::format::operator_beyond_call;
+use crate::envoy::format::{operator_beyond_call, operator_with_any_bytes};
 use crate::envoy::size::{COUNTED, expanded_len};
 use crate::labels::NAMESPACE;
 use crate::registry::{MESH_ACCESS_LOG, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE};
@@ -96,10 +96,17 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
 /// What makes one call with this configuration too costly, or lets it affect other calls.
 pub fn costly_call(conf: &Value) -> Option<Confinement> {
     // The Envoy of the client obeys these headers, and with them retries without a limit.
-    let for_envoy = written_headers(conf, "requestHeaderModifier").filter(|name| name.starts_with("x-envoy-"));
-    let all = written_headers(conf, "requestHeaderModifier").chain(written_headers(conf, "responseHeaderModifier"));
-    if let Some(name) = for_envoy.chain(all.filter(|name| FRAMING_HEADERS.contains(&name.as_str()))).next() {
+    let [of_requests, of_responses] = ["requestHeaderModifier", "responseHeaderModifier"];
+    let name = |header: &Value| header["name"].as_str().unwrap_or_default().to_ascii_lowercase();
+    let for_envoy = written_headers(conf, of_requests).map(name).filter(|name| name.starts_with("x-envoy-"));
+    let all = || written_headers(conf, of_requests).chain(written_headers(conf, of_responses));
+    if let Some(name) = for_envoy.chain(all().map(name).filter(|name| FRAMING_HEADERS.contains(&name.as_str()))).next()
+    {
         return Some(Confinement::Set(format!("the header {name}")));
+    }
+    // With a line break in a value, he could write these headers all the same.
+    if let Some(operator) = all().find_map(|header| operator_with_any_bytes(header["value"].as_str()?)) {
+        return Some(Confinement::Set(format!("a header with %{operator}%")));
     }
     let mirrors = list(&conf["filters"]).filter(|filter| filter["type"] == "RequestMirror");
     let counts = [
@@ -112,11 +119,10 @@ pub fn costly_call(conf: &Value) -> Option<Confinement> {
         .find_map(|(what, count, most)| (count as u64 > most).then(|| Confinement::Above(what.to_owned(), most)))
 }
 
-/// The names of the headers that filters of this type set or add, in lower case.
-fn written_headers(conf: &Value, modifier: &'static str) -> impl Iterator<Item = String> {
+/// The headers that filters of this type set or add.
+fn written_headers<'a>(conf: &'a Value, modifier: &'static str) -> impl Iterator<Item = &'a Value> {
     let changes = list(&conf["filters"]).map(move |filter| &filter[modifier]);
-    let headers = changes.flat_map(|change| list(&change["set"]).chain(list(&change["add"])));
-    headers.filter_map(|header| header["name"].as_str().map(str::to_ascii_lowercase))
+    changes.flat_map(|change| list(&change["set"]).chain(list(&change["add"])))
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -177,7 +183,11 @@ mod tests {
         let set = json!({"set": [{"name": "b", "value": "%REQ(a)%"}]});
         let retries = json!({"add": [{"name": "x-envoy-max-retries", "value": "1000"}]});
         let length = json!({"set": [{"name": "content-length", "value": "0"}]});
+        let of_server = json!({"add": [{"name": "b", "value": "%UPSTREAM_PEER_DNS_SAN%"}]});
+        let of_path = json!({"set": [{"name": "b", "value": "%QUERY_PARAM(q)%"}]});
         for (filter, most) in [
+            (json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": of_server}), 0),
+            (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": of_path}), 0),
             (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": length}), 0),
             (json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": length}), 0),
             (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": retries}), 0),

@@ -9,6 +9,9 @@ use regex::Regex;
 
 mod operators;
 
+/// An operator: its name, its parameter and its length.
+const OPERATOR: &str = r"%([A-Z0-9_]+)(?:\((.*?)\))?(?::([0-9]+))?%";
+
 /// Why Envoy refuses a text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
@@ -28,12 +31,35 @@ pub enum FormatError {
     },
 }
 
-/// Checks that Envoy takes the text.
+/// Checks that Envoy takes the text as the value of a header, and that no caller can put a line break into it. Envoy would
+/// send that unchecked, and the rest would be read as further headers or as another message.
 ///
 /// # Errors
 /// The first fault.
 pub fn check(text: &str) -> Result<(), FormatError> {
-    substitute(text, |_| None).map(drop)
+    substitute(text, |_| None)?;
+    let decodes = |(name, parameter): &(&str, &str)| match *name {
+        "QUERY_PARAM" => true,
+        "QUERY_PARAMS" => *parameter == "DECODED",
+        "COALESCE" => parameter.contains("QUERY_PARAM"),
+        _ => false,
+    };
+    let Some((operator, _)) = operators_in(text).find(decodes) else { return Ok(()) };
+    let why = "a caller could put line breaks into the header, because the query is decoded; use %QUERY_PARAMS(ORIG)%";
+    Err(FormatError::Parameter { operator: operator.to_owned(), why })
+}
+
+/// The first operator in the value of a header into which a server can put a line break: by a name in its certificate, by
+/// its labels, or by a rewritten path.
+pub fn operator_with_any_bytes(text: &str) -> Option<&str> {
+    operators_in(text).map(|(name, _)| name).find(|name| !operators::makes_one_line(name))
+}
+
+/// The names and parameters of the operators in a valid text.
+fn operators_in(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    static TOKEN: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(&format!("%%|{OPERATOR}")).ok());
+    let tokens = TOKEN.iter().flat_map(move |token| token.captures_iter(text));
+    tokens.filter_map(|token| Some((token.get(1)?.as_str(), token.get(2).map_or("", |parameter| parameter.as_str()))))
 }
 
 /// Replaces the operators for which `value_of` has a value, such as `%KUMA_MESH%`, and checks the others. Only whole
@@ -42,9 +68,8 @@ pub fn check(text: &str) -> Result<(), FormatError> {
 /// # Errors
 /// The first fault.
 pub fn substitute<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Result<String, FormatError> {
-    static OPERATOR: LazyLock<Option<Regex>> =
-        LazyLock::new(|| Regex::new(r"^%([A-Z0-9_]+)(?:\((.*?)\))?(?::([0-9]+))?%").ok());
-    let Some(operator) = OPERATOR.as_ref() else { return Ok(literal(text)) };
+    static AT_START: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(&format!("^{OPERATOR}")).ok());
+    let Some(operator) = AT_START.as_ref() else { return Ok(literal(text)) };
     if let Some(operator) = unclear_list(text) {
         let why = "the keys of its list may have letters, digits and '_./-'; write other keys with ':' between them";
         return Err(FormatError::Parameter { operator: operator.to_owned(), why });
@@ -100,8 +125,8 @@ pub fn operator_beyond_call(text: &str) -> Option<&str> {
         return Some("HOSTNAME");
     }
     // Two characters are those of an encoded byte in a path.
-    static OPERATOR: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"%([A-Z][A-Z0-9_]{2,})\(").ok());
-    let operators = OPERATOR.as_ref()?.captures_iter(text).filter_map(|found| found.get(1));
+    static OPENED: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"%([A-Z][A-Z0-9_]{2,})\(").ok());
+    let operators = OPENED.as_ref()?.captures_iter(text).filter_map(|found| found.get(1));
     operators.map(|name| name.as_str()).find(|name| !operators::reads_only_call(name)).or_else(|| unclear_list(text))
 }
 
@@ -117,7 +142,7 @@ mod tests {
             "%START_TIME(%Y-%m-%d)% %REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH):20%",
             "%DURATION%%DURATION%",
             "%DYNAMIC_METADATA(a:b):5% %FILTER_STATE(key:FIELD:x)% %METADATA(ROUTE:a)%",
-            "%PATH(NQ:ORIG)% %QUERY_PARAMS(DECODED)% %GRPC_STATUS(NUMBER)% %COMMON_DURATION(a:b:us)%",
+            "%PATH(NQ:ORIG)% %QUERY_PARAMS(ORIG)% %GRPC_STATUS(NUMBER)% %COMMON_DURATION(a:b:us)%",
         ] {
             assert_eq!(check(text), Ok(()), "{text}");
         }
@@ -160,6 +185,23 @@ mod tests {
     fn what_envoy_refuses_in_parameters_is_refused() {
         for text in ["%REQ(:)%", "%START_TIME(%n)%", "%EMIT_TIME(%-3En)%", r#"%%UPSTREAM_METADATA(["\n"])%%"#] {
             assert!(check(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn nobody_puts_a_line_break_into_a_header() {
+        for (text, is_valid, of_servers) in [
+            ("%QUERY_PARAM(q)%", false, Some("QUERY_PARAM")),
+            ("%%%DURATION%%QUERY_PARAM(q):9%", false, Some("QUERY_PARAM")),
+            ("%QUERY_PARAMS(DECODED)%", false, Some("QUERY_PARAMS")),
+            (r#"%COALESCE({"operators": [{"command": "QUERY_PARAM", "param": "q"}]})%"#, false, Some("COALESCE")),
+            ("%%QUERY_PARAM(q)%%", true, None),
+            ("%UPSTREAM_PEER_DNS_SAN%", true, Some("UPSTREAM_PEER_DNS_SAN")),
+            ("%UPSTREAM_TRANSPORT_FAILURE_REASON%", true, Some("UPSTREAM_TRANSPORT_FAILURE_REASON")),
+            ("%UPSTREAM_METADATA(envoy.lb:a)%", true, Some("UPSTREAM_METADATA")),
+            ("%REQ(a)% %PATH% %START_TIME(%s)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", true, None),
+        ] {
+            assert_eq!((check(text).is_ok(), operator_with_any_bytes(text)), (is_valid, of_servers), "{text}");
         }
     }
 

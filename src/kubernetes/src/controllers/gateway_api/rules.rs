@@ -115,9 +115,11 @@ fn header_changes(own: &Map<String, Value>) -> Value {
 }
 
 /// The value of a header, in which Envoy replaces command operators, as with Kuma. The route applies to clients in all
-/// namespaces, so operators that read more than their calls are literal text, as is a percent sign that begins none.
+/// namespaces, so operators that read more than their calls, or can make a line break, are literal text. So is a percent
+/// sign that begins none.
 fn header_value(value: &str) -> String {
-    let is_literal = format::check(value).is_err() || format::operator_beyond_call(value).is_some();
+    let is_literal = format::check(value).is_err()
+        || format::operator_beyond_call(value).or_else(|| format::operator_with_any_bytes(value)).is_some();
     if is_literal { format::literal(value) } else { value.to_owned() }
 }
 

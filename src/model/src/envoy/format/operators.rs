@@ -159,6 +159,38 @@ pub(super) fn reads_only_call(operator: &str) -> bool {
     !BEYOND_CALL.contains(&operator) && Usage::of(operator).is_some()
 }
 
+/// Operators whose value Envoy has checked as a header, or has made itself.
+const ONE_LINE: &[&str] = &[
+    "BYTES_RECEIVED",
+    "BYTES_SENT",
+    "EMIT_TIME",
+    "EMIT_TIME_LOCAL",
+    "GRPC_STATUS",
+    "GRPC_STATUS_NUMBER",
+    "PATH",
+    "PROTOCOL",
+    "REQ",
+    "REQUEST_HEADER",
+    "RESP",
+    "RESPONSE_CODE",
+    "RESPONSE_FLAGS",
+    "RESPONSE_FLAGS_LONG",
+    "RESPONSE_HEADER",
+    "START_TIME",
+    "START_TIME_LOCAL",
+    "UPSTREAM_HOST",
+    "UPSTREAM_PROTOCOL",
+    "UPSTREAM_REQUEST_ATTEMPT_COUNT",
+];
+/// The same by the ends of their names: numbers and addresses.
+const ONE_LINE_ENDS: &[&str] =
+    &["DURATION", "_ADDRESS", "_BYTES", "_PORT", "CONNECTION_ID", "STREAM_ID", "SPAN_ID", "TRACE_ID", "UNIQUE_ID"];
+
+/// Whether the value of an operator is known to have no line break.
+pub(super) fn makes_one_line(operator: &str) -> bool {
+    ONE_LINE.contains(&operator) || ONE_LINE_ENDS.iter().any(|end| operator.ends_with(end))
+}
+
 /// What an operator takes.
 struct Usage {
     takes_length: bool,
