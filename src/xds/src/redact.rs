@@ -1,8 +1,11 @@
 //! Hides values of Secrets in everything that people see of a proxy's configuration and errors. Values are searched
 //! in the whole text, so the field does not matter.
+//!
+//! Envoy's error messages quote whole messages with their keys, and are cut anywhere. So keys and other data sources are also
+//! found by their form.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,6 +13,7 @@ use model::Resource;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::references::source_fields;
 use model::kinds::secret::Secret;
+use regex::Regex;
 use serde_json::{Value, json};
 
 /// Replaces a hidden value.
@@ -17,6 +21,18 @@ pub const REDACTED: &str = "[redacted]";
 
 /// Minimum length of a line to search for: shorter ones also occur in harmless texts.
 const LINE_LEN_MIN: usize = 16;
+
+/// PEM blocks, and then the values of data sources in the text form of protobuf or in JSON. Each may lack its end.
+static QUOTED: LazyLock<Vec<Regex>> = LazyLock::new(|| {
+    let forms =
+        [r"(?s)-----BEGIN.*?(?:-----END[A-Z ]*|$)", r#"(?s)inline_?(?:[Bb]ytes|[Ss]tring)"?: *"(?:\\.|[^"\\])*"?"#];
+    forms.into_iter().filter_map(|form| Regex::new(form).ok()).collect()
+});
+
+/// Whether an error message of Envoy quotes a data source.
+pub fn quotes_data(message: &str) -> bool {
+    QUOTED.iter().any(|form| form.is_match(message))
+}
 
 /// The values to hide.
 #[derive(Clone, Default)]
@@ -64,9 +80,11 @@ impl Redactor {
         self.lines.extend(lines.map(str::to_owned));
     }
 
-    /// Whether a text in JSON contains a hidden value.
+    /// Whether a text in JSON contains a hidden value, or any private key.
     pub fn hides(&self, text: &str) -> bool {
-        self.encoded.contains(text) || text.lines().any(|line| self.lines.contains(line.trim()))
+        text.contains("PRIVATE KEY-----")
+            || self.encoded.contains(text)
+            || text.lines().any(|line| self.lines.contains(line.trim()))
     }
 
     /// Hides values in JSON. A data source that contains one is replaced by a text.
@@ -89,8 +107,9 @@ impl Redactor {
         }
     }
 
-    /// Hides values in free text, such as an error message.
+    /// Hides values in free text, such as an error message, and all data sources that it quotes.
     pub fn mask_text(&self, text: String) -> String {
+        let text = QUOTED.iter().fold(text, |text, form| form.replace_all(&text, REDACTED).into_owned());
         let hidden = self.encoded.iter().chain(&self.lines).filter(|hidden| text.contains(&***hidden));
         let hidden: Vec<_> = hidden.collect();
         hidden.into_iter().fold(text.clone(), |text, hidden| text.replace(&**hidden, REDACTED))
@@ -133,6 +152,24 @@ mod tests {
         let shown = redactor().mask_text(format!("invalid value: inline_bytes: \"{escaped}\""));
         assert!(shown.contains(REDACTED) && !shown.contains("MIGHAgEAMBMG"), "{shown}");
         assert_eq!(redactor().mask_text("no such route".to_owned()), "no such route");
+    }
+
+    #[test]
+    fn no_part_of_an_unknown_key_is_shown_wherever_a_message_is_cut() {
+        let escaped = KEY.replace('\n', "\\n");
+        for quoted in [
+            format!("private_key {{ inline_bytes: \"{escaped}\" }}"),
+            format!("value: \"\\022{escaped}\""),
+            format!("{{\"inlineBytes\":\"{}\"}}", STANDARD.encode(KEY)),
+            format!("sni: \"-----BEGIN-----END inline_bytes: \" inline_string: \"{escaped}\""),
+        ] {
+            let message = format!("cluster a: {quoted}; cluster b: invalid");
+            for len in 0..=message.len() {
+                let shown = Redactor::default().mask_text(message[..len].to_owned());
+                assert!(!shown.contains("MI") && !shown.contains("LS"), "{shown}");
+            }
+            assert!(Redactor::default().mask_text(message).ends_with("cluster b: invalid"));
+        }
     }
 
     #[test]

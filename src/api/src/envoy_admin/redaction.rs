@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use xds::Redactor;
-use xds::redact::REDACTED;
+use xds::redact::{REDACTED, quotes_data};
 
 /// The dump without the proxy's token and without values of Secrets, wherever they occur.
 pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde_json::Error> {
@@ -143,7 +143,8 @@ impl<'de> Visitor<'de> for Walk<'_> {
         Ok(None)
     }
 
-    /// The credential in a bootstrap is the value of the header `authorization`.
+    /// The credential in a bootstrap is the value of the header `authorization`. The `details` of a rejected resource are Envoy's
+    /// error message.
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self::Value, A::Error> {
         let (mut is_credential, mut header) = (false, None);
         while let Some(name) = fields.next_key::<String>()? {
@@ -151,6 +152,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
             match &*name {
                 "key" => is_credential = text.is_some_and(|text| text.eq_ignore_ascii_case("authorization")),
                 "value" => header = text,
+                "details" => self.found.extend(text.filter(|message| quotes_data(message))),
                 _ => {}
             }
         }
@@ -180,6 +182,19 @@ mod tests {
         let shown = String::from_utf8(redacted(dump, &secrets).unwrap()).unwrap();
         assert!(!shown.contains("MII") && !shown.contains("LS0t"), "{shown}");
         assert_eq!(shown.matches(REDACTED).count(), 2, "{shown}");
+    }
+
+    #[test]
+    fn keys_in_the_error_messages_of_a_dump_are_not_shown() {
+        for (details, is_shown) in [
+            ("private_key { inline_bytes: \"-----BEGIN EC PRIVATE KEY-----\\nMHcCAQEE", false),
+            ("{\"inline_bytes\":\"LS0tLS1CRUdJTiBF", false),
+            ("cannot bind '10.0.0.1:80'", true),
+        ] {
+            let dump = |details| serde_json::json!({"error_state": {"details": details}}).to_string().into_bytes();
+            let expected = dump(if is_shown { details } else { REDACTED });
+            assert_eq!(redacted(&dump(details), &Redactor::default()).unwrap(), expected, "{details}");
+        }
     }
 
     #[test]

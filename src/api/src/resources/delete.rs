@@ -7,7 +7,7 @@ use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
 
 use super::put::with_revision;
-use super::rules;
+use super::{rules, sources};
 use crate::meta;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -32,6 +32,7 @@ pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     if kind == registry::MESH && has_stored_secrets(&state, &key.name) {
         call.may(Action::Write(registry::SECRET))?;
     }
+    sources::check_zone_egress(&call, &stored.spec)?;
     let expected = call.expected_revision()?;
     let txn = Txn::new().require_version(key.clone(), expected.unwrap_or(stored.meta.version)).delete(key.clone());
     let committed = call.api.store.commit(txn.by(&call.user.name)).await;

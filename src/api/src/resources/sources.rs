@@ -6,7 +6,8 @@ use std::borrow::Cow;
 use identity::Action;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
-use model::kinds::references::{Material, authority_secrets_of, has_own_authority, source_fields};
+use model::kinds::references::{Material, authority_secrets_of, has_own_authority, has_private_key, source_fields};
+use model::registry::MESH_TRUST;
 use model::{Key, Labels, Resource, Spec, labels};
 use serde_json::Value;
 use store::State;
@@ -24,9 +25,8 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
             DataSourceType::InsecureInline | DataSourceType::Unknown(_) => {}
         }
     }
-    if spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.has_listener(ListenerType::ZoneEgress)) {
-        call.may(Action::WriteZoneEgress)?;
-    }
+    check_zone_egress(call, spec)?;
+    state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
     let name = labels.get(labels::DISPLAY_NAME).map_or(&*key.name, String::as_str);
     let is_of_another = |secret: &Key| state.get(secret).is_some_and(|secret| secret.meta.owner.as_ref() != Some(key));
@@ -36,15 +36,24 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     Ok(())
 }
 
+/// Refuses to write, replace or delete a zone egress for somebody who may not refer to Secrets.
+pub(crate) fn check_zone_egress(call: &Call, spec: &Spec) -> Result<(), Problem> {
+    if spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.has_listener(ListenerType::ZoneEgress)) {
+        call.may(Action::WriteZoneEgress)?;
+    }
+    Ok(())
+}
+
 /// A resource as the client may see it. Private keys that stand in it are shown only to those who may write it.
 pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
     let mut keys = source_fields(&resource.spec);
-    // One file with certificate and key may stand in both fields.
     keys.retain(|field| {
         let inline = field.source.insecure_inline.as_ref();
-        inline.is_some_and(|inline| field.takes == Material::PrivateKey || inline.value.contains("PRIVATE KEY"))
+        inline.is_some_and(|inline| field.takes == Material::PrivateKey || has_private_key(&inline.value))
     });
-    if keys.is_empty() || call.may(Action::Write(resource.key.kind)).is_ok() {
+    // Earlier versions took a key behind a certificate.
+    let is_trust_with_key = resource.key.kind == MESH_TRUST && has_private_key(resource.spec.json());
+    if keys.is_empty() && !is_trust_with_key || call.may(Action::Write(resource.key.kind)).is_ok() {
         return Ok(Cow::Borrowed(resource));
     }
     const TITLE: &str = "Could not hide the keys of a resource";
@@ -52,6 +61,12 @@ pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, R
     for field in keys {
         let source = field.path.split('.').skip(1).fold(&mut spec, |parent, name| &mut parent[name]);
         source["insecureInline"]["value"] = REDACTED.into();
+    }
+    let bundles = spec.get_mut("caBundles").and_then(Value::as_array_mut).into_iter().flatten();
+    for pem in bundles.filter_map(|bundle| bundle.pointer_mut("/pem/value")) {
+        if pem.as_str().is_some_and(has_private_key) {
+            *pem = REDACTED.into();
+        }
     }
     let spec = (resource.key.kind.codec.decode)(spec).map_err(|e| Problem::internal(TITLE, e))?;
     Ok(Cow::Owned(Resource { spec, ..resource.clone() }))

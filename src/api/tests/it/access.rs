@@ -240,6 +240,9 @@ async fn only_administrators_have_the_control_plane_read_files_and_secrets() {
     let denied = server.remote(request, Some(egress.clone()), &john).await;
     assert_eq!(denied.status, 403, "a zone egress is sent the keys of external services: {}", denied.text);
     assert_eq!(server.local(request, Some(egress)).await.status, 200);
+    let sidecar = crate::server::dataplane("default", "egress");
+    assert_eq!(server.remote(request, Some(sidecar), &john).await.status, 403, "nor is it replaced");
+    assert_eq!(server.remote("DELETE /meshes/default/dataplanes/egress", None, &john).await.status, 403);
 }
 
 #[tokio::test]
@@ -274,6 +277,26 @@ async fn inline_keys_are_shown_only_to_writers() {
         let seen = server.remote(&format!("GET {path}"), None, &[]).await.text;
         assert!(seen.contains("the certificate") && !seen.contains("the key"), "{path}: {seen}");
         assert!(server.local(&format!("GET {path}"), None).await.text.contains("the key"), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_behind_the_certificate_of_a_trust_is_neither_taken_nor_shown() {
+    let server = Server::new();
+    server.mesh("default").await;
+    let block = |tag: &str| format!("-----BEGIN {tag}-----\nAAAA\n-----END {tag}-----\n");
+    let bundle = json!({"type": "Pem", "pem": {"value": block("CERTIFICATE") + &block("PRIVATE KEY")}});
+    let spec = json!({"trustDomain": "example.org", "caBundles": [bundle]});
+    let trust = json!({"type": "MeshTrust", "mesh": "default", "name": "a", "spec": spec});
+    let refused = server.local("PUT /meshes/default/meshtrusts/a", Some(trust)).await;
+    assert!(refused.status == 400 && refused.text.contains("private key"), "{}", refused.text);
+
+    let kind = model::registry::MESH_TRUST;
+    let (key, spec) = (model::Key::new(kind, "default", "a"), kind.codec.admit(spec).unwrap());
+    store::Store::commit(&*server.store, store::Txn::new().put(key, model::Labels::new(), spec)).await.unwrap();
+    for request in ["GET /meshes/default/meshtrusts/a", "GET /meshtrusts"] {
+        let seen = server.remote(request, None, &[]).await.text;
+        assert!(seen.contains("example.org") && !seen.contains("PRIVATE KEY"), "{seen}");
     }
 }
 

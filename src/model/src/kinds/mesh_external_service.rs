@@ -316,6 +316,9 @@ impl Verification {
             if !san.kind.is_known() {
                 faults.add(format!("subjectAltNames[{i}].type"), one_of("type", &["Prefix", "Exact"]));
             }
+            if san.kind == SanMatchType::Prefix && san.value.is_empty() {
+                faults.add(format!("subjectAltNames[{i}].value"), MUST_NOT_BE_EMPTY);
+            }
         }
         match (&self.client_cert, &self.client_key) {
             (Some(_), None) => faults.add("clientKey", "must be defined when clientCert is defined"),
@@ -345,3 +348,15 @@ impl Verification {
 }
 
 pub(crate) const CODEC: Codec = with_status::<MeshExternalService, MeshExternalServiceStatus>();
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_prefix_of_a_name_is_refused_as_by_envoy() {
+        let names = serde_json::json!({"subjectAltNames": [{"type": "Prefix", "value": ""}]});
+        let faults = serde_json::from_value::<Verification>(names).unwrap().faults().to_string();
+        assert!(faults.contains("subjectAltNames[0].value"), "{faults}");
+    }
+}

@@ -7,6 +7,7 @@ use super::rules::{MUST_BE_DEFINED, MUST_NOT_BE_EMPTY};
 use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::identifiers::names::DNS_NAME_LEN_MAX;
+use crate::kinds::references::has_private_key;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
 use base64::Engine as _;
@@ -102,6 +103,10 @@ impl SpecType for MeshTrust {
                 (CaBundleType::Pem, None) => faults.add(format!("spec.caBundles[{i}].pem"), MUST_BE_DEFINED),
                 (CaBundleType::Pem, Some(pem)) if !is_public_pem(&pem.value) => {
                     faults.add(format!("spec.caBundles[{i}].pem.value"), "provided certificate has incorrect format");
+                }
+                (CaBundleType::Pem, Some(pem)) if has_private_key(&pem.value) => {
+                    let why = "must not contain a private key: everybody may read a MeshTrust";
+                    faults.add(format!("spec.caBundles[{i}].pem.value"), why);
                 }
                 (CaBundleType::Pem, Some(_)) => {}
             }

@@ -62,6 +62,11 @@ impl Material {
     }
 }
 
+/// Whether a text has a PEM private key, or a part of one. One file with certificate and key may stand in both fields.
+pub fn has_private_key(text: &str) -> bool {
+    text.contains("PRIVATE KEY")
+}
+
 /// Every field of a spec that the control plane reads a value for. What reads such a field, and what
 /// decides who may write it, both go by this list.
 pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {

@@ -5,7 +5,7 @@ use model::kinds::data_source::{DataSourceType, SecureDataSource};
 use model::kinds::mesh_external_service::{
     ExternalServiceTls as TlsSpec, MeshExternalService, SanMatch, SanMatchType, Verification, VerificationMode,
 };
-use model::kinds::references::Material;
+use model::kinds::references::{Material, has_private_key};
 use model::{Labels, Resource};
 
 use super::external_tls::{ExternalTls, ServerName, Verify};
@@ -18,6 +18,9 @@ use crate::protocol::Protocol;
 /// offers it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MaterialError {
+    /// An inline value has a key where a certificate is expected.
+    #[error("insecureInline holds a private key, expected a certificate")]
+    Inline,
     /// This type of data source is not allowed.
     #[error("datasource type: {0} is not supported on MeshExternalService")]
     Source(String),
@@ -114,6 +117,10 @@ fn material(
         }
         DataSourceType::InsecureInline => {
             let inline = source.insecure_inline.as_ref().ok_or(MaterialError::Empty("insecureInline"))?;
+            if takes == Material::Certificates && has_private_key(&inline.value) {
+                // Everybody may read the certificates in the configuration of a proxy.
+                return takes.take(inline.value.as_bytes()).map(String::into_bytes).ok_or(MaterialError::Inline);
+            }
             Ok(inline.value.clone().into_bytes())
         }
         other => Err(MaterialError::Source(other.to_string())),
@@ -125,5 +132,24 @@ fn server_name(name: &SanMatch) -> ServerName {
     match name.kind {
         SanMatchType::Prefix => ServerName::Prefix(name.value.clone()),
         SanMatchType::Exact | SanMatchType::Unknown(_) => ServerName::Exact(name.value.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_inline_key_does_not_pass_for_a_certificate() {
+        let block = |tag: &str| format!("-----BEGIN {tag}-----\nAAAA\n-----END {tag}-----\n");
+        let (certificate, key) = (block("CERTIFICATE"), block("EC PRIVATE KEY"));
+        let certificates = |value: &str| {
+            let source = json!({"type": "InsecureInline", "insecureInline": {"value": value}});
+            material(&serde_json::from_value(source).unwrap(), Material::Certificates, &|_, _| None).ok()
+        };
+        assert_eq!(certificates(&format!("{key}{certificate}")), Some(certificate.into_bytes()));
+        assert_eq!(certificates(&key), None);
     }
 }
