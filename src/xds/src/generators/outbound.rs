@@ -43,6 +43,9 @@ impl DestinationPort {
     }
 }
 
+/// The priority of the ingresses of other zones. Endpoints of this zone have 0.
+pub(crate) const OTHER_ZONE_PRIORITY: u32 = 1;
+
 /// The location of endpoints.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Locality {

@@ -40,7 +40,7 @@ impl ProxyContext<'_> {
         let mut set = self.base_resources(&mut faults);
         self.dns(&mut set);
         set.append(self.inbound_resources());
-        set.append(self.routed(&self.outbounds.list, &self.without_loops(), &mut faults));
+        set.append(self.routed(&self.outbounds.list, &self.usable_endpoints(), &mut faults));
         self.view.cache.count(Count::Proxy);
         let (mut set, mut faults) = self.edited(Part::Whole, set, faults);
         self.secrets(&mut set, &mut faults);

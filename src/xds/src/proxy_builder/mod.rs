@@ -17,7 +17,6 @@ mod context;
 mod generate;
 mod inbounds;
 mod inputs;
-mod loops;
 mod mesh_cache;
 mod outbounds;
 mod policy_inputs;
@@ -25,6 +24,7 @@ mod proxy_cache;
 mod reachable_destinations;
 #[cfg(test)]
 mod tests;
+mod usable_endpoints;
 
 pub(crate) use context::redirection_of;
 pub use generate::generate;

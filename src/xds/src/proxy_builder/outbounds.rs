@@ -13,8 +13,8 @@ use prost::Message;
 
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
-use super::loops::WithoutLoops;
 use super::mesh_cache::{Count, InputsHash, digest};
+use super::usable_endpoints::UsableEndpoints;
 use crate::encode::encode;
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{DestinationPort, OutboundListener};
@@ -98,7 +98,7 @@ impl ProxyContext<'_> {
     fn make_outbound_part(&self, traits: InputsHash) -> OutboundPart {
         let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
         let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
-        let (of_routes, destinations) = (OnceCell::new(), self.without_loops());
+        let (of_routes, destinations) = (OnceCell::new(), self.usable_endpoints());
         // Without rules that edit endpoints, all proxies have the same ones.
         let endpoint_traits = self.has_rules_for(Part::Endpoints).then(|| self.proxy_read_for(Part::Endpoints));
         for outbound in self.outbounds.list.iter() {
@@ -227,7 +227,7 @@ impl ProxyContext<'_> {
 
     fn endpoint_set(
         &self,
-        destinations: &WithoutLoops<'_>,
+        destinations: &UsableEndpoints<'_>,
         cluster: &Arc<str>,
         destination: &Kri,
         traits: Option<InputsHash>,

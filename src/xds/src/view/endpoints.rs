@@ -16,7 +16,7 @@ use model::{Kri, Labels};
 use super::MeshView;
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
-use crate::generators::outbound::{DestinationPort, Endpoint, Locality};
+use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY};
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// Label with the zone of a dataplane or zone address.
@@ -192,7 +192,7 @@ impl MeshView {
             port,
             weight: 1,
             tags: Arc::clone(&tags),
-            locality: Some(Locality { zone: zone.to_string(), priority: 1, ..Locality::default() }),
+            locality: Some(Locality { zone: zone.to_string(), priority: OTHER_ZONE_PRIORITY, ..Locality::default() }),
         };
         addresses.into_iter().take(ZONE_ADDRESSES_MAX).map(endpoint).collect()
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::bootstrap::ProxyMetadata;
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::ResourceType;
-use crate::test_mesh::{World, dataplane, service};
+use crate::test_mesh::{World, dataplane, identity, service};
 
 fn outbounds(world: &mut World, proxy: &str, ty: ResourceType) -> Vec<String> {
     world.names(proxy, ty).iter().filter_map(|name| name.strip_prefix("kri_msvc_m_")).map(str::to_owned).collect()
@@ -149,6 +149,30 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
             assert_eq!(["other", "same"].map(has_endpoint), [true, !is_loop], "{listener} {endpoint}");
             world.put(&patch);
         }
+    }
+}
+
+#[test]
+fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
+    let of_west = json!({"kuma.io/origin": "global", "kuma.io/zone": "west"});
+    let mut remote = service("api", "api", "241.0.0.1");
+    remote["labels"] = of_west.clone();
+    let spec = json!({"address": "127.0.0.7", "port": 8080});
+    let ingress = json!({"type": "MeshZoneAddress", "name": "west", "labels": of_west, "spec": spec});
+    let mut of_web = identity();
+    of_web["spec"]["selector"] = json!({"dataplane": {"matchLabels": {"app": "web"}}});
+    let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {"default": {"appendModifications": [
+        {"cluster": {"operation": "Remove", "match": {"name": "none"}}}]}}});
+    let mut world =
+        World::new(&[dataplane("web", "10.0.0.1"), dataplane("plain", "10.0.0.2"), remote, ingress, of_web]);
+    for _ in ["in parts", "as a whole"] {
+        let has_endpoint = |proxy| {
+            let config = world.config(proxy).unwrap();
+            let sets = config.of(ResourceType::Endpoint);
+            sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body).contains("127.0.0.7"))
+        };
+        assert_eq!(["web", "plain"].map(has_endpoint), [true, false]);
+        world.put(&patch);
     }
 }
 

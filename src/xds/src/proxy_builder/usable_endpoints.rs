@@ -1,7 +1,9 @@
-//! Leaves out endpoints that are outbound listeners of the proxy itself.
+//! Leaves out endpoints that a proxy must not connect to. Other proxies and zones choose their addresses.
 //!
-//! Other proxies and zones choose their addresses. With `127.0.0.1` and the port of a caller's outbound, one connection would
-//! make the caller's Envoy connect to itself until it has no files left.
+//! - Its own outbound listeners. With `127.0.0.1` and the port of a caller's outbound, one connection would make the caller's
+//!   Envoy connect to itself until it has no files left.
+//! - Other zones, if it has no identity. Their ingresses take only mTLS, and without TLS a zone could send requests of its
+//!   choice to any address that the caller reaches.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -13,15 +15,16 @@ use model::kinds::target_ref::BackendRef;
 use super::context::ProxyContext;
 use crate::envoy::canonical_ip;
 use crate::envoy::endpoint::ClusterLoadAssignment;
-use crate::generators::outbound::{self, DestinationPort, Endpoint, OutboundListener};
+use crate::generators::outbound::{self, DestinationPort, Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
 use crate::policies::destinations::Destinations;
 use crate::view::MeshView;
 
-/// The mesh without the endpoints at which one proxy listens itself.
-pub(super) struct WithoutLoops<'a> {
+/// The mesh with the endpoints that one proxy may connect to.
+pub(super) struct UsableEndpoints<'a> {
     view: &'a MeshView,
     /// The addresses of its outbound listeners, by port.
     listeners: BTreeMap<u16, Vec<IpAddr>>,
+    has_identity: bool,
 }
 
 impl ProxyContext<'_> {
@@ -38,7 +41,7 @@ impl ProxyContext<'_> {
         self.outbound_traits.bind_to_port.then(|| self.outbounds.list.iter()).into_iter().flatten()
     }
 
-    pub(super) fn without_loops(&self) -> WithoutLoops<'_> {
+    pub(super) fn usable_endpoints(&self) -> UsableEndpoints<'_> {
         let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let own = self.addresses_with_outbounds();
         for listener in self.bound_outbounds() {
@@ -49,21 +52,27 @@ impl ProxyContext<'_> {
             }
         }
         listeners.values_mut().for_each(|addresses| addresses.sort_unstable());
-        WithoutLoops { view: self.view, listeners }
+        UsableEndpoints { view: self.view, listeners, has_identity: self.identity.is_some() }
     }
 }
 
-impl WithoutLoops<'_> {
+impl UsableEndpoints<'_> {
     /// The endpoints of a destination that the proxy does not get.
     pub(super) fn left_out(&self, destination: &Kri) -> Vec<&Endpoint> {
-        if self.listeners.is_empty() {
+        if self.listeners.is_empty() && self.has_identity {
             return Vec::new();
         }
-        self.endpoints(destination).iter().filter(|endpoint| self.is_loop(endpoint)).collect()
+        self.endpoints(destination).iter().filter(|endpoint| !self.is_usable(endpoint)).collect()
     }
 
     fn endpoints(&self, destination: &Kri) -> &[Endpoint] {
         self.view.port(destination).map_or(&[], |port| &port.endpoints.endpoints)
+    }
+
+    fn is_usable(&self, endpoint: &Endpoint) -> bool {
+        let is_in_other_zone =
+            endpoint.locality.as_ref().is_some_and(|locality| locality.priority == OTHER_ZONE_PRIORITY);
+        (self.has_identity || !is_in_other_zone) && !self.is_loop(endpoint)
     }
 
     fn is_loop(&self, endpoint: &Endpoint) -> bool {
@@ -80,7 +89,7 @@ impl WithoutLoops<'_> {
     }
 }
 
-impl Destinations for WithoutLoops<'_> {
+impl Destinations for UsableEndpoints<'_> {
     fn port(&self, kri: &Kri) -> Option<DestinationPort> {
         Destinations::port(self.view, kri)
     }
@@ -93,7 +102,7 @@ impl Destinations for WithoutLoops<'_> {
         if self.left_out(destination).is_empty() {
             return Destinations::load_assignment(self.view, cluster, destination);
         }
-        let others = self.endpoints(destination).iter().filter(|endpoint| !self.is_loop(endpoint));
+        let others = self.endpoints(destination).iter().filter(|endpoint| self.is_usable(endpoint));
         Arc::new(outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>()))
     }
 }
