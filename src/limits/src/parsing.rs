@@ -29,6 +29,11 @@ impl ParsingRoom {
         Self { places: Semaphore::const_new(AT_ONCE_MAX), queues: ByAddress::new() }
     }
 
+    /// The same with one more place, which stays free while only one address sends work.
+    pub const fn with_spare_place() -> Self {
+        Self { places: Semaphore::const_new(AT_ONCE_MAX + 1), queues: ByAddress::new() }
+    }
+
     /// Runs `parse`, which reads or writes a document of about `len` bytes.
     ///
     /// # Errors
@@ -124,5 +129,22 @@ mod tests {
             tasks.spawn(async { ROOM.run_future_for(&Client::default(), future).await.unwrap() });
         }
         assert!(!tasks.join_all().await.concat().contains(&std::thread::current().id()));
+    }
+
+    #[tokio::test]
+    async fn one_address_does_not_take_the_spare_place() {
+        static ROOM: ParsingRoom = ParsingRoom::with_spare_place();
+        let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+        let mut unfinished = Vec::new();
+        for _ in 0..2 * AT_ONCE_MAX {
+            let (started, (end, ended)) = (started.clone(), std::sync::mpsc::channel::<()>());
+            unfinished.push(end);
+            let work = move || (started.send(()), ended.recv());
+            tokio::spawn(async { ROOM.run_for(&Client::default(), work).await });
+        }
+        for _ in 0..AT_ONCE_MAX {
+            starts.recv().await;
+        }
+        assert_eq!(ROOM.places.available_permits(), 1);
     }
 }

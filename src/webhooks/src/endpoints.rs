@@ -13,6 +13,7 @@ use axum::routing::post;
 use http_server::Json;
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
 use limits::{Client, LogLimit, ParsingRoom};
+use model::registry::MESH_PROXY_PATCH;
 use serde_json::Value;
 
 use crate::body;
@@ -21,9 +22,9 @@ use crate::webhook::{Webhook, Webhooks};
 /// How long an answer may take. The API server waits for ten seconds, and then tells less than this server could.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-static REVIEWS: ParsingRoom = ParsingRoom::new();
-/// Large reviews can take long to check. Others do not wait for them.
-static LARGE_REVIEWS: ParsingRoom = ParsingRoom::new();
+static REVIEWS: ParsingRoom = ParsingRoom::with_spare_place();
+/// Large reviews, and the YAML in a MeshProxyPatch, can take long to check. Others do not wait for them.
+static LARGE_REVIEWS: ParsingRoom = ParsingRoom::with_spare_place();
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
 /// The paths of some webhooks.
@@ -43,17 +44,19 @@ async fn receive(webhooks: Arc<Webhooks>, webhook: Webhook, request: Request) ->
         Ok(read) => read,
         Err((status, reason)) => return refuse(webhook, status, reason),
     };
-    let room = if body.len() > body::SMALL_LEN_MAX { &LARGE_REVIEWS } else { &REVIEWS };
+    let is_large = body.len() > body::SMALL_LEN_MAX;
+    let room = |is_slow| if is_slow { &LARGE_REVIEWS } else { &REVIEWS };
     let answered = async move {
-        let (_reserved, request) = (reserved, parse(&body));
-        drop(body);
-        match request {
-            Ok(request) => answer(&webhooks, webhook, &request).await,
-            Err(reason) => refuse(webhook, StatusCode::BAD_REQUEST, reason),
-        }
+        let _reserved = reserved;
+        let request = match room(is_large).run_for(&client, move || parse(&body)).await? {
+            Ok(request) => request,
+            Err(reason) => return Ok(refuse(webhook, StatusCode::BAD_REQUEST, reason)),
+        };
+        let room = room(is_large || request.kind.kind == MESH_PROXY_PATCH.name);
+        room.run_future_for(&client, async move { answer(&webhooks, webhook, &request).await }).await
     };
     // It runs to its end, also if the client disconnects: the API server goes on working on its questions.
-    match tokio::spawn(async move { room.run_future_for(&client, answered).await }).await {
+    match tokio::spawn(answered).await {
         Ok(Ok(response)) => response,
         // The panic was printed.
         Ok(Err(_)) | Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),

@@ -19,7 +19,9 @@ const LEN_MIN: u64 = 32;
 /// Longer ones are compressed off the asynchronous threads.
 const INLINE_LEN_MAX: usize = 32 << 10;
 
-static LONG_ANSWERS: ParsingRoom = ParsingRoom::new();
+/// Users do not wait for strangers.
+static ANSWERS_FOR_USERS: ParsingRoom = ParsingRoom::new();
+static ANSWERS_FOR_STRANGERS: ParsingRoom = ParsingRoom::new();
 
 /// A layer that compresses the answer if its client accepts that.
 pub(super) async fn answer(request: Request, next: Next) -> Response {
@@ -47,7 +49,8 @@ async fn compressed(client: &Client, response: Response) -> Result<Response, axu
         encoder.write_all(&text)?;
         encoder.finish().map(Vec::into_boxed_slice)
     };
-    let packed = if is_short { compress() } else { LONG_ANSWERS.run_for(client, compress).await? }?.into();
+    let room = if client.is_identified() { &ANSWERS_FOR_USERS } else { &ANSWERS_FOR_STRANGERS };
+    let packed = if is_short { compress() } else { room.run_for(client, compress).await? }?.into();
     parts.headers.remove(CONTENT_LENGTH);
     parts.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     Ok(Response::from_parts(parts, Body::from(if client.is_administrator() { packed } else { client.keep(packed) })))

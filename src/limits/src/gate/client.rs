@@ -203,6 +203,11 @@ impl Client {
         tier.memory.reserve(owner, len, self.0.end.clone())
     }
 
+    /// Whether a user or an administrator has sent the current request.
+    pub fn is_identified(&self) -> bool {
+        lock(&self.0.requester).is_some()
+    }
+
     /// Whether an administrator has sent the current request.
     pub fn is_administrator(&self) -> bool {
         *lock(&self.0.requester) == Some(Requester::Administrator)
