@@ -2,8 +2,9 @@
 //! identities there. With an identity of another zone, it could lead their calls to workloads of that zone.
 
 use model::kinds::mesh_service::MeshService;
+use model::registry::{MESH, ZONE};
 use model::spiffe::SpiffeId;
-use model::{Spec, Violations};
+use model::{Kind, Spec, Violations};
 
 /// Maximum size of the identities of a service, and what each needs beside its text, in bytes. Clients get them once for
 /// each port.
@@ -14,15 +15,15 @@ const IDENTITY_LEN: usize = 64;
 const UNNAMED_ZONE: &str = "default";
 
 /// Checks that a service of `zone` has no identity in the default trust domain of another zone, even of one that has not
-/// joined yet.
-pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(&str) -> bool) -> Violations {
+/// joined yet. `exists` tells whether there is a Mesh or a Zone of a name.
+pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(Kind, &str) -> bool) -> Violations {
     let mut faults = Violations::new();
     let Some(service) = spec.get::<MeshService>() else { return faults };
     let len: usize = service.identities.iter().map(|identity| IDENTITY_LEN + identity.value.len()).sum();
     if len * service.ports.len().max(1) > LEN_MAX {
         faults.add("spec.identities", format!("must not be longer than {LEN_MAX} bytes, counted once for each port"));
     }
-    let is_foreign = |other: &&str| *other != zone && (*other != UNNAMED_ZONE || exists(other));
+    let is_foreign = |other: &&str| *other != zone && (*other != UNNAMED_ZONE || exists(ZONE, other));
     for id in service.identities.iter().filter_map(|identity| SpiffeId::parse(&identity.value).ok()) {
         if let Some(other) = zone_of_domain(id.trust_domain(), mesh, &exists).filter(is_foreign) {
             faults.add("spec.identities", format!("must not contain {id}: its trust domain is that of zone {other:?}"));
@@ -33,10 +34,11 @@ pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(&st
 
 /// The zone in a default trust domain, `<mesh>.<zone>.mesh.local`. Those of other meshes count too, because meshes can trust
 /// each other.
-fn zone_of_domain<'a>(domain: &'a str, mesh: &str, exists: impl Fn(&str) -> bool) -> Option<&'a str> {
+fn zone_of_domain<'a>(domain: &'a str, mesh: &str, exists: impl Fn(Kind, &str) -> bool) -> Option<&'a str> {
     let both = domain.strip_suffix(".mesh.local")?;
     let in_own_mesh = both.strip_prefix(mesh).and_then(|rest| rest.strip_prefix('.'));
-    in_own_mesh.or_else(|| both.match_indices('.').map(|(dot, _)| &both[dot + 1..]).find(|zone| exists(zone)))
+    let mut splits = both.match_indices('.').map(|(dot, _)| (&both[..dot], &both[dot + 1..]));
+    in_own_mesh.or_else(|| splits.find(|(mesh, zone)| exists(MESH, mesh) || exists(ZONE, zone)).map(|(_, zone)| zone))
 }
 
 #[cfg(test)]
@@ -54,6 +56,8 @@ mod tests {
             ("spiffe://example.org/workload/web", true),
             ("spiffe://default.west.mesh.local/workload/bank", false),
             ("spiffe://other.north.mesh.local/workload/bank", false),
+            ("spiffe://bank.future.mesh.local/workload/bank", false),
+            ("spiffe://bank.east.mesh.local/workload/web", true),
             ("spiffe://custom.name.mesh.local/workload/web", true),
             (&"a".repeat(LEN_MAX), false),
         ] {
@@ -61,7 +65,9 @@ mod tests {
                 json!({"ports": [{"port": 80}, {"port": 81}], "identities": [{"type": "SpiffeID", "value": id}]});
             let spec = (MESH_SERVICE.codec.decode)(spec).unwrap();
             assert_eq!(
-                check_identities("default", &spec, "east", |zone| zone == "north").is_empty(),
+                check_identities("default", &spec, "east", |kind, name| [(ZONE, "north"), (MESH, "bank")]
+                    .contains(&(kind, name)))
+                .is_empty(),
                 is_taken,
                 "{id:.60}"
             );

@@ -186,7 +186,7 @@ async fn send_resources(
         biased;
         why = context.end(&credential) => Some(why),
         why = zone.keep(notes) => Some(why),
-        end = kds::publish(&*context.store, publisher, requests, send, note) => status(&end),
+        end = kds::publish(&*context.store, publisher, &credential.budget, requests, send, note) => status(&end),
     };
     zone.disconnect().await;
     if let Some(status) = end {

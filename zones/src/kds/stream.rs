@@ -1,6 +1,7 @@
 //! Connects the two sides of a stream with a store and the network.
 
 use futures::{Stream, StreamExt};
+use limits::Budget;
 use model::Kind;
 use store::{KindFilter, Store};
 use tokio::sync::mpsc::{self, error::TrySendError};
@@ -64,10 +65,11 @@ pub(crate) enum Exchanged {
     Answered(Answered),
 }
 
-/// Sends resources until the stream ends.
+/// Sends resources until the stream ends. The time for subscriptions, which get everything of a kind, is charged to `budget`.
 pub(crate) async fn publish(
     store: &dyn Store,
     mut publisher: Publisher,
+    budget: &Budget,
     mut requests: impl Stream<Item = Result<DeltaDiscoveryRequest, Status>> + Unpin,
     send: impl Fn(DeltaDiscoveryResponse) -> Result<(), StreamEnd>,
     note: impl Fn(Exchanged),
@@ -86,13 +88,19 @@ pub(crate) async fn publish(
         }
         tokio::select! {
             request = requests.next() => match request {
-                Some(Ok(request)) => match publisher.request(request) {
-                    Ok((answered, response)) => {
-                        answered.into_iter().for_each(|answered| note(Exchanged::Answered(answered)));
-                        ready.extend(response);
+                Some(Ok(request)) => {
+                    let started = tokio::time::Instant::now();
+                    match publisher.request(request) {
+                        Ok((answered, response)) => {
+                            match answered {
+                                Some(answered) => note(Exchanged::Answered(answered)),
+                                None => budget.charge_work(started),
+                            }
+                            ready.extend(response);
+                        }
+                        Err(error) => return error.into(),
                     }
-                    Err(error) => return error.into(),
-                },
+                }
                 Some(Err(status)) => return StreamEnd::Broken(status),
                 None => return StreamEnd::Closed,
             },

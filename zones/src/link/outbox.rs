@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use limits::Budget;
 use model::kinds::references::source_fields;
 use model::registry::SECRET;
 use model::{Key, Resource};
@@ -37,6 +38,8 @@ pub struct Outbox {
     told: u64,
     /// Which revisions had something for the receiver.
     sent: watch::Sender<SentRevisions>,
+    /// Who pays for the work up to this revision. Later changes are caused by others.
+    catch_up: Option<(Budget, Revision)>,
 }
 
 /// A snapshot on its way.
@@ -86,7 +89,7 @@ impl Outbox {
         let watch = store.watch(from, KindFilter::All);
         let told = from.map_or(0, |from| from.0);
         let sent = watch::Sender::default();
-        Self { store, store_id, receiver, watch, ready: VecDeque::new(), full: None, told, sent }
+        Self { store, store_id, receiver, watch, ready: VecDeque::new(), full: None, told, sent, catch_up: None }
     }
 
     /// Shows in `sent` which revisions have something for the receiver.
@@ -96,8 +99,23 @@ impl Outbox {
         Self { sent, ..self }
     }
 
+    /// Charges the time for what is stored now to this budget. A receiver can ask for it again with each connection.
+    #[must_use]
+    pub(crate) fn charged_to(self, budget: Budget) -> Self {
+        Self { catch_up: Some((budget, self.store.snapshot().revision())), ..self }
+    }
+
     /// The next message; `None` when the store has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<proto::Changes> {
+        let Some((budget, end)) = self.catch_up.clone() else { return self.make_next().await };
+        let message = budget.measure(self.make_next()).await?;
+        if message.position.as_ref().is_some_and(|position| position.revision >= end.0) {
+            self.catch_up = None;
+        }
+        Some(message)
+    }
+
+    async fn make_next(&mut self) -> Option<proto::Changes> {
         loop {
             if let Some(message) = self.ready.pop_front() {
                 return Some(message);

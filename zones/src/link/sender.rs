@@ -48,7 +48,7 @@ impl Sender {
                     flow::check_other_meshes(&copy.key, &copy.labels, state)?;
                 }
                 let zones = || state.of_kind(ZONE).map(|zone| &*zone.key.name);
-                let exists = |other: &str| zones().any(|zone| zone == other);
+                let exists = |kind, name: &str| state.get(&Key::global(kind, name)).is_some();
                 flow::check_identities(&copy.key.mesh, &copy.spec, name, exists)
                     .into_result()
                     .map_err(Refused::Invalid)?;

@@ -198,6 +198,22 @@ async fn a_zone_replaces_no_policy_of_the_global_control_plane_that_has_its_labe
     assert!(received().await.contains("7s"));
 }
 
+#[tokio::test]
+async fn a_zone_pays_for_getting_everything_again_and_again() {
+    let (global, budget) = (World::new().await.global, limits::Budget::default());
+    for number in 0..100 {
+        write(&global, MESH_SERVICE, "default", &format!("web-{number}"), &[], json!({})).await;
+    }
+    budget.charge(std::time::Duration::from_secs(14));
+    let mut connections = 0;
+    while !budget.is_used_up() {
+        let outbox = Outbox::new(Arc::clone(&global), "store".to_owned(), Receiver::Zone(ZonePeer::new("east")), None);
+        assert!(outbox.charged_to(budget.clone()).next().await.unwrap().full);
+        connections += 1;
+        assert!(connections < 20_000, "nothing is charged");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
     let (global, budget) = (World::new().await.global, limits::Budget::default());
