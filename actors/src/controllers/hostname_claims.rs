@@ -125,6 +125,9 @@ impl HostnameClaims {
             work_set.hostnames.insert(key.clone());
         }
         let [before, after] = [&change.before, &change.after].map(Option::as_deref);
+        if before.zip(after).is_some_and(|(before, after)| has_same_claims(before, after)) {
+            return;
+        }
         let former = self.rendered.remove(key).unwrap_or_default();
         let gone = before.map(|before| claims(before, &former)).unwrap_or_default();
         let mut made = BTreeSet::new();
@@ -162,12 +165,22 @@ impl HostnameClaims {
     }
 }
 
+/// The hostnames in the status of a MeshService.
+fn held(destination: &Resource) -> impl Iterator<Item = &String> {
+    let addresses = destination.status::<MeshServiceStatus>().into_iter().flat_map(|status| &status.addresses);
+    addresses.map(|address| &address.hostname)
+}
+
+/// Whether two versions of a destination are equal in all that its claims depend on.
+fn has_same_claims(a: &Resource, b: &Resource) -> bool {
+    a.meta.creation_time == b.meta.creation_time && a.meta.labels == b.meta.labels && held(a).eq(held(b))
+}
+
 /// The hostnames made for a destination, each with its claim.
 fn claims(destination: &Resource, rendered: &[Rendered]) -> BTreeSet<(String, HostnameClaim)> {
-    let held = destination.status::<MeshServiceStatus>().map_or(&[][..], |status| &status.addresses);
     let claim = |(rank, made): &Rendered| {
         let hostname = made.as_ref().ok()?;
-        let is_new = !held.iter().any(|address| address.hostname == *hostname);
+        let is_new = !held(destination).any(|held| held == hostname);
         let (created, key) = (destination.meta.creation_time, destination.key.clone());
         Some((hostname.clone(), HostnameClaim { rank: *rank, is_new, created, key }))
     };

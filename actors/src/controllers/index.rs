@@ -119,11 +119,13 @@ impl Index {
     fn dataplane(&mut self, change: &Change, work_set: &mut WorkSet) {
         let key = &change.key;
         let own = self.mesh(&key.mesh);
-        if let Some(before) = &change.before {
-            own.dataplanes.remove(&key.name, &before.meta.labels);
-        }
-        if let Some(after) = &change.after {
-            own.dataplanes.insert(&key.name, &after.meta.labels);
+        if !has_same_labels(change) {
+            if let Some(before) = &change.before {
+                own.dataplanes.remove(&key.name, &before.meta.labels);
+            }
+            if let Some(after) = &change.after {
+                own.dataplanes.insert(&key.name, &after.meta.labels);
+            }
         }
         for dataplane in [&change.before, &change.after].into_iter().flatten() {
             own.selectors_of(dataplane, work_set);
@@ -166,6 +168,9 @@ impl Index {
     fn service(&mut self, change: &Change, work_set: &mut WorkSet) {
         let key = &change.key;
         work_set.services.insert(key.clone());
+        if is_status_alone(change) {
+            return;
+        }
         work_set.workloads.insert((Arc::clone(&key.mesh), key.name.to_string()));
         let retires = |r: &Arc<Resource>| r.label(DELETION_GRACE_PERIOD_STARTED_AT).is_some();
         if change.after.as_ref().is_some_and(retires) {
@@ -182,8 +187,7 @@ impl Index {
             own.services.insert(key, &after.meta.labels);
             own.select(key, after);
         }
-        let labels = |r: &Option<Arc<Resource>>| r.as_ref().map(|r| r.meta.labels.clone());
-        if labels(&change.before) != labels(&change.after) {
+        if !has_same_labels(change) {
             for service in [&change.before, &change.after].into_iter().flatten() {
                 work_set.multi_zone.extend(own.multi_zone.candidates(&service.meta.labels).cloned());
             }
@@ -208,13 +212,18 @@ impl Index {
 
     fn workload(&mut self, change: &Change, work_set: &mut WorkSet) {
         let key = &change.key;
+        if change.after.is_some() {
+            work_set.counts.insert(key.clone());
+        }
+        if is_status_alone(change) {
+            return;
+        }
         let own = self.mesh(&key.mesh);
         if let Some(before) = &change.before {
             forget(&mut own.workloads, display_name(before), key);
         }
         if let Some(after) = &change.after {
             own.workloads.entry(display_name(after).to_owned()).or_default().insert(key.clone());
-            work_set.counts.insert(key.clone());
         }
         work_set.workloads.insert((Arc::clone(&key.mesh), key.name.to_string()));
     }
@@ -254,6 +263,12 @@ impl MeshIndex {
 fn is_status_alone(change: &Change) -> bool {
     let (Some(before), Some(after)) = (&change.before, &change.after) else { return false };
     before.spec == after.spec && before.meta.labels == after.meta.labels
+}
+
+/// Whether the resource exists before and after the change, with the same labels.
+fn has_same_labels(change: &Change) -> bool {
+    let (Some(before), Some(after)) = (&change.before, &change.after) else { return false };
+    before.meta.labels == after.meta.labels
 }
 
 fn forget(index: &mut OrdMap<String, OrdSet<Key>>, at: &str, key: &Key) {

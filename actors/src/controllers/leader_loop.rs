@@ -4,7 +4,7 @@
 mod commit;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -45,6 +45,14 @@ const KINDS: &[Kind] = &[
 
 /// Delay before a retry when there was no leader to commit the changes.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The pause after a pass that has computed for so long. During a burst of changes, passes would otherwise follow each other and
+/// write the status of the same services again and again, with CPU time that the API and the proxies need.
+fn pause_after(computed: Duration) -> Option<Duration> {
+    const SHORT_PASS: Duration = Duration::from_millis(2);
+    const PAUSE_MAX: Duration = Duration::from_millis(50);
+    (computed > SHORT_PASS).then(|| (3 * computed).min(PAUSE_MAX))
+}
 
 /// Runs the controllers until `stop`, whenever this replica is the leader.
 pub async fn run(store: Arc<dyn Store>, settings: ControllerSettings, stop: CancellationToken) {
@@ -215,6 +223,7 @@ impl Leader {
         let (mut reconcile_state, indexed) = (std::mem::take(&mut self.reconcile_state), self.indexed.take());
         let now = Timestamp::now();
         let retried = self.refused.due(now);
+        let started = Instant::now();
         let computed = tokio::task::spawn_blocking(move || {
             let mut indexed = match indexed {
                 Some(indexed) => indexed.follow(&snapshot, &settings),
@@ -233,6 +242,7 @@ impl Leader {
                 return PassOutcome::Unavailable;
             }
         };
+        let pause = pause_after(started.elapsed());
         self.reconcile_state = reconcile_state;
         let (txn, deadline, faults) = pass.finish(self.term);
         for fault in faults {
@@ -241,6 +251,9 @@ impl Leader {
         let outcome = self.commit(txn, now, deadline).await;
         let done = matches!(outcome, PassOutcome::Done(_));
         self.indexed = Some(if done { IndexedState { work_set: WorkSet::default(), ..indexed } } else { indexed });
+        if let Some(pause) = pause.filter(|_| done) {
+            tokio::time::sleep(pause).await;
+        }
         outcome
     }
 

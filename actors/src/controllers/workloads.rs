@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use imbl::OrdSet;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::workload::{Workload, WorkloadProxies, WorkloadStatus};
 use model::names::dns_1035_label;
@@ -20,7 +21,7 @@ const GENERATOR: &str = "workload-generator";
 /// Creates missing Workloads, and deletes those without dataplanes.
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
     for (mesh, name) in pass.work_set().workloads.clone() {
-        let is_named = dns_1035_label(&name).is_empty() && !named(pass, &mesh, &name).is_empty();
+        let is_named = dns_1035_label(&name).is_empty() && !names_of(pass, &mesh, &name).is_empty();
         let key = Key { kind: WORKLOAD, mesh, name: name.as_str().into() };
         match pass.state().get(&key).map(|existing| existing.is_local()) {
             Some(true) if !is_named => pass.delete(&key),
@@ -44,9 +45,14 @@ fn create(pass: &mut Pass, key: Key, settings: &ControllerSettings) {
     }
 }
 
+/// The names of the dataplanes of a workload.
+fn names_of(pass: &Pass, mesh: &str, workload: &str) -> OrdSet<Arc<str>> {
+    pass.index().dataplanes(mesh, &[(WORKLOAD_LABEL.to_owned(), workload.to_owned())].into())
+}
+
 /// The dataplanes of a workload.
 fn named(pass: &Pass, mesh: &Arc<str>, workload: &str) -> Vec<Arc<Resource>> {
-    let names = pass.index().dataplanes(mesh, &[(WORKLOAD_LABEL.to_owned(), workload.to_owned())].into());
+    let names = names_of(pass, mesh, workload);
     let key = |name: &Arc<str>| Key { kind: DATAPLANE, mesh: Arc::clone(mesh), name: Arc::clone(name) };
     names.iter().filter_map(|name| pass.state().get(&key(name)).cloned()).collect()
 }

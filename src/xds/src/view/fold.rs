@@ -125,12 +125,13 @@ impl<'a> Fold<'a> {
             }
         });
         self.referable(key, after, stored);
+        // Most changes are those of the number of dataplanes in a status.
+        if self.view.destinations.get(key) == read.as_ref() {
+            return;
+        }
         let gone = self.view.destinations.remove(key);
         if let Some(destination) = &read {
             self.view.destinations.put(Arc::clone(destination));
-        }
-        if gone == read {
-            return;
         }
         self.view.vips = Arc::default();
         self.has_new_epoch = true;

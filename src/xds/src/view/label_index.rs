@@ -1,10 +1,12 @@
 //! Indexes for lookups by label.
 
+use std::sync::Arc;
+
 use imbl::{OrdMap, OrdSet};
 use model::Labels;
 
-/// A label: key and value.
-type Pair = (String, String);
+/// A label: key and value. It is shared, because each change of a map copies dozens of its keys.
+type Pair = Arc<(String, String)>;
 
 /// Finds items by a selector. The cost depends on the rarest label of the selector.
 #[derive(Clone, Debug)]
@@ -20,7 +22,7 @@ impl<K: Ord + Clone> Default for LabelIndex<K> {
 }
 
 fn pair(label: (&String, &String)) -> Pair {
-    (label.0.clone(), label.1.clone())
+    Arc::new((label.0.clone(), label.1.clone()))
 }
 
 impl<K: Ord + Clone> LabelIndex<K> {
