@@ -75,7 +75,7 @@ pub struct Policy {
     pub role: PolicyRole,
     /// Whether it would disclose something of the selected proxies to a producer, so that it applies only to his own.
     pub is_confined: bool,
-    /// What each item of `to` needs in Envoy. Empty for policies of the operator, which have no limits.
+    /// What each item of `to` needs in Envoy. Empty for policies of the operator, which have no limits for each service.
     pub(crate) footprints: Vec<Footprint>,
     /// What its `rules` need in Envoy for one inbound, in bytes.
     pub(crate) inbound_len: usize,

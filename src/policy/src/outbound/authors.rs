@@ -104,14 +104,17 @@ impl Allowance {
 /// Zones take turns, and so do the namespaces of each. So if an author has no memory left for some destinations, these are of those
 /// who have most.
 pub(super) fn in_turns<'a, T>(destinations: impl Iterator<Item = (&'a Kri, T)>) -> Vec<T> {
-    fn take_turns<'a, T>(items: &mut [(&'a Kri, T)], owner: fn(&'a Kri) -> (&'a str, &'a str)) {
+    fn take_turns<'a, T>(items: &mut [(usize, &'a Kri, T)], owner: fn(&'a Kri) -> (&'a str, &'a str)) {
         let mut counts: BTreeMap<_, usize> = BTreeMap::new();
-        items.sort_by_cached_key(|(kri, _)| *counts.entry(owner(kri)).and_modify(|count| *count += 1).or_default());
+        for (turn, kri, _) in &mut *items {
+            *turn = *counts.entry(owner(kri)).and_modify(|count| *count += 1).or_default();
+        }
+        items.sort_by_key(|(turn, ..)| *turn);
     }
-    let mut all: Vec<_> = destinations.collect();
+    let mut all: Vec<_> = destinations.map(|(kri, destination)| (0, kri, destination)).collect();
     take_turns(&mut all, |kri| (&kri.zone, &kri.namespace));
     take_turns(&mut all, |kri| (&kri.zone, ""));
-    all.into_iter().map(|(_, destination)| destination).collect()
+    all.into_iter().map(|(.., destination)| destination).collect()
 }
 
 impl<'a> Copies<'a> {
