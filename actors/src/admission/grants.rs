@@ -4,6 +4,7 @@
 //! A Dataplane can change while its proxy is connected, and can even become that of another proxy. So streams check it
 //! again.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
@@ -45,6 +46,12 @@ pub(crate) enum NotGranted {
          Dataplane first, with the same labels, and use a token with its name"
     )]
     Labels(String),
+    /// Callers of its service would accept this SPIFFE ID.
+    #[error(
+        "MeshIdentity '{identity}' gives the dataplane the SPIFFE ID {id} because of its labels: use a token that names \
+         them as tags, or store the Dataplane first, with the same labels, and use a token with its name"
+    )]
+    Listed { identity: Arc<str>, id: String },
     /// It would be an endpoint of the service of this workload.
     #[error("workloads have identities in this mesh, so an instance of {0:?} requires a workload-bound token")]
     Service(String),
@@ -155,6 +162,7 @@ impl Grants {
     ) -> Result<(), NotGranted> {
         self.check_credential(state, claimant)?;
         self.check_identity(state, settings, claimant)?;
+        self.check_listed_ids(state, settings, claimant)?;
         self.check_roles(state, settings, claimant)
     }
 
@@ -168,6 +176,7 @@ impl Grants {
         let (labels, has_inbounds) = &*self.admitted;
         if claimant.labels != labels || claimant.has_inbounds() != *has_inbounds {
             self.check_identity(state, settings, claimant)?;
+            self.check_listed_ids(state, settings, claimant)?;
         }
         self.check_roles(state, settings, claimant)
     }
@@ -203,6 +212,36 @@ impl Grants {
         for (label, role) in ROLES {
             if claimant.labels.contains_key(label) && !granted.contains_key(label) {
                 return Err(NotGranted::Role { role, label });
+            }
+        }
+        Ok(())
+    }
+
+    /// A service lists the SPIFFE IDs of all MeshIdentities that select its Dataplanes, and its callers accept each of them.
+    /// So those for which the proxy gets no certificate from us must be granted too.
+    fn check_listed_ids(
+        &self,
+        state: &State,
+        settings: &ActorSettings,
+        claimant: Claimant<'_>,
+    ) -> Result<(), NotGranted> {
+        let Some(claims) = self.claims().filter(|_| claimant.has_inbounds()) else { return Ok(()) };
+        let identities = || state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
+        let selects = |identity: &Resource, labels: &Labels| {
+            identity.spec::<MeshIdentity>().is_some_and(|spec| spec.specificity(labels).is_some())
+        };
+        let issuing = mesh_identity::best_match(identities(), claimant.labels)
+            .filter(|best| mesh_ca::bundled(best).is_some())
+            .map(|best| &best.key);
+        let granted = LazyCell::new(|| granted(claims, state, settings, claimant));
+        for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
+            let id_for = |labels| mesh_identity::spiffe_id(identity, labels, &settings.zone).ok();
+            let Some(id) = id_for(claimant.labels) else { continue };
+            // An ID that names the granted workload is its own, whichever label selects it.
+            let may_be_selected =
+                selects(identity, &granted) || derives_from_workload(path_template(identity, &granted));
+            if !may_be_selected || id_for(&granted).as_ref() != Some(&id) {
+                return Err(NotGranted::Listed { identity: Arc::clone(&identity.key.name), id });
             }
         }
         Ok(())

@@ -61,7 +61,7 @@ pub(crate) async fn register(
         let cost = cost_of_change(inline, &labels, state.get(&key).map(Arc::as_ref));
         let budget = ports_budget(shared, &inline.id);
         if !cost.is_zero() && budget.is_used_up() {
-            return Err(RegistrationError::Contended.into());
+            return Err(RegistrationError::Throttled.into());
         }
         let chosen = labels.get(WORKLOAD).filter(|_| grants.binds_only_name());
         if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, workload)) {

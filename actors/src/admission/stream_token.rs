@@ -8,6 +8,7 @@ use model::Timestamp;
 use rand::Rng;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
+use xds::ContentHash;
 
 use super::authenticate::Authentication;
 use super::error::AdmissionError;
@@ -28,6 +29,11 @@ pub(crate) struct StreamToken {
 }
 
 impl StreamToken {
+    /// Tells it from other tokens.
+    pub(crate) fn hash(&self) -> ContentHash {
+        ContentHash::of(self.token.text.as_bytes())
+    }
+
     /// Waits until the stream must end, and says why. What happened before the first call counts as well.
     pub(crate) async fn end(&self, shared: &SharedContext) -> AdmissionError {
         let why = tokio::select! {

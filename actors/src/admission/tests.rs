@@ -230,6 +230,7 @@ async fn ports_are_charged_as_they_are_new_when_they_are_written() {
             world.put_dataplane(&many.to_string()).await;
             let refused = world.refusal_after(Some(&many.to_string()), world.put_dataplane(&few)).await;
             assert_eq!(refused.is_some(), is_refused, "{refused:?}");
+            assert!(refused.is_none_or(|why| why.contains("too often")));
         }
     };
     LocalSet::new().run_until(test).await;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::Key;
 use model::registry::MESH;
 
+use super::identities::WaitingMeshes;
 use super::pass::Pass;
 use super::services::{hostnames, mesh_services, multi_zone_services, service_status};
 use super::settings::ControllerSettings;
@@ -17,6 +18,7 @@ use super::{backend_refs, identities, vips, workloads};
 pub struct ReconcileState {
     last_allocated: LastAllocated,
     heartbeats: Heartbeats,
+    waiting_for_authorities: WaitingMeshes,
 }
 
 /// Runs all controllers over the work set. A `timed` pass also handles timeouts and expired resources.
@@ -40,7 +42,7 @@ pub fn reconcile_all(
         stale_insights::watch(pass, settings, &mut reconcile_state.heartbeats);
     }
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
-    identities::reconcile(pass, settings);
+    identities::reconcile(pass, settings, &mut reconcile_state.waiting_for_authorities);
     if !settings.kubernetes {
         mesh_services::reconcile(pass, settings);
         workloads::reconcile(pass, settings);

@@ -127,6 +127,15 @@ async fn the_identities_of_a_service_have_a_limit() {
 }
 
 #[tokio::test]
+async fn a_workload_takes_no_name_of_a_service_of_another_zone() {
+    let world = World::new(ControllerSettings::default());
+    let name = model::names::synced_name("default", "pay", &["east"]);
+    world.dataplane("web-1", &name, http_port(8080));
+    world.until(WORKLOAD, &name, |_| true).await;
+    assert_eq!(world.store.snapshot().count(MESH_SERVICE), 0);
+}
+
+#[tokio::test]
 async fn a_port_change_keeps_the_address() {
     let world = World::new(ControllerSettings::default());
     world.dataplane("web-1", "web", http_port(8080));
@@ -204,6 +213,26 @@ async fn an_identity_gets_its_authority_and_its_trust_and_services_their_names()
         watch.next().await.unwrap();
     }
     assert_eq!(world.store.snapshot().count(MESH_TRUST), 1);
+}
+
+#[tokio::test]
+async fn meshes_take_turns_with_their_new_authorities() {
+    let world = World::new(ControllerSettings::default());
+    world.put(MESH, "", "crowded", &[], json!({}));
+    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
+    let spec = json!({"selector": {}, "provider": {"type": "Bundled", "bundled": bundled}});
+    for number in 0..12 {
+        world.put(MESH_IDENTITY, "crowded", &format!("identity-{number}"), &[], spec.clone());
+    }
+    world.put(MESH_IDENTITY, "default", "main", &[], spec);
+    let trust = world.until(MESH_TRUST, "main", |_| true).await;
+    let mut watch = world.store.watch(None, KindFilter::All);
+    while world.store.snapshot().count(MESH_TRUST) < 13 {
+        watch.next().await.unwrap();
+    }
+    let state = world.store.snapshot();
+    let later = state.in_mesh(MESH_TRUST, "crowded").filter(|other| other.meta.version > trust.meta.version);
+    assert_eq!(later.count(), 5, "four in the first pass, and three beside that of the other mesh");
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
 use xds::session::RequestKind;
 use xds::view::DataplaneEntry;
-use xds::{ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, Session};
+use xds::{ContentHash, ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, Session};
 
 use certificates::Readiness;
 
@@ -64,6 +64,8 @@ pub(crate) struct DataplaneActor {
     cache: ProxyCache,
     /// Policies that the proxy runs without, because they caused a rejection.
     exclusions: ExcludedPolicies,
+    /// Only a later stream with this token starts without them.
+    token_hash: ContentHash,
     newest: Option<Arc<PublishedView>>,
     /// The last configuration, and the number of its view.
     offered: Option<(u64, Arc<ProxyConfig>)>,
@@ -116,7 +118,8 @@ impl DataplaneActor {
             ctx.add_stream(futures::stream::once(drained).map(|()| Draining));
             metrics::gauge!(crate::metrics::STREAMS_ACTIVE).increment(1.0);
             actor_shared.insights.connected(StreamInsight::open(&actor_shared.settings, &admitted, Timestamp::now()));
-            let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name);
+            let token_hash = admitted.token.hash();
+            let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
             Self {
                 shared: actor_shared,
                 session: Session::new(),
@@ -125,6 +128,7 @@ impl DataplaneActor {
                 inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
                 cache: ProxyCache::default(),
                 exclusions,
+                token_hash,
                 admin: AdminCertificate::default(),
                 newest: None,
                 offered: None,
@@ -250,8 +254,9 @@ impl DataplaneActor {
         }
         let Some(mut request) = delta_request(request) else { return };
         // Envoy's error message can quote a Secret, and everybody can read the message.
-        if let Some((reason, published)) = request.error.as_mut().zip(self.newest.as_ref()) {
-            *reason = self.inputs.redactor(&published.view).mask_text(std::mem::take(reason));
+        if let Some(reason) = &mut request.error {
+            let redactor = self.newest.as_ref().map(|published| self.inputs.redactor(&published.view));
+            *reason = redactor.unwrap_or_default().mask_text(std::mem::take(reason));
         }
         let heard = match self.session.request(&request) {
             Ok(heard) => heard,

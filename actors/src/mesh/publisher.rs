@@ -48,7 +48,15 @@ pub(crate) struct MeshPublisher {
     moved: Arc<Notify>,
     causes: Mutex<Causes>,
     /// Policies that proxies run without, by proxy: one that restarts needs a configuration that works.
-    exclusions: Mutex<BTreeMap<Arc<str>, ExcludedPolicies>>,
+    exclusions: Mutex<BTreeMap<Arc<str>, Exclusions>>,
+}
+
+/// The policies that a proxy has rejected. Another proxy that takes its name, with another token, must get them.
+#[derive(Debug)]
+struct Exclusions {
+    /// The hash of its token.
+    token: ContentHash,
+    policies: ExcludedPolicies,
 }
 
 /// For how many proxies that is remembered.
@@ -158,14 +166,15 @@ impl MeshPublisher {
         causes.insert((refused.ty, Arc::clone(&refused.name), refused.version), Arc::clone(found));
     }
 
-    /// The policies that the proxy ran without when it was last connected.
-    pub(crate) fn exclusions(&self, proxy: &str) -> ExcludedPolicies {
+    /// The policies that the proxy ran without when it was last connected with this token.
+    pub(crate) fn exclusions(&self, proxy: &str, token: ContentHash) -> ExcludedPolicies {
         let exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
-        exclusions.get(proxy).map(ExcludedPolicies::on_new_stream).unwrap_or_default()
+        let own = exclusions.get(proxy).filter(|former| former.token == token);
+        own.map(|own| own.policies.on_new_stream()).unwrap_or_default()
     }
 
     /// Remembers the policies that the proxy runs without.
-    pub(crate) fn exclude(&self, proxy: &Arc<str>, excluded: &ExcludedPolicies) {
+    pub(crate) fn exclude(&self, proxy: &Arc<str>, token: ContentHash, excluded: &ExcludedPolicies) {
         let mut exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         if excluded.is_empty() {
             exclusions.remove(proxy);
@@ -173,11 +182,11 @@ impl MeshPublisher {
         }
         // Each has about a kilobyte. The proxy with most of them is forgotten first.
         const REJECTIONS_MAX: usize = 32_768;
-        exclusions.insert(Arc::clone(proxy), excluded.on_new_stream());
+        exclusions.insert(Arc::clone(proxy), Exclusions { token, policies: excluded.on_new_stream() });
         while exclusions.len() > EXCLUSIONS_LEN_MAX
-            || exclusions.values().map(ExcludedPolicies::len).sum::<usize>() > REJECTIONS_MAX
+            || exclusions.values().map(|own| own.policies.len()).sum::<usize>() > REJECTIONS_MAX
         {
-            let Some((most, _)) = exclusions.iter().max_by_key(|(_, excluded)| excluded.len()) else { break };
+            let Some((most, _)) = exclusions.iter().max_by_key(|(_, own)| own.policies.len()) else { break };
             let most = Arc::clone(most);
             exclusions.remove(&most);
         }

@@ -78,6 +78,34 @@ async fn a_workload_bound_token_is_enough_for_the_usual_identities() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn every_spiffe_id_that_its_service_lists_must_be_granted() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let of_workload = issue(claims(|c| c.workload = "payments".into()));
+    let with_tag = issue(claims(|c| {
+        c.workload = "payments".into();
+        c.tags = [("app".into(), vec!["payments".into()])].into();
+    }));
+    let document = dataplane_document("web", PAYMENTS);
+    world.put(MESH_IDENTITY, "best", identity(json!({"kuma.io/workload": "payments"}), json!({}))).await;
+    let bundled = identity(json!({}), json!({}))["provider"].take();
+    for provider in [Value::Null, json!({"type": "Spire", "spire": {}}), bundled] {
+        for (selector, spiffe_id, is_refused) in [
+            (json!({}), json!({"path": r#"/app/{{ label "app" }}"#}), true),
+            (json!({"app": "payments"}), json!({"path": "/bank"}), true),
+            (json!({"app": "payments"}), json!({"trustDomain": "example.org"}), false),
+        ] {
+            let mut other = identity(selector, spiffe_id);
+            other["provider"] = provider.clone();
+            other.as_object_mut().unwrap().retain(|_, field| !field.is_null());
+            world.put(MESH_IDENTITY, "other", other.clone()).await;
+            let refused = refusal(&world, &of_workload, &document).await;
+            assert_eq!(refused.is_some_and(|why| why.contains("MeshIdentity 'other'")), is_refused, "{other}");
+            assert_eq!(refusal(&world, &with_tag, &document).await, None, "{other}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn roles_of_zone_proxies_must_be_granted() {
     let (world, issue) = world_with_tokens(settings()).await;
     for (kind, label) in

@@ -108,3 +108,18 @@ async fn a_proxy_that_comes_back_starts_without_what_it_refused_and_is_offered_i
     proxy.until(|clusters| clusters.contains_key("added")).await;
     world.until(|control_plane| refused(control_plane).is_empty()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_with_another_token_gets_what_the_former_one_of_its_name_refused() {
+    let world = World::new().await;
+    let mut proxy = world.settled_proxy("web").await;
+    put_patch(&world, "added").await;
+    refuse(&mut proxy, "added", 1).await;
+    world.until(is_traced_to_the_patch).await;
+    drop(proxy);
+    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+
+    let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[], &["another"]).await;
+    proxy.begin().await;
+    assert!(proxy.next().await.resources.iter().any(|resource| resource.name == "added"));
+}

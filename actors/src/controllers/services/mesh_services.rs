@@ -7,6 +7,7 @@ use model::kinds::int_or_string::IntOrString;
 use model::kinds::mesh_service::{MeshService, MeshServicePort, MeshServiceSelector};
 use model::kinds::protocol::Protocol;
 use model::kinds::selector::LabelSelector;
+use model::names::is_like_synced;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE};
 use model::{Key, Labels, Resource, Spec, Timestamp};
 
@@ -32,6 +33,12 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
             Some(existing) if !existing.is_local() || existing.label(MANAGED_BY) != Some(GENERATOR) => {}
             Some(existing) if dataplanes.is_empty() => retire(pass, &existing, settings),
             Some(existing) => update(pass, &existing, &dataplanes, settings),
+            // A proxy chooses its workload, and could keep the service of another zone out with it.
+            None if is_like_synced(&name) && !dataplanes.is_empty() => {
+                pass.fault(format!(
+                    "{key} is not generated: its name ends like those of other zones; rename the workload"
+                ));
+            }
             None => create(pass, key, &name, &dataplanes, settings),
         }
     }

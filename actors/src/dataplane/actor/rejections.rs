@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use model::Key;
-use tokio::time::Instant;
 use tracing::{info, warn};
 use xds::session::Rejection;
 
@@ -53,10 +52,8 @@ impl DataplaneActor {
         self.diagnoses -= 1;
         let is_refused = self.rejections.blame(rejection, Arc::clone(causes));
         if is_refused && self.exclusions.refused(rejection, causes) {
-            let started = Instant::now();
             self.offer_newest(ctx);
-            self.budget.charge_work(started);
-            self.slot.publisher().exclude(&self.slot.id.name, &self.exclusions);
+            self.slot.publisher().exclude(&self.slot.id.name, self.token_hash, &self.exclusions);
             if !self.exclusions.excluded().is_empty() {
                 info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
             }
@@ -72,7 +69,7 @@ impl DataplaneActor {
             return;
         }
         if self.exclusions.accepted() {
-            self.slot.publisher().exclude(&self.slot.id.name, &self.exclusions);
+            self.slot.publisher().exclude(&self.slot.id.name, self.token_hash, &self.exclusions);
             self.diagnose_rejections(ctx);
             self.report();
         } else if self.exclusions.try_again() {

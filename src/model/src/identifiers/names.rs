@@ -154,15 +154,25 @@ const SYNCED_PREFIX_LEN_MAX: usize = DNS_NAME_LEN_MAX - 17;
 pub fn synced_name(mesh: &str, name: &str, extra: &[&str]) -> String {
     const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
     const FNV_PRIME: u64 = 0x0100_0000_01b3;
-    // Letters and digits that cannot be confused, and form no words.
-    const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let parts = [mesh, name].into_iter().chain(extra.iter().copied());
     let hash =
         parts.flat_map(str::bytes).fold(FNV_OFFSET, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME));
-    let code: String =
-        format!("{hash:016x}").bytes().map(|byte| char::from(ALPHABET[usize::from(byte) % ALPHABET.len()])).collect();
+    let code: String = format!("{hash:016x}").bytes().map(letter_of).collect();
     let prefix = &name[..name.floor_char_boundary(SYNCED_PREFIX_LEN_MAX)];
     format!("{prefix}-{code}")
+}
+
+/// Whether a name ends like one of [`synced_name`].
+pub fn is_like_synced(name: &str) -> bool {
+    let is_of_hash = |letter| b"0123456789abcdef".iter().any(|digit| letter_of(*digit) == letter);
+    name.rsplit_once('-').is_some_and(|(_, code)| code.len() == 16 && code.chars().all(is_of_hash))
+}
+
+/// What stands for a hexadecimal digit in the name of a copy.
+fn letter_of(digit: u8) -> char {
+    // Letters and digits that cannot be confused, and form no words.
+    const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
+    char::from(ALPHABET[usize::from(digit) % ALPHABET.len()])
 }
 
 #[cfg(test)]
@@ -210,6 +220,7 @@ mod tests {
             ("", "foo", &["zone-1", "custom-ns"][..], "foo-696vzv497z4cv4f4"),
         ] {
             assert_eq!(synced_name(mesh, name, extra), expected);
+            assert!(is_like_synced(expected) && !is_like_synced(name), "{expected}");
         }
         assert_eq!(synced_name("m", &"a".repeat(300), &[]).len(), DNS_NAME_LEN_MAX);
     }
