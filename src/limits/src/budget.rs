@@ -43,6 +43,11 @@ impl Budget {
         self.charge(COST_MAX.min(started.elapsed() * THREAD_PARTS));
     }
 
+    /// The same for work that can take seconds. All of it counts.
+    pub fn charge_long_work(&self, started: Instant) {
+        self.charge(started.elapsed() * THREAD_PARTS);
+    }
+
     /// Counts bytes that were received.
     pub fn charge_bytes(&self, len: usize) {
         self.charge(BYTE_COST * u32::try_from(len).unwrap_or(u32::MAX));
@@ -153,5 +158,15 @@ mod tests {
         (0..200).for_each(|_| budget.charge(Duration::from_secs(100)));
         budget.available().await;
         assert_eq!(started.elapsed(), DEBT_MAX - BURST);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_long_work_counts_in_full() {
+        let (budget, started) = (Budget::default(), Instant::now());
+        tokio::time::advance(Duration::from_secs(2)).await;
+        budget.charge_work(started);
+        assert_eq!(budget.missing(), COST_MAX);
+        budget.charge_long_work(started);
+        assert_eq!(budget.missing(), COST_MAX + Duration::from_secs(20));
     }
 }

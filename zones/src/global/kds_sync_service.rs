@@ -95,7 +95,9 @@ impl KdsSyncService for SyncService {
         let peer = self.peer(&credential.zone, &about.features);
         let zone = KdsZone::connect(&self.context, &credential, about).await?;
         // After the connection was written: a replica that has that is up to date.
+        let started = tokio::time::Instant::now();
         let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), self.context.store.snapshot());
+        credential.budget.charge_long_work(started);
         let requests = stream::iter([Ok(first)]).chain(requests);
         let (responses, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         tokio::spawn(send_resources(Arc::clone(&self.context), credential, zone, publisher, requests, responses));

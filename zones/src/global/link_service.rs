@@ -120,8 +120,8 @@ impl LinkService {
             received: received.map(Into::into),
         };
         let zone_has = of_zone.received.map(Position::from);
-        let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has)
-            .charged_to(credential.budget.clone());
+        let outbox = || Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has);
+        let outbox = credential.budget.run(outbox).await.charged_to(credential.budget.clone());
         Ok(Opened { hello, inbox, outbox, subscription })
     }
 }

@@ -1,5 +1,7 @@
 //! Connects the two sides of a stream with a store and the network.
 
+use std::time::Duration;
+
 use futures::{Stream, StreamExt};
 use limits::Budget;
 use model::Kind;
@@ -65,7 +67,11 @@ pub(crate) enum Exchanged {
     Answered(Answered),
 }
 
-/// Sends resources until the stream ends. The time for subscriptions, which get everything of a kind, is charged to `budget`.
+/// The usual changes after an ACK take less time. After a very late one, everything of a kind is compared.
+const SHORT_STEP: Duration = Duration::from_millis(50);
+
+/// Sends resources until the stream ends. The time for subscriptions, which get everything of a kind, and for late ACKs is
+/// charged to `budget`.
 pub(crate) async fn publish(
     store: &dyn Store,
     mut publisher: Publisher,
@@ -92,10 +98,10 @@ pub(crate) async fn publish(
                     let started = tokio::time::Instant::now();
                     match publisher.request(request) {
                         Ok((answered, response)) => {
-                            match answered {
-                                Some(answered) => note(Exchanged::Answered(answered)),
-                                None => budget.charge_work(started),
+                            if answered.is_none() || started.elapsed() > SHORT_STEP {
+                                budget.charge_long_work(started);
                             }
+                            answered.into_iter().for_each(|answered| note(Exchanged::Answered(answered)));
                             ready.extend(response);
                         }
                         Err(error) => return error.into(),

@@ -38,8 +38,10 @@ pub struct Outbox {
     told: u64,
     /// Which revisions had something for the receiver.
     sent: watch::Sender<SentRevisions>,
-    /// Who pays for the work up to this revision. Later changes are caused by others.
-    catch_up: Option<(Budget, Revision)>,
+    /// Who pays while the receiver catches up. Other work is caused by those who write.
+    budget: Option<Budget>,
+    /// The revision that it catches up with, after it has connected or fallen behind.
+    catches_up_with: Option<Revision>,
 }
 
 /// A snapshot on its way.
@@ -89,7 +91,18 @@ impl Outbox {
         let watch = store.watch(from, KindFilter::All);
         let told = from.map_or(0, |from| from.0);
         let sent = watch::Sender::default();
-        Self { store, store_id, receiver, watch, ready: VecDeque::new(), full: None, told, sent, catch_up: None }
+        Self {
+            store,
+            store_id,
+            receiver,
+            watch,
+            ready: VecDeque::new(),
+            full: None,
+            told,
+            sent,
+            budget: None,
+            catches_up_with: None,
+        }
     }
 
     /// Shows in `sent` which revisions have something for the receiver.
@@ -102,15 +115,15 @@ impl Outbox {
     /// Charges the time for what is stored now to this budget. A receiver can ask for it again with each connection.
     #[must_use]
     pub(crate) fn charged_to(self, budget: Budget) -> Self {
-        Self { catch_up: Some((budget, self.store.snapshot().revision())), ..self }
+        Self { budget: Some(budget), catches_up_with: Some(self.store.snapshot().revision()), ..self }
     }
 
     /// The next message; `None` when the store has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<proto::Changes> {
-        let Some((budget, end)) = self.catch_up.clone() else { return self.make_next().await };
+        let Some((budget, end)) = self.budget.clone().zip(self.catches_up_with) else { return self.make_next().await };
         let message = budget.measure(self.make_next()).await?;
         if message.position.as_ref().is_some_and(|position| position.revision >= end.0) {
-            self.catch_up = None;
+            self.catches_up_with = None;
         }
         Some(message)
     }
@@ -124,7 +137,10 @@ impl Outbox {
                 return Some(message);
             }
             match self.watch.next().await? {
-                Event::Snapshot(snapshot) => self.send_all(&snapshot),
+                Event::Snapshot(snapshot) => {
+                    self.catches_up_with = Some(snapshot.revision());
+                    self.send_all(&snapshot);
+                }
                 Event::Batch(batch) if self.receiver.is_changed_by(&batch) => self.start_anew(),
                 Event::Batch(batch) => self.send(&batch),
             }
