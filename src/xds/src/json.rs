@@ -106,10 +106,25 @@ pub fn from_json_of_any_version<T: Message + Name + Default>(json: &Value) -> Re
 
 fn read<T: Message + Name + Default>(json: &Value, denies_unknown: bool) -> Result<T, JsonError> {
     let malformed = |error: String| JsonError::Malformed(error);
+    if let Some(url) = type_with_leading_dot(json) {
+        return Err(malformed(format!("@type {url:.200}: expected the name of a message without a dot before it")));
+    }
     let options = DeserializeOptions::new().deny_unknown_fields(denies_unknown);
     let dynamic = DynamicMessage::deserialize_with_options(descriptor(&T::full_name())?, json, &options)
         .map_err(|e| malformed(e.to_string()))?;
     dynamic.transcode_to().map_err(|e| malformed(e.to_string()))
+}
+
+/// Our library finds such a type and Envoy does not. Envoy keeps what it rejects, and then cannot dump its configuration.
+fn type_with_leading_dot(json: &Value) -> Option<&str> {
+    match json {
+        Value::Object(fields) => {
+            let own = fields.get("@type").and_then(Value::as_str).filter(|url| url.contains("/."));
+            own.or_else(|| fields.values().find_map(type_with_leading_dot))
+        }
+        Value::Array(items) => items.iter().find_map(type_with_leading_dot),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
+    }
 }
 
 #[cfg(test)]
@@ -134,6 +149,13 @@ mod tests {
         assert_eq!(options["@type"], "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions");
         assert_eq!(json["connectTimeout"], "5s");
         assert_eq!(from_json::<Cluster>(&json), Ok(cluster()));
+    }
+
+    #[test]
+    fn a_type_is_spelled_as_envoy_reads_it() {
+        let text = to_json(&cluster()).expect("known types").to_string().replace(".com/envoy", ".com/.envoy");
+        let refused = from_json::<Cluster>(&serde_json::from_str(&text).expect("JSON")).expect_err("a leading dot");
+        assert!(refused.to_string().contains("without a dot"), "{refused}");
     }
 
     #[test]

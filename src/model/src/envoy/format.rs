@@ -41,7 +41,8 @@ pub fn check(text: &str) -> Result<(), FormatError> {
     let decodes = |(name, parameter): &(&str, &str)| match *name {
         "QUERY_PARAM" => true,
         "QUERY_PARAMS" => *parameter == "DECODED",
-        "COALESCE" => parameter.contains("QUERY_PARAM"),
+        // Its parameter is JSON, in which escapes can spell any name.
+        "COALESCE" => parameter.contains("QUERY_PARAM") || parameter.contains('\\'),
         _ => false,
     };
     let Some((operator, _)) = operators_in(text).find(decodes) else { return Ok(()) };
@@ -195,6 +196,7 @@ mod tests {
             ("%%%DURATION%%QUERY_PARAM(q):9%", false, Some("QUERY_PARAM")),
             ("%QUERY_PARAMS(DECODED)%", false, Some("QUERY_PARAMS")),
             (r#"%COALESCE({"operators": [{"command": "QUERY_PARAM", "param": "q"}]})%"#, false, Some("COALESCE")),
+            (r#"%COALESCE({"operators": [{"command": "QUERY\u005fPARAM", "param": "q"}]})%"#, false, Some("COALESCE")),
             ("%%QUERY_PARAM(q)%%", true, None),
             ("%UPSTREAM_PEER_DNS_SAN%", true, Some("UPSTREAM_PEER_DNS_SAN")),
             ("%UPSTREAM_TRANSPORT_FAILURE_REASON%", true, Some("UPSTREAM_TRANSPORT_FAILURE_REASON")),
