@@ -3,9 +3,8 @@
 
 use std::hash::{Hash, Hasher};
 
-use sha2::{Digest, Sha256};
-
-/// A hash of all inputs of a cached value: 128 bits of SHA-256. It is valid only within one process.
+/// A hash of all inputs of a cached value: 128 bits of BLAKE3. It is valid only within one process.
+/// SHA-256 takes five times as long on processors without instructions for it.
 pub(crate) type InputsHash = u128;
 
 /// The hash of a value.
@@ -17,11 +16,11 @@ pub(crate) fn digest(value: impl Hash) -> InputsHash {
 
 /// Computes an [`InputsHash`] step by step.
 #[derive(Clone, Default)]
-pub(crate) struct InputsHasher(Sha256);
+pub(crate) struct InputsHasher(blake3::Hasher);
 
 impl InputsHasher {
     pub(crate) fn digest(self) -> InputsHash {
-        self.0.finalize().first_chunk().copied().map_or(0, u128::from_be_bytes)
+        self.0.finalize().as_bytes().first_chunk().copied().map_or(0, u128::from_be_bytes)
     }
 }
 
