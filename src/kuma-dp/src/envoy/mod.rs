@@ -4,4 +4,5 @@ pub(crate) mod admin;
 pub(crate) mod binary;
 pub(crate) mod connection_limit;
 mod environment;
+mod log;
 pub(crate) mod process;

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -11,12 +11,15 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::environment;
+use super::{environment, log};
 
 /// How long Envoy may take to stop before it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(5);
+/// How long its last log lines are waited for. A process that it has started may keep its log open.
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How Envoy is run.
 #[derive(Clone, Debug)]
@@ -64,7 +67,7 @@ impl Invocation {
     /// When it cannot be started.
     pub(crate) fn spawn(&self) -> Result<EnvoyProcess> {
         let myself = std::env::current_exe().context("could not find my own executable")?;
-        let child = Command::new(myself)
+        let mut child = Command::new(myself)
             .arg("exec-envoy")
             .arg(std::process::id().to_string())
             .arg("--")
@@ -72,11 +75,13 @@ impl Invocation {
             .args(self.arguments())
             .env_clear()
             .envs(environment::for_envoy(std::env::vars_os(), &self.further_variables))
+            .stderr(Stdio::piped())
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("could not start {}", self.binary.display()))?;
-        Ok(EnvoyProcess { child })
+        let stderr = child.stderr.take().context("could not read the log of Envoy")?;
+        Ok(EnvoyProcess { child, log: tokio::spawn(log::pass_on(stderr, tokio::io::stderr())) })
     }
 }
 
@@ -84,6 +89,8 @@ impl Invocation {
 #[derive(Debug)]
 pub(crate) struct EnvoyProcess {
     child: Child,
+    /// Ends when all of its log was passed on.
+    log: JoinHandle<()>,
 }
 
 impl EnvoyProcess {
@@ -92,6 +99,13 @@ impl EnvoyProcess {
     /// # Errors
     /// When Envoy exits with another code than 0 without having been asked to stop.
     pub(crate) async fn watch(mut self, stop: CancellationToken) -> Result<()> {
+        let ended = self.run_until(stop).await;
+        // Its last lines say why it has ended.
+        drop(tokio::time::timeout(LAST_LINES_TIMEOUT, self.log).await);
+        ended
+    }
+
+    async fn run_until(&mut self, stop: CancellationToken) -> Result<()> {
         tokio::select! {
             status = self.child.wait() => {
                 let status = status.context("could not wait for Envoy")?;
