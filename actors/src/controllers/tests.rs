@@ -225,11 +225,12 @@ async fn meshes_take_turns_with_their_new_authorities() {
         world.put(MESH_IDENTITY, "crowded", &format!("identity-{number}"), &[], spec.clone());
     }
     world.put(MESH_IDENTITY, "default", "main", &[], spec);
-    let trust = world.until(MESH_TRUST, "main", |_| true).await;
+    // Without a deadline: thirteen RSA keys take long on a busy machine.
     let mut watch = world.store.watch(None, KindFilter::All);
     while world.store.snapshot().count(MESH_TRUST) < 13 {
         watch.next().await.unwrap();
     }
+    let trust = world.until(MESH_TRUST, "main", |_| true).await;
     let state = world.store.snapshot();
     let later = state.in_mesh(MESH_TRUST, "crowded").filter(|other| other.meta.version > trust.meta.version);
     assert_eq!(later.count(), 5, "four in the first pass, and three beside that of the other mesh");

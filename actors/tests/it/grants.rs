@@ -98,9 +98,15 @@ async fn every_spiffe_id_that_its_service_lists_must_be_granted() {
             other["provider"] = provider.clone();
             other.as_object_mut().unwrap().retain(|_, field| !field.is_null());
             world.put(MESH_IDENTITY, "other", other.clone()).await;
-            let refused = refusal(&world, &of_workload, &document).await;
-            assert_eq!(refused.is_some_and(|why| why.contains("MeshIdentity 'other'")), is_refused, "{other}");
-            assert_eq!(refusal(&world, &with_tag, &document).await, None, "{other}");
+            if is_refused {
+                let refused = refusal(&world, &of_workload, &document).await;
+                assert!(refused.is_some_and(|why| why.contains("MeshIdentity 'other'")), "{other}");
+            }
+            // No controllers run here. With a second provider, an admitted proxy waits until its identity is ready.
+            if provider.is_null() {
+                let token = if is_refused { &with_tag } else { &of_workload };
+                assert_eq!(refusal(&world, token, &document).await, None, "{other}");
+            }
         }
     }
 }

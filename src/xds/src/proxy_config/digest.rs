@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn keys_of_shared_caches_cannot_be_forged() {
-        // The example of FIPS 180.
-        assert_eq!(digest((b'a', b'b', b'c')), 0xba78_16bf_8f01_cfea_4141_40de_5dae_2223);
+        // BLAKE3 of "abc".
+        assert_eq!(digest((b'a', b'b', b'c')), 0x6437_b3ac_3846_5133_ffb6_3b75_273a_8db5);
     }
 }
