@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use jiff::SignedDuration;
-use model::kinds::mesh_identity::{self, MeshIdentity};
-use model::labels::{NAMESPACE, WORKLOAD};
+use model::Timestamp;
+use model::kinds::mesh_identity;
+use model::labels::WORKLOAD;
 use model::registry::MESH_IDENTITY;
-use model::spiffe::{DEFAULT_PATH_KUBERNETES, DEFAULT_PATH_UNIVERSAL, derives_from_workload};
-use model::{Labels, Resource, Timestamp};
+use model::spiffe::derives_from_workload;
 use serde_json::{Map, Value};
 use store::State;
 use xds::bootstrap::ProxyMetadata;
@@ -24,6 +24,7 @@ use super::service_account::ReviewedAccount;
 use super::stream_token::StreamToken;
 use crate::ads::request::WireRequest;
 use crate::context::{CHANGE_COST, SharedContext};
+use crate::identities::spiffe_ids::path_template;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
 /// Kubernetes tells when an object was made in whole seconds.
@@ -106,7 +107,9 @@ pub(crate) async fn admit(
         let state = shared.store.snapshot();
         let account = account(shared, &state, &credential.text, &slot.id).await?;
         let presented = Credential { token: &credential, account: account.as_ref() };
-        authenticate(shared, &state, &presented, Ok(&slot.id), None)?
+        let grants = authenticate(shared, &state, &presented, Ok(&slot.id), None)?;
+        register::confirm_labels(shared, &state, &slot.id, &grants).await?;
+        grants
     };
     let token = StreamToken { id: slot.id.clone(), token: credential };
     Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, token })
@@ -194,11 +197,4 @@ fn require_workload_label(
         return Ok(());
     }
     Err(AdmissionError::NoWorkloadLabel { identity: identity.key.name.to_string(), template: template.to_owned() })
-}
-
-/// The SPIFFE path template of a MeshIdentity, or the default of the dataplane's environment.
-pub(super) fn path_template<'a>(identity: &'a Resource, dataplane: &Labels) -> &'a str {
-    let default = if dataplane.contains_key(NAMESPACE) { DEFAULT_PATH_KUBERNETES } else { DEFAULT_PATH_UNIVERSAL };
-    let template = identity.spec::<MeshIdentity>().and_then(|spec| spec.spiffe_id.as_ref()?.path.as_deref());
-    template.unwrap_or(default)
 }

@@ -8,20 +8,18 @@ use std::cell::LazyCell;
 use std::sync::Arc;
 
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, Registration};
 use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType};
-use model::labels::{
-    self, DISPLAY_NAME, ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, NAMESPACE, WORKLOAD,
-};
+use model::labels::{self, DISPLAY_NAME, ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, WORKLOAD};
 use model::registry::{DATAPLANE, MESH_IDENTITY};
-use model::spiffe::{self, DEFAULT_PATH_KUBERNETES, DEFAULT_PATH_UNIVERSAL, derives_from_workload};
+use model::spiffe::derives_from_workload;
 use model::{Labels, Resource, Spec, Timestamp};
 use store::State;
 
-use super::admit::path_template;
 use super::error::AdmissionError;
 use super::service_account::ReviewedAccount;
 use crate::identities::mesh_ca;
+use crate::identities::spiffe_ids::{self, default_id, path_template, selects};
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
@@ -150,6 +148,15 @@ impl Grants {
         self.claims().is_some_and(|claims| !claims.name.is_empty() && claims.workload.is_empty())
     }
 
+    /// The labels of a Dataplane that are not granted. A MeshIdentity that is written later may use them.
+    pub(super) fn registration(&self, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Registration {
+        let Some(claims) = self.claims() else { return Registration::default() };
+        let granted = granted(claims, state, settings, claimant);
+        Registration {
+            claimed_labels: claimant.labels.keys().filter(|key| !granted.contains_key(*key)).cloned().collect(),
+        }
+    }
+
     /// Whether the Dataplane belongs to the proxy, and its identity and all roles are granted.
     ///
     /// # Errors
@@ -227,20 +234,13 @@ impl Grants {
     ) -> Result<(), NotGranted> {
         let Some(claims) = self.claims().filter(|_| claimant.has_inbounds()) else { return Ok(()) };
         let identities = || state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
-        let selects = |identity: &Resource, labels: &Labels| {
-            identity.spec::<MeshIdentity>().is_some_and(|spec| spec.specificity(labels).is_some())
-        };
         let issuing = mesh_identity::best_match(identities(), claimant.labels)
             .filter(|best| mesh_ca::bundled(best).is_some())
             .map(|best| &best.key);
         let granted = LazyCell::new(|| granted(claims, state, settings, claimant));
         for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
-            let id_for = |labels| mesh_identity::spiffe_id(identity, labels, &settings.zone).ok();
-            let Some(id) = id_for(claimant.labels) else { continue };
-            // An ID that names the granted workload is its own, whichever label selects it.
-            let may_be_selected =
-                selects(identity, &granted) || derives_from_workload(path_template(identity, &granted));
-            if !may_be_selected || id_for(&granted).as_ref() != Some(&id) {
+            let Ok(id) = mesh_identity::spiffe_id(identity, claimant.labels, &settings.zone) else { continue };
+            if !spiffe_ids::is_granted(&id, identity, &granted, &settings.zone) {
                 return Err(NotGranted::Listed { identity: Arc::clone(&identity.key.name), id });
             }
         }
@@ -349,11 +349,4 @@ fn spiffe_id(state: &State, mesh: &str, zone: &str, labels: &Labels) -> Option<S
         return None;
     }
     mesh_identity::spiffe_id(identity, labels, zone).ok()
-}
-
-/// The identity that a MeshIdentity without templates gives to a dataplane with these labels.
-fn default_id(mesh: &str, zone: &str, labels: &Labels) -> Option<String> {
-    let domain = spiffe::trust_domain(None, mesh, &Labels::new(), zone).ok()?;
-    let path = if labels.contains_key(NAMESPACE) { DEFAULT_PATH_KUBERNETES } else { DEFAULT_PATH_UNIVERSAL };
-    spiffe::spiffe_id(&domain, path, labels).ok().map(|id| id.to_string())
 }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use limits::Budget;
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, Registration};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::WORKLOAD;
 use model::registry::MESH;
 use model::{Key, Labels, Resource, Spec};
-use store::{CommitError, GuardFailure, Txn};
+use store::{CommitError, GuardFailure, Put, State, StatusChange, Txn};
 use tracing::{info, warn};
 
 use super::authenticate::{Credential, check_claimant};
@@ -46,12 +46,22 @@ pub(crate) async fn register(
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
         let grants = check_claimant(settings, &state, &presented, claimant)?;
         let spec = inline.stored_spec(settings, state.get(&key).map(|stored| &**stored))?;
+        // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
+        // the proxy's own, and only a new resource gets an owner.
+        let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
+        let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
+        // Objects of Dataplanes on Kubernetes cannot have a status.
+        let status = if settings.kubernetes || of_user.is_some() && !takes_over {
+            StatusChange::Keep
+        } else {
+            status_change(state.get(&key).map(Arc::as_ref), grants.registration(&state, settings, claimant))?
+        };
         let txn = match state.get(&key) {
             None => Txn::new().require_absent(key.clone()),
             Some(stored) => {
                 let claimant = Claimant::stored(&inline.id, stored);
                 grants.check(&state, settings, claimant).map_err(|_| RegistrationError::Override)?;
-                if stored.meta.labels == labels && stored.spec == spec {
+                if stored.meta.labels == labels && stored.spec == spec && matches!(status, StatusChange::Keep) {
                     return Ok(grants);
                 }
                 Txn::new().require_version(key.clone(), stored.meta.version)
@@ -67,12 +77,9 @@ pub(crate) async fn register(
         if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, workload)) {
             return Err(RegistrationError::Workloads(WORKLOADS_MAX).into());
         }
-        // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
-        // the proxy's own, and only a new resource gets an owner.
-        let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
-        let txn =
-            if of_user.is_some_and(|stored| stored.meta.labels != labels) { txn.delete(key.clone()) } else { txn };
-        let txn = txn.put_owned(key.clone(), labels.clone(), spec, mesh.clone());
+        let txn = if takes_over { txn.delete(key.clone()) } else { txn };
+        let owner = Some(mesh.clone());
+        let txn = txn.put_with(Put { key: key.clone(), labels: labels.clone(), spec, status, owner, times: None });
         match shared.store.commit(txn).await {
             Ok(committed) => {
                 budget.charge(cost);
@@ -87,6 +94,34 @@ pub(crate) async fn register(
         }
     }
     Err(RegistrationError::Contended.into())
+}
+
+fn status_change(stored: Option<&Resource>, registration: Registration) -> Result<StatusChange, RegistrationError> {
+    let former = stored.and_then(Resource::status::<Registration>);
+    if former.map_or(registration.claimed_labels.is_empty(), |former| *former == registration) {
+        return Ok(StatusChange::Keep);
+    }
+    Spec::of(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
+}
+
+/// For a proxy that brings no Dataplane. If it has registered one earlier, its token may now grant labels that were only claimed.
+pub(crate) async fn confirm_labels(
+    shared: &SharedContext,
+    state: &State,
+    id: &ProxyId,
+    grants: &Grants,
+) -> Result<(), RegistrationError> {
+    let Some(stored) = state.get(&id.dataplane()) else { return Ok(()) };
+    let Some(former) = stored.status::<Registration>() else { return Ok(()) };
+    let mut registration = grants.registration(state, &shared.settings, Claimant::stored(id, stored));
+    registration.claimed_labels.retain(|label| former.claimed_labels.contains(label));
+    let StatusChange::Set(status) = status_change(Some(stored), registration)? else { return Ok(()) };
+    let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).put_status(id.dataplane(), status);
+    match shared.store.commit(txn).await {
+        Ok(_) => Ok(()),
+        Err(CommitError::Guard(_) | CommitError::Unknown) => Err(RegistrationError::Contended),
+        Err(error) => Err(RegistrationError::Store(error)),
+    }
 }
 
 /// Refuses a proxy that may not replace the stored Dataplane, and waits for the budget of one that may. This comes before it takes

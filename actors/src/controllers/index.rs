@@ -261,8 +261,7 @@ impl MeshIndex {
 
 /// Whether nothing but the status of a resource changed.
 fn is_status_alone(change: &Change) -> bool {
-    let (Some(before), Some(after)) = (&change.before, &change.after) else { return false };
-    before.spec == after.spec && before.meta.labels == after.meta.labels
+    has_same_labels(change) && change.before.as_ref().map(|r| &r.spec) == change.after.as_ref().map(|r| &r.spec)
 }
 
 /// Whether the resource exists before and after the change, with the same labels.

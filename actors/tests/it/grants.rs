@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use actors::ActorSettings;
+use actors::controllers::{self, ControllerSettings};
 use identity::token::DataplaneClaims;
-use model::registry::{DATAPLANE, MESH_IDENTITY};
+use model::kinds::mesh_service::MeshService;
+use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE};
 use model::{Key, Labels};
 use serde_json::{Value, json};
 use store::{Store, Txn};
+use tokio_util::sync::CancellationToken;
 
 use crate::admission::{RESOURCE, world_with_tokens};
 use crate::world::{Proxy, World, dataplane_document, dataplane_spec, settings};
@@ -107,6 +110,50 @@ async fn every_spiffe_id_that_its_service_lists_must_be_granted() {
                 let token = if is_refused { &with_tag } else { &of_workload };
                 assert_eq!(refusal(&world, token, &document).await, None, "{other}");
             }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_identity_lists_no_spiffe_id_that_was_not_granted() {
+    let deregistration_delay = Duration::from_secs(600);
+    let (world, issue) = world_with_tokens(ActorSettings { deregistration_delay, ..settings() }).await;
+    let stop = CancellationToken::new();
+    let _stop = stop.clone().drop_guard();
+    tokio::spawn(controllers::run(world.store.clone(), ControllerSettings::default(), stop));
+    let connect = async |token: &str, metadata: &[(&str, &str)]| {
+        let mut proxy = Proxy::with(world.channel().await, Some("default.web"), metadata, &[token]).await;
+        proxy.begin().await;
+        assert!(proxy.refused_or_served().await.is_none());
+    };
+    let until_listed = async |paths: &[&str]| {
+        let listed = |state: &store::State| {
+            let service = state.get(&Key::new(MESH_SERVICE, "default", "payments"))?.spec::<MeshService>()?;
+            Some(service.identities.iter().map(|id| id.value.clone()).collect::<Vec<_>>())
+        };
+        let ids: Vec<_> = paths.iter().map(|path| format!("spiffe://default.default.mesh.local{path}")).collect();
+        world.until_stored(|state| listed(state).is_some_and(|listed| listed == ids)).await;
+    };
+    let without_provider =
+        |selector, path| json!({"selector": {"dataplane": {"matchLabels": selector}}, "spiffeID": {"path": path}});
+    let of_workload = issue(claims(|c| c.workload = "payments".into()));
+    let with_tag = issue(claims(|c| {
+        c.workload = "payments".into();
+        c.tags = [("app".into(), vec!["payments".into()])].into();
+    }));
+    let document = dataplane_document("web", PAYMENTS);
+
+    for later_metadata in [&[(RESOURCE, &*document)][..], &[]] {
+        connect(&of_workload, &[(RESOURCE, &document)]).await;
+        world.put(MESH_IDENTITY, "selector", without_provider(json!({"app": "payments"}), "/bank")).await;
+        world.put(MESH_IDENTITY, "template", without_provider(json!({}), r#"/app/{{ label "app" }}"#)).await;
+        world.put(MESH_IDENTITY, "usual", without_provider(json!({"app": "payments"}), "/of/{{ .Workload }}")).await;
+        until_listed(&["/of/payments"]).await;
+
+        connect(&with_tag, later_metadata).await;
+        until_listed(&["/app/payments", "/bank", "/of/payments"]).await;
+        for name in ["selector", "template", "usual"] {
+            world.delete(MESH_IDENTITY, name).await;
         }
     }
 }

@@ -38,6 +38,18 @@ fn is_traced_to_the_patch(control_plane: &actors::ControlPlane) -> bool {
     matches!(&causes[..], [key] if key.kind == MESH_PROXY_PATCH && &*key.name == "patch")
 }
 
+/// The proxy `web` has refused the cluster `added`, and has disconnected.
+async fn after_a_refusal() -> World {
+    let world = World::new().await;
+    let mut proxy = world.settled_proxy("web").await;
+    put_patch(&world, "added").await;
+    refuse(&mut proxy, "added", 1).await;
+    world.until(is_traced_to_the_patch).await;
+    drop(proxy);
+    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    world
+}
+
 /// A policy that shapes every destination.
 async fn put_timeout(world: &World, name: &str) {
     let spec = json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "3s"}}]});
@@ -63,13 +75,7 @@ async fn refusal_is_traced_to_the_policy_that_brought_it_and_gone_when_that_is_r
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refusal_after_a_reconnect_is_still_traced() {
-    let world = World::new().await;
-    let mut proxy = world.settled_proxy("web").await;
-    put_patch(&world, "added").await;
-    refuse(&mut proxy, "added", 1).await;
-    world.until(is_traced_to_the_patch).await;
-    drop(proxy);
-    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    let world = after_a_refusal().await;
     put_timeout(&world, "later").await;
     let mut proxy = world.proxy("web").await;
     proxy.begin().await;
@@ -91,13 +97,7 @@ async fn refusal_in_the_first_configuration_is_traced_to_the_last_policy_that_sh
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_that_comes_back_starts_without_what_it_refused_and_is_offered_it_once_more() {
-    let world = World::new().await;
-    let mut proxy = world.settled_proxy("web").await;
-    put_patch(&world, "added").await;
-    refuse(&mut proxy, "added", 1).await;
-    world.until(is_traced_to_the_patch).await;
-    drop(proxy);
-    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    let world = after_a_refusal().await;
 
     let mut proxy = world.proxy("web").await;
     proxy.begin().await;
@@ -111,13 +111,7 @@ async fn a_proxy_that_comes_back_starts_without_what_it_refused_and_is_offered_i
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_with_another_token_gets_what_the_former_one_of_its_name_refused() {
-    let world = World::new().await;
-    let mut proxy = world.settled_proxy("web").await;
-    put_patch(&world, "added").await;
-    refuse(&mut proxy, "added", 1).await;
-    world.until(is_traced_to_the_patch).await;
-    drop(proxy);
-    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    let world = after_a_refusal().await;
 
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[], &["another"]).await;
     proxy.begin().await;

@@ -209,6 +209,13 @@ fn copies_have_the_names_and_labels_of_kuma() {
 }
 
 #[test]
+fn the_status_of_a_dataplane_stays_in_its_zone() {
+    let status = Spec::of(model::kinds::dataplane::Registration::default()).ok();
+    let dataplane = Resource { status, ..resource(registry::DATAPLANE, "web", &[], json!({})) };
+    assert_eq!(to_global(&dataplane, &ZoneIdentity::new("east")).unwrap().status, None);
+}
+
+#[test]
 fn a_zone_knows_the_names_at_its_global_control_plane() {
     let in_zone = |copy: ResourceCopy| {
         let labels: Vec<_> = copy.labels.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();

@@ -42,7 +42,8 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     labels.insert(ZONE.to_owned(), zone.name.to_string());
     let name = copy_name(key, &mut labels);
     let spec = if kind == registry::DATAPLANE_INSIGHT { without_heartbeats(resource)? } else { resource.spec.clone() };
-    Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status: resource.status.clone() })
+    let status = resource.status.clone().filter(|_| kind.has_status);
+    Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 
 /// The name that a resource of a zone has at its global control plane.

@@ -6,15 +6,17 @@ use serde::{Deserialize, Serialize};
 
 use super::proto_json::{self, is_default, proto_enum};
 use super::registered::proto;
-use crate::codec::Codec;
+use crate::codec::{Codec, restore};
 
 mod inbound;
 mod listener;
+mod registration;
 mod rules;
 mod transparent_proxying;
 
 pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
 pub use listener::{Listener, ListenerState, ListenerType};
+pub use registration::Registration;
 pub use transparent_proxying::{IpFamilyMode, ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Spec of a Dataplane.
@@ -184,4 +186,4 @@ pub struct EnvoyAdminPort {
     pub port: u32,
 }
 
-pub(crate) const CODEC: Codec = proto::<Dataplane>();
+pub(crate) const CODEC: Codec = Codec { restore_status: restore::<Registration>, ..proto::<Dataplane>() };

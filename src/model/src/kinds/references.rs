@@ -118,6 +118,11 @@ pub fn is_for_tokens(name: &str) -> bool {
     OWN_SECRETS.iter().any(|prefix| name.starts_with(prefix))
 }
 
+/// Whether a name begins like these. All zones get such Secrets, so the control plane makes no others with such a name.
+pub fn is_reserved_for_tokens(name: &str) -> bool {
+    name.starts_with("dataplane-token-")
+}
+
 /// Whether a Secret of a mesh is the control plane's own: a signing key, a list of revoked tokens, or a
 /// part of a certificate authority that it made. No resource may refer to it.
 pub fn is_own_secret<'a>(secret: &Resource, identities: impl IntoIterator<Item = &'a Arc<Resource>>) -> bool {

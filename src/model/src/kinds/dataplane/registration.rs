@@ -1,0 +1,23 @@
+//! What the control plane remembers about a Dataplane that its proxy has registered.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::meta::Labels;
+
+/// The status of such a Dataplane. Kuma's Dataplanes have none, so neither the API nor other control planes see it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Registration {
+    /// The keys of the labels that the proxy has chosen, and that its token does not grant.
+    pub claimed_labels: BTreeSet<String>,
+}
+
+impl Registration {
+    /// The other labels of the Dataplane.
+    pub fn granted(&self, labels: &Labels) -> Labels {
+        let granted = labels.iter().filter(|(key, _)| !self.claimed_labels.contains(*key));
+        granted.map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+}
