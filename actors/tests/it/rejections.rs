@@ -15,13 +15,13 @@ async fn put_patch(world: &World, cluster: &str) {
     world.put(MESH_PROXY_PATCH, "patch", spec).await;
 }
 
-/// Refuses every response that has the cluster, until `count` were refused; accepts the others.
+/// Refuses every response that has the cluster, until `count` were refused that had no other; accepts the others.
 async fn refuse(proxy: &mut Proxy, cluster: &str, count: usize) {
     let mut refused = 0;
     while refused < count {
         let response = proxy.next().await;
         let has_it = response.resources.iter().any(|resource| resource.name == cluster);
-        refused += usize::from(has_it);
+        refused += usize::from(has_it && response.resources.len() == 1);
         let words = format!("{cluster}: no such address");
         proxy.answer(&response, has_it.then_some(words.as_str())).await;
     }

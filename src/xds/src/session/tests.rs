@@ -87,6 +87,21 @@ fn accept_all(session: &mut Session) -> Vec<(ResourceType, Vec<String>)> {
     log
 }
 
+/// Answers whatever is sent until there is silence, and returns it. A response is refused with the errors of its resources.
+fn refuse_each(session: &mut Session, error_of: impl Fn(&str) -> Option<String>) -> Vec<Vec<String>> {
+    let mut log = Vec::new();
+    while let Some(response) = session.next_response() {
+        log.push(words(&response));
+        let errors: String = response.upserts.iter().filter_map(|entry| error_of(&entry.resource.name)).collect();
+        if errors.is_empty() {
+            ack(session, &response);
+        } else {
+            nack(session, &response, &errors);
+        }
+    }
+    log
+}
+
 /// A proxy that runs `config` and has told so.
 fn settled(config: &Arc<ProxyConfig>, endpoints: &[&str]) -> Session {
     let mut session = Session::new();
@@ -310,7 +325,8 @@ fn what_a_refusal_names_is_held_back_and_the_rest_is_sent_again() {
     session.offer(2, config(&[(Cluster, "a", "1"), (Cluster, "a-b", "1"), (Cluster, "c", "1")]));
     let sent = responses(&mut session);
     nack(&mut session, &sent[0], "Error adding/updating cluster(s) a-b: port is missing.");
-    assert_eq!(accept_all(&mut session), [(Cluster, list(&["+a=1", "+c=1"]))]);
+    let sent = refuse_each(&mut session, |name| (name == "a-b").then(|| "a-b: port is missing.".to_owned()));
+    assert_eq!(sent, [list(&["+a=1", "+c=1"]), list(&["+a-b=1"])]);
     assert_eq!(session.rejections().map(|r| &*r.name).collect::<Vec<_>>(), ["a-b"]);
 }
 

@@ -42,6 +42,8 @@ pub(super) struct TypeState {
     /// The first request for this type takes so long that nothing waits for it any longer.
     is_overdue: bool,
     rejected: BTreeMap<Arc<str>, Refused>,
+    /// Versions that an error message has named. They are sent alone.
+    suspects: BTreeMap<Arc<str>, ContentHash>,
     /// Maximum number of resources in the next response. It is halved after a rejection, to find the invalid resource
     /// and send the others.
     limit: usize,
@@ -64,6 +66,7 @@ impl TypeState {
             tells_missing: false,
             is_overdue: false,
             rejected: BTreeMap::new(),
+            suspects: BTreeMap::new(),
             limit: usize::MAX,
             difference: None,
             answered: 0,
@@ -131,6 +134,7 @@ impl TypeState {
         self.difference = None;
         self.known.compare_with(config);
         let wants = |config: &TypeConfig, name: &str, version| config.get(name).is_some_and(|e| e.version == version);
+        self.suspects.retain(|name, version| wants(config, name, *version));
         let is_back = |name: &str, version| wants(config, name, version) && !wants(former, name, version);
         for (name, Refused { rejection, .. }) in &mut self.rejected {
             if is_back(name, rejection.version) {

@@ -292,7 +292,9 @@ impl Draw for Values<'_> {
             let parts: Vec<_> = EXPRESSION_PARTS.split_whitespace().collect();
             return (0..=self.below(5)).map(|_| self.one_of(&parts)).collect();
         }
-        self.one_of(all).to_owned()
+        // Just beyond the lengths that Envoy's API allows in some fields.
+        let padding = if self.below(30) == 0 { self.one_of(&[256, 1025, 16_385]) } else { 0 };
+        self.one_of(all).to_owned() + &"a".repeat(padding)
     }
 
     fn number(&mut self, path: &str) -> i64 {

@@ -16,6 +16,9 @@ use crate::kinds::target_ref;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
+/// The limit of Envoy's `QueryParameterMatcher`, in bytes.
+const QUERY_NAME_LEN_MAX: usize = 1024;
+
 impl SpecType for MeshHttpRoute {
     fn schema() -> Option<&'static Schema> {
         static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
@@ -147,6 +150,12 @@ impl RouteMatch {
         for (q, parameter) in self.query_params.iter().flatten().enumerate() {
             if !names.insert(&parameter.name) {
                 faults.add(format!("queryParams[{q}].name"), format!("multiple entries for name {}", parameter.name));
+            }
+            if parameter.name.len() > QUERY_NAME_LEN_MAX {
+                faults.add(
+                    format!("queryParams[{q}].name"),
+                    format!("must not be longer than {QUERY_NAME_LEN_MAX} bytes"),
+                );
             }
             if parameter.kind == QueryParamMatchType::RegularExpression {
                 rules::expression(&mut faults, &format!("queryParams[{q}].value"), &parameter.value);

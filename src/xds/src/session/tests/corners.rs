@@ -126,9 +126,7 @@ fn each_of_many_listeners_has_its_own_reason_even_if_the_message_is_cut() {
     let line = |port: &String| format!("l{port}: cannot bind '127.1.0.1:{port}': Permission denied\n");
     let sent = responses(&mut session);
     nack(&mut session, &sent[0], &(names[..49].iter().map(line).collect::<String>() + "l149: can...(truncated)"));
-    let sent = responses(&mut session);
-    let again = names.iter().filter(|port| sent[0].upserts.iter().any(|entry| entry.resource.name.ends_with(*port)));
-    nack(&mut session, &sent[0], &again.map(line).collect::<String>());
+    refuse_each(&mut session, |name| Some(line(&name[1..].to_owned())));
     assert_eq!(session.rejections().filter(|rejection| rejection.is_about_address()).count(), 50);
 }
 
@@ -137,9 +135,32 @@ fn a_name_within_the_name_of_a_refused_listener_is_not_refused() {
     let mut session = settled(&config(&[]), &[]);
     let evil = "evil_a\ninbound: b";
     session.offer(2, with_entries(vec![listener(evil, "1", "80"), listener("inbound", "1", "8080")]));
-    let sent = responses(&mut session);
-    nack(&mut session, &sent[0], &format!("Error adding/updating listener(s) {evil}: cannot bind '127.1.0.1:80'\n"));
+    let sent = refuse_each(&mut session, |name| (name == evil).then(|| format!("{evil}: cannot bind '127.1.0.1:80'")));
+    assert_eq!(sent[1], ["+inbound=1 port=8080"], "it is no suspect, so it comes first");
     assert_eq!(session.rejections().map(|rejection| &*rejection.name).collect::<Vec<_>>(), [evil]);
+}
+
+#[test]
+fn a_resource_that_the_error_of_another_one_quotes_is_not_refused() {
+    for message in ["outbound: the value 'a inbound b' is too long", "the value 'a inbound b' is too long"] {
+        let mut session = settled(&config(&[]), &[]);
+        session.offer(2, with_entries(vec![listener("inbound", "1", "8080"), listener("outbound", "1", "80")]));
+        refuse_each(&mut session, |name| (name == "outbound").then(|| message.to_owned()));
+        assert_eq!(session.rejections().map(|rejection| &*rejection.name).collect::<Vec<_>>(), ["outbound"]);
+        assert_eq!(session.answered(), Some(2));
+    }
+}
+
+#[test]
+fn resources_that_were_refused_alone_are_tried_again_together() {
+    let listeners = || vec![listener("a", "1", "80"), listener("b", "1", "81")];
+    let mut session = settled(&config(&[]), &[]);
+    let error_of = |name: &str| (name != "cluster").then(|| format!("{name}: cannot bind\n"));
+    session.offer(2, with_entries(listeners()));
+    assert_eq!(refuse_each(&mut session, error_of).len(), 3);
+    session.offer(3, with_entries([listeners(), vec![entry(Cluster, "cluster", "1")]].concat()));
+    assert_eq!(refuse_each(&mut session, error_of).len(), 2);
+    assert_eq!((session.rejections().count(), session.answered()), (2, Some(3)));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Refused, TypeState};
-use crate::proxy_config::ContentHash;
+use crate::proxy_config::{ContentHash, VersionedResource};
 use crate::session::in_flight::{Change, SentResponse};
 use crate::session::known_versions::ProxyHas;
 use crate::session::message::{Rejection, and_then, shorten};
@@ -18,6 +18,9 @@ const CUT_END_LEN: usize = 1024;
 impl TypeState {
     /// The proxy rejected a response. It keeps its old versions. Resources that caused the rejection are not sent
     /// again.
+    ///
+    /// An error message quotes texts of policies, so it can name any resource. A resource counts as rejected only after the
+    /// proxy has rejected it alone. Those that a message names are sent again one by one, after the others.
     pub(super) fn refuse(&mut self, sent: &SentResponse, message: &str) {
         self.difference = None;
         let upserts: Vec<_> = sent.upserts().collect();
@@ -29,19 +32,25 @@ impl TypeState {
         // Each resource gets its own part of a message about many.
         let message_for = |name: &str| shorten(&message[*named.get(name).filter(|_| named.len() > 1).unwrap_or(&0)..]);
         let alone = upserts.len() == 1;
+        let mut blamed = 0;
         for change in &sent.changes {
-            let is_to_blame = alone || named.contains_key(&*change.name);
+            let is_named = named.contains_key(&*change.name);
             match change.after {
                 ProxyHas::Nothing => {
                     self.refused_removals.insert(Arc::clone(&change.name));
                     self.restore(change, ProxyHas::UnknownVersion);
                 }
-                ProxyHas::Version(version) if is_to_blame => {
+                ProxyHas::Version(version) if alone || is_named && self.has_rejected(&change.name, version) => {
+                    blamed += 1;
                     // A message can quote the name of a resource that the proxy has applied.
                     self.restore(change, if alone { change.before } else { ProxyHas::UnknownVersion });
                     if self.subscription.wants(&change.name) {
                         self.reject(&change.name, version, sent, message_for(&change.name));
                     }
+                }
+                ProxyHas::Version(version) if is_named => {
+                    self.restore(change, ProxyHas::UnknownVersion);
+                    self.suspects.insert(Arc::clone(&change.name), version);
                 }
                 // Envoy applies the valid resources of a response that it rejects.
                 ProxyHas::Version(_) | ProxyHas::UnknownVersion => self.restore(change, ProxyHas::UnknownVersion),
@@ -57,9 +66,18 @@ impl TypeState {
         } else {
             usize::MAX
         };
-        if (alone || named.len() == upserts.len()) && !sent.removes() {
+        if blamed == upserts.len() && !sent.removes() {
             self.answered = self.answered.max(sent.covers);
         }
+    }
+
+    fn has_rejected(&self, name: &str, version: ContentHash) -> bool {
+        self.rejected.get(name).is_some_and(|refused| refused.rejection.version == version)
+    }
+
+    /// Whether an error message has named this version, and it was not sent alone since.
+    pub(super) fn is_suspect(&self, entry: &VersionedResource) -> bool {
+        self.suspects.get(&entry.resource.name) == Some(&entry.version)
     }
 
     fn reject(&mut self, name: &Arc<str>, version: ContentHash, sent: &SentResponse, message: Arc<str>) {
