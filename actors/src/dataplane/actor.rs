@@ -256,7 +256,7 @@ impl DataplaneActor {
         // Envoy's error message can quote a Secret, and everybody can read the message.
         if let Some(reason) = &mut request.error {
             let redactor = self.newest.as_ref().map(|published| self.inputs.redactor(&published.view));
-            *reason = redactor.unwrap_or_default().mask_text(std::mem::take(reason));
+            *reason = redactor.unwrap_or_default().mask_text(reason);
         }
         let heard = match self.session.request(&request) {
             Ok(heard) => heard,

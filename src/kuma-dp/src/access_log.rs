@@ -1,19 +1,18 @@
 //! The access-log streamer: Envoy writes lines to a named pipe, kuma-dp sends them on over TCP.
 
+mod backend;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio_util::sync::CancellationToken;
 
-/// How long connecting to a backend may take.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+use backend::Backend;
 
 /// One line of Envoy's log.
 #[derive(Deserialize)]
@@ -32,12 +31,12 @@ pub(crate) async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
         .read_write(true)
         .open_receiver(&path)
         .with_context(|| format!("could not open {}", path.display()))?;
-    let mut lines = BufReader::new(reader).lines();
+    let mut lines = BufReader::new(reader).split(b'\n');
     let mut backends = Backends::default();
     loop {
         tokio::select! {
-            line = lines.next_line() => match line.context("access log pipe")? {
-                Some(line) => backends.forward(&line).await,
+            line = lines.next_segment() => match line.context("access log pipe")? {
+                Some(line) => backends.forward(&String::from_utf8_lossy(&line)),
                 None => return Ok(()),
             },
             () = stop.cancelled() => return Ok(()),
@@ -45,32 +44,21 @@ pub(crate) async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
     }
 }
 
-/// One connection an address.
+/// The backends by their addresses.
 #[derive(Default)]
-struct Backends(BTreeMap<String, TcpStream>);
+struct Backends(BTreeMap<String, Backend>);
 
 impl Backends {
-    /// Sends a line on; it is dropped, with a word, when its backend does not take it.
-    async fn forward(&mut self, line: &str) {
+    /// Never waits: while the pipe is full, Envoy writes none of its logs, and keeps them all in memory.
+    fn forward(&mut self, line: &str) {
         let Some((address, message)) = parse(line) else {
             tracing::warn!("dropping an access log line of unknown form");
             return;
         };
-        if let Err(error) = self.send(&address, message.as_bytes()).await {
-            self.0.remove(&address);
-            tracing::warn!(backend = address, error = format!("{error:#}"), "dropping an access log line");
+        if !self.0.contains_key(&address) {
+            self.0.retain(|_, backend| !backend.is_unused());
         }
-    }
-
-    async fn send(&mut self, address: &str, message: &[u8]) -> Result<()> {
-        if !self.0.contains_key(address) {
-            let stream = tokio::time::timeout(DIAL_TIMEOUT, TcpStream::connect(address)).await??;
-            self.0.insert(address.to_owned(), stream);
-        }
-        if let Some(stream) = self.0.get_mut(address) {
-            stream.write_all(message).await?;
-        }
-        Ok(())
+        self.0.entry(address).or_insert_with_key(|address| Backend::start(address)).send(message);
     }
 }
 
@@ -90,7 +78,7 @@ fn parse(line: &str) -> Option<(String, String)> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncReadExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -137,5 +125,25 @@ mod tests {
         assert_eq!(&received, b"onetwo");
         stop.cancel();
         running.await.unwrap().unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_backend_that_does_not_read_keeps_no_other_back() {
+        let (stalled, healthy) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let mut backends = Backends::default();
+        let long = format!("{};{}", stalled.local_addr().unwrap(), "a".repeat(1 << 20));
+        for _ in 0..64 {
+            backends.forward(&long);
+            tokio::task::yield_now().await;
+        }
+        backends.forward(&format!("{};text", healthy.local_addr().unwrap()));
+        let mut received = [0; 5];
+        healthy.accept().await.unwrap().0.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"text\n");
+
+        drop(backends);
+        let kept = tokio::io::copy(&mut stalled.accept().await.unwrap().0, &mut tokio::io::sink()).await.unwrap();
+        assert!((1 << 20..32 << 20).contains(&kept), "{kept} bytes were in its queue and its socket");
     }
 }

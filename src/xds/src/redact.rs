@@ -5,34 +5,19 @@
 //! found by their form.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::Resource;
+use model::envoy::quotes::{REDACTED, without_secrets};
 use model::kinds::data_source::DataSourceType;
 use model::kinds::references::source_fields;
 use model::kinds::secret::Secret;
-use regex::Regex;
 use serde_json::{Value, json};
-
-/// Replaces a hidden value.
-pub const REDACTED: &str = "[redacted]";
 
 /// Minimum length of a line to search for: shorter ones also occur in harmless texts.
 const LINE_LEN_MIN: usize = 16;
-
-/// PEM blocks, and then the values of data sources in the text form of protobuf or in JSON. Each may lack its end.
-static QUOTED: LazyLock<Vec<Regex>> = LazyLock::new(|| {
-    let forms =
-        [r"(?s)-----BEGIN.*?(?:-----END[A-Z ]*|$)", r#"(?s)inline_?(?:[Bb]ytes|[Ss]tring)"?: *"(?:\\.|[^"\\])*"?"#];
-    forms.into_iter().filter_map(|form| Regex::new(form).ok()).collect()
-});
-
-/// Whether an error message of Envoy quotes a data source.
-pub fn quotes_data(message: &str) -> bool {
-    QUOTED.iter().any(|form| form.is_match(message))
-}
 
 /// The values to hide.
 #[derive(Clone, Default)]
@@ -108,8 +93,8 @@ impl Redactor {
     }
 
     /// Hides values in free text, such as an error message, and all data sources that it quotes.
-    pub fn mask_text(&self, text: String) -> String {
-        let text = QUOTED.iter().fold(text, |text, form| form.replace_all(&text, REDACTED).into_owned());
+    pub fn mask_text(&self, text: &str) -> String {
+        let text = without_secrets(text).into_owned();
         let hidden = self.encoded.iter().chain(&self.lines).filter(|hidden| text.contains(&***hidden));
         let hidden: Vec<_> = hidden.collect();
         hidden.into_iter().fold(text.clone(), |text, hidden| text.replace(&**hidden, REDACTED))
@@ -149,9 +134,9 @@ mod tests {
     #[test]
     fn values_of_secrets_are_hidden_in_texts_of_refusals() {
         let escaped = KEY.replace('\n', "\\n");
-        let shown = redactor().mask_text(format!("invalid value: inline_bytes: \"{escaped}\""));
+        let shown = redactor().mask_text(&format!("invalid value: inline_bytes: \"{escaped}\""));
         assert!(shown.contains(REDACTED) && !shown.contains("MIGHAgEAMBMG"), "{shown}");
-        assert_eq!(redactor().mask_text("no such route".to_owned()), "no such route");
+        assert_eq!(redactor().mask_text("no such route"), "no such route");
     }
 
     #[test]
@@ -165,10 +150,10 @@ mod tests {
         ] {
             let message = format!("cluster a: {quoted}; cluster b: invalid");
             for len in 0..=message.len() {
-                let shown = Redactor::default().mask_text(message[..len].to_owned());
+                let shown = Redactor::default().mask_text(&message[..len]);
                 assert!(!shown.contains("MI") && !shown.contains("LS"), "{shown}");
             }
-            assert!(Redactor::default().mask_text(message).ends_with("cluster b: invalid"));
+            assert!(Redactor::default().mask_text(&message).ends_with("cluster b: invalid"));
         }
     }
 

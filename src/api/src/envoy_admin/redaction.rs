@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
+use model::envoy::quotes::{REDACTED, has_secret};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use xds::Redactor;
-use xds::redact::{REDACTED, quotes_data};
 
 /// The dump without the proxy's token and without values of Secrets, wherever they occur.
 pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde_json::Error> {
@@ -152,7 +152,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
             match &*name {
                 "key" => is_credential = text.is_some_and(|text| text.eq_ignore_ascii_case("authorization")),
                 "value" => header = text,
-                "details" => self.found.extend(text.filter(|message| quotes_data(message))),
+                "details" => self.found.extend(text.filter(|message| has_secret(message))),
                 _ => {}
             }
         }

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use identity::Action;
+use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::references::{Material, authority_secrets_of, has_own_authority, has_private_key, source_fields};
@@ -11,7 +12,6 @@ use model::registry::MESH_TRUST;
 use model::{Key, Labels, Resource, Spec, labels};
 use serde_json::Value;
 use store::State;
-use xds::redact::REDACTED;
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;

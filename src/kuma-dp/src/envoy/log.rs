@@ -1,9 +1,7 @@
-//! Passes on Envoy's log without private keys. When Envoy rejects a resource, it logs the whole message, with its key.
+//! Passes on Envoy's log without secrets. When Envoy rejects a resource, it logs the whole message, with its private key. At
+//! the level `debug` it logs the dataplane token.
 
-use std::borrow::Cow;
-use std::sync::LazyLock;
-
-use regex::bytes::Regex;
+use model::envoy::quotes::without_secrets;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 
 /// The rest of a longer line is dropped, in bytes. By itself it could be the rest of a key.
@@ -17,7 +15,9 @@ pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrit
         let mut line = Vec::new();
         let has_ended = !matches!((&mut log).take(LINE_LEN_MAX).read_until(b'\n', &mut line).await, Ok(1..));
         if std::mem::replace(&mut is_line_start, line.ends_with(b"\n")) && !has_ended {
-            lines.extend_from_slice(&without_keys(line.strip_suffix(b"\n").unwrap_or(&line)));
+            // Envoy escapes the line breaks of a key.
+            let line = String::from_utf8_lossy(line.strip_suffix(b"\n").unwrap_or(&line));
+            lines.extend_from_slice(without_secrets(&line).as_bytes());
             lines.push(b'\n');
         }
         // Lines that were read together are written together.
@@ -29,13 +29,6 @@ pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrit
             return;
         }
     }
-}
-
-/// Envoy escapes the line breaks of a key, and may cut it anywhere.
-fn without_keys(line: &[u8]) -> Cow<'_, [u8]> {
-    static KEY: LazyLock<Option<Regex>> =
-        LazyLock::new(|| Regex::new(r"(?s-u)-----BEGIN[A-Z ]*PRIVATE KEY.*?(?:-----END[A-Z ]*|$)").ok());
-    KEY.as_ref().map_or(Cow::Borrowed(line), |key| key.replace_all(line, &b"[redacted]"[..]))
 }
 
 #[cfg(test)]
@@ -54,10 +47,15 @@ mod tests {
         let log = format!("first\n\nrejected: \"{key}\" and \"{}\nlast", &key[..36]);
         let expected = "first\n\nrejected: \"[redacted]-----\" and \"[redacted]\nlast\n";
         assert_eq!(String::from_utf8(passed_on(log.as_bytes()).await).unwrap(), expected);
-        assert_eq!(passed_on(b"no UTF-8: \xff\n").await, b"no UTF-8: \xff\n");
+        assert_eq!(passed_on(b"no UTF-8: \xff\n").await, "no UTF-8: \u{fffd}\n".as_bytes());
+        assert_eq!(
+            passed_on(b"'authorization', 'eyJhbGciOi.eyJOYW1l.c2ln-_'\n").await,
+            b"'authorization', '[redacted]'\n"
+        );
+        assert_eq!(passed_on(br#"{"inlineBytes":"LS0tLS1CRUdJTi"}"#).await, b"{\"[redacted]}\n");
 
         let start = "a".repeat(usize::try_from(LINE_LEN_MAX).unwrap() - 10);
         let long = passed_on(format!("{start}{key}\nnext\n").as_bytes()).await;
-        assert!(long == format!("{start}-----BEGIN\nnext\n").into_bytes());
+        assert!(long == format!("{start}[redacted]\nnext\n").into_bytes());
     }
 }

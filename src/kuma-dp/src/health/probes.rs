@@ -63,7 +63,7 @@ pub(crate) enum Probes {
     /// All, when the injector did not say which ones the Pod has.
     All,
     /// Those with one of these paths and queries, decoded, with the names and values of their headers.
-    Of(BTreeMap<Vec<u8>, Vec<(String, String)>>),
+    Of(BTreeMap<Vec<Vec<u8>>, Vec<(String, String)>>),
 }
 
 impl Probes {
@@ -98,9 +98,12 @@ impl Probes {
     }
 }
 
-/// The kubelet encodes paths.
-fn decoded(path: &str) -> Vec<u8> {
-    percent_encoding::percent_decode_str(path).collect()
+/// The delimiters of a path and its query, and then the parts between them. The kubelet encodes only these parts: an
+/// encoded delimiter would ask the workload for something else.
+fn decoded(path: &str) -> Vec<Vec<u8>> {
+    const DELIMITERS: [char; 6] = ['/', '?', '&', '=', ';', '+'];
+    let parts = path.split(DELIMITERS).map(|part| percent_encoding::percent_decode_str(part).collect());
+    std::iter::once(path.matches(DELIMITERS).flat_map(str::bytes).collect()).chain(parts).collect()
 }
 
 impl Target {
@@ -308,6 +311,9 @@ mod tests {
         for (path, status) in [
             (format!("/{port}/ok?x=1"), 200),
             (format!("/{port}/ok?x=2"), 403),
+            (format!("/{port}/ok%3Fx=1"), 403),
+            (format!("/{port}/ok?x%3D1"), 403),
+            (format!("/{port}%2Fok?x=1"), 403),
             (format!("/{port}/a%20b"), 404),
             (format!("/{port}/bad"), 403),
             (format!("/{port}/ok/../bad"), 403),

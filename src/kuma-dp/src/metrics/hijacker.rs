@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use axum::Router;
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
-use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
 use super::Scraper;
@@ -29,9 +29,9 @@ pub(crate) async fn serve(scraper: Arc<Scraper>, socket: &Path, stop: Cancellati
     axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await.context("metrics hijacker")
 }
 
-async fn answer(State((scraper, scrapes)): State<(Arc<Scraper>, SharedScrapes)>, uri: Uri) -> (HeaderMap, Bytes) {
+async fn answer(State((scraper, scrapes)): State<(Arc<Scraper>, SharedScrapes)>, uri: Uri) -> (HeaderMap, Body) {
     let body = if uri.path().starts_with(MESH_METRIC) {
-        scrapes.get(async move { scraper.metrics().await }).await
+        Body::from_stream(scrapes.get(async move { scraper.metrics().await }).await)
     } else {
         scraper.of_proxy(uri.query().unwrap_or_default()).await.into()
     };

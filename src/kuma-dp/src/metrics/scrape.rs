@@ -53,7 +53,10 @@ impl Scraper {
         config: SharedConfig,
         version: &str,
     ) -> Result<Self> {
-        let mut builder = crate::http::client_builder().no_proxy().timeout(TARGET_TIMEOUT);
+        let mut builder = crate::http::client_builder()
+            .no_proxy()
+            .redirect(crate::http::redirects_within_server())
+            .timeout(TARGET_TIMEOUT);
         if is_redirected {
             builder = builder.local_address(if is_ipv6(address) { UNREDIRECTED.1 } else { UNREDIRECTED.0 });
         }

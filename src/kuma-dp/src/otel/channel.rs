@@ -36,7 +36,11 @@ impl Channel {
         if !backend.use_http {
             return Ok(Self::Grpc(Connection::new(Target::Tcp(backend.address()))));
         }
-        let client = crate::http::client_builder().no_proxy().timeout(TIMEOUT).build()?;
+        let client = crate::http::client_builder()
+            .no_proxy()
+            .redirect(crate::http::redirects_within_server())
+            .timeout(TIMEOUT)
+            .build()?;
         Ok(Self::Http(client, Box::new(backend.clone())))
     }
 

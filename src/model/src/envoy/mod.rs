@@ -1,5 +1,6 @@
-//! Texts that Envoy reads itself, as far as policies pass them on.
+//! Texts that Envoy reads itself, as far as policies pass them on, and texts that it writes.
 
 pub mod format;
+pub mod quotes;
 pub mod re2;
 pub mod size;

@@ -37,6 +37,9 @@ const EARLY_DATA_BYTES: u32 = 16 << 10;
 /// How long a connection for readiness or metrics may be idle, and how many Envoy opens to ask for readiness.
 const OPEN_IDLE_TIMEOUT_S: i64 = 75;
 const OPEN_CONNECTIONS_MAX: u32 = 32;
+/// Answers with metrics are long. A client that does not read its answer keeps a connection to kuma-dp, and its buffers.
+const METRICS_CONNECTIONS_MAX: u32 = 256;
+const METRICS_BUFFER_BYTES: u32 = 32 << 10;
 /// `x-forwarded-client-cert` with other punctuation in the first, the second or the third place.
 const FORGED_IDENTITY_HEADERS: &str = concat!(
     "x(?:[^a-z0-9-]forwarded[^a-z0-9]client[^a-z0-9]",
@@ -59,10 +62,17 @@ pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
             .idle_timeout
             .get_or_insert(seconds(OPEN_IDLE_TIMEOUT_S));
     }
-    // Not for metrics: those answers are long, so a few clients that do not read them would take all connections.
-    for resource in set.clusters.values_mut().filter(|cluster| cluster.origin == Origin::Admin) {
+    for resource in set.clusters.values_mut().filter(|cluster| is_open(cluster.origin)) {
+        let mut most = OPEN_CONNECTIONS_MAX;
+        if resource.origin == Origin::Prometheus {
+            most = METRICS_CONNECTIONS_MAX;
+            resource
+                .cluster
+                .per_connection_buffer_limit_bytes
+                .get_or_insert(UInt32Value { value: METRICS_BUFFER_BYTES });
+        }
         for Thresholds { max_connections, .. } in thresholds(&mut resource.cluster) {
-            max_connections.get_or_insert(UInt32Value { value: OPEN_CONNECTIONS_MAX });
+            max_connections.get_or_insert(UInt32Value { value: most });
         }
     }
 }

@@ -31,7 +31,7 @@ fn the_socket_for_names_is_private() {
 #[test]
 fn requests_for_readiness_and_metrics_keep_few_files_open() {
     for (listener, cluster, connections) in
-        [(ENVOY_ADMIN, PROBE_READINESS, json!(32)), (PROMETHEUS, PROMETHEUS, Value::Null)]
+        [(ENVOY_ADMIN, PROBE_READINESS, json!(32)), (PROMETHEUS, PROMETHEUS, json!(256))]
     {
         let listener = resource::<Listener>(ResourceType::Listener, listener);
         let hcm = &listener["filterChains"][0]["filters"][0]["typedConfig"];
