@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jiff::SignedDuration;
 use model::Timestamp;
-use model::kinds::mesh_identity;
+use model::kinds::mesh_identity::{self, path_template};
 use model::labels::WORKLOAD;
 use model::registry::MESH_IDENTITY;
 use model::spiffe::derives_from_workload;
@@ -24,7 +24,6 @@ use super::service_account::ReviewedAccount;
 use super::stream_token::StreamToken;
 use crate::ads::request::WireRequest;
 use crate::context::{CHANGE_COST, SharedContext};
-use crate::identities::spiffe_ids::path_template;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
 /// Kubernetes tells when an object was made in whole seconds.

@@ -5,11 +5,12 @@
 //! again.
 
 use std::cell::LazyCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
-use model::kinds::dataplane::{Dataplane, Registration};
-use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType};
+use model::kinds::dataplane::Dataplane;
+use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType, default_id, path_template, selects};
 use model::labels::{self, DISPLAY_NAME, ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, WORKLOAD};
 use model::registry::{DATAPLANE, MESH_IDENTITY};
 use model::spiffe::derives_from_workload;
@@ -19,7 +20,6 @@ use store::State;
 use super::error::AdmissionError;
 use super::service_account::ReviewedAccount;
 use crate::identities::mesh_ca;
-use crate::identities::spiffe_ids::{self, default_id, path_template, selects};
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
@@ -149,12 +149,15 @@ impl Grants {
     }
 
     /// The labels of a Dataplane that are not granted. A MeshIdentity that is written later may use them.
-    pub(super) fn registration(&self, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Registration {
-        let Some(claims) = self.claims() else { return Registration::default() };
+    pub(super) fn claimed_labels(
+        &self,
+        state: &State,
+        settings: &ActorSettings,
+        claimant: Claimant<'_>,
+    ) -> BTreeSet<String> {
+        let Some(claims) = self.claims() else { return BTreeSet::new() };
         let granted = granted(claims, state, settings, claimant);
-        Registration {
-            claimed_labels: claimant.labels.keys().filter(|key| !granted.contains_key(*key)).cloned().collect(),
-        }
+        claimant.labels.keys().filter(|key| !granted.contains_key(*key)).cloned().collect()
     }
 
     /// Whether the Dataplane belongs to the proxy, and its identity and all roles are granted.
@@ -232,7 +235,8 @@ impl Grants {
         settings: &ActorSettings,
         claimant: Claimant<'_>,
     ) -> Result<(), NotGranted> {
-        let Some(claims) = self.claims().filter(|_| claimant.has_inbounds()) else { return Ok(()) };
+        let is_called = claimant.has_inbounds() || claimant.labels.contains_key(LISTENER_ZONE_EGRESS);
+        let Some(claims) = self.claims().filter(|_| is_called) else { return Ok(()) };
         let identities = || state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
         let issuing = mesh_identity::best_match(identities(), claimant.labels)
             .filter(|best| mesh_ca::bundled(best).is_some())
@@ -240,7 +244,7 @@ impl Grants {
         let granted = LazyCell::new(|| granted(claims, state, settings, claimant));
         for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
             let Ok(id) = mesh_identity::spiffe_id(identity, claimant.labels, &settings.zone) else { continue };
-            if !spiffe_ids::is_granted(&id, identity, &granted, &settings.zone) {
+            if !mesh_identity::is_granted(&id, identity, &granted, &settings.zone) {
                 return Err(NotGranted::Listed { identity: Arc::clone(&identity.key.name), id });
             }
         }

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use http::HeaderMap;
-use identity::token::{DataplaneClaims, KeyRing, TokenError, Validator, secret_data};
+use identity::token::{DataplaneClaims, KeyRing, TokenError, Validator, secret_data, token_id};
 use model::{Key, Resource, Timestamp};
 use store::State;
 
@@ -51,6 +51,12 @@ impl PresentedToken {
             0 => Ok(Arc::new(Self { text, presented, verified: Mutex::default() })),
             more => Err(AdmissionError::Credentials(more + 1)),
         }
+    }
+
+    /// Its id (`jti`); empty unless it was verified as a dataplane token.
+    pub(super) fn id(&self) -> String {
+        let is_verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        if is_verified { token_id(&self.text) } else { String::new() }
     }
 
     /// Its claims as a dataplane token of this mesh; `None` when proxies need no dataplane token.

@@ -50,11 +50,16 @@ pub(crate) async fn register(
         // the proxy's own, and only a new resource gets an owner.
         let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
         let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
+        let is_as_user_stored =
+            of_user.is_some_and(|stored| !takes_over && stored.spec == spec && stored.status.is_none());
         // Objects of Dataplanes on Kubernetes cannot have a status.
-        let status = if settings.kubernetes || of_user.is_some() && !takes_over {
+        let status = if settings.kubernetes || is_as_user_stored {
             StatusChange::Keep
         } else {
-            status_change(state.get(&key).map(Arc::as_ref), grants.registration(&state, settings, claimant))?
+            let claimed_labels = grants.claimed_labels(&state, settings, claimant);
+            let registration = Registration { claimed_labels, token_id: credential.id() };
+            // What is deleted loses its status.
+            status_change(state.get(&key).map(Arc::as_ref).filter(|_| !takes_over), registration)?
         };
         let txn = match state.get(&key) {
             None => Txn::new().require_absent(key.clone()),
@@ -98,7 +103,7 @@ pub(crate) async fn register(
 
 fn status_change(stored: Option<&Resource>, registration: Registration) -> Result<StatusChange, RegistrationError> {
     let former = stored.and_then(Resource::status::<Registration>);
-    if former.map_or(registration.claimed_labels.is_empty(), |former| *former == registration) {
+    if *former.unwrap_or(&Registration::default()) == registration {
         return Ok(StatusChange::Keep);
     }
     Spec::of(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
@@ -113,8 +118,8 @@ pub(crate) async fn confirm_labels(
 ) -> Result<(), RegistrationError> {
     let Some(stored) = state.get(&id.dataplane()) else { return Ok(()) };
     let Some(former) = stored.status::<Registration>() else { return Ok(()) };
-    let mut registration = grants.registration(state, &shared.settings, Claimant::stored(id, stored));
-    registration.claimed_labels.retain(|label| former.claimed_labels.contains(label));
+    let claimed = grants.claimed_labels(state, &shared.settings, Claimant::stored(id, stored));
+    let registration = Registration { claimed_labels: &claimed & &former.claimed_labels, ..former.clone() };
     let StatusChange::Set(status) = status_change(Some(stored), registration)? else { return Ok(()) };
     let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).put_status(id.dataplane(), status);
     match shared.store.commit(txn).await {

@@ -6,11 +6,12 @@ use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_service::MeshService;
+use model::kinds::references::is_reserved_for_tokens;
 use model::kri::display_name;
 use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{
-    DATAPLANE, DATAPLANE_INSIGHT, MESH_IDENTITY, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE,
-    MESH_TRUST, SECRET, WORKLOAD,
+    DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_IDENTITY, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND,
+    MESH_SERVICE, MESH_TRUST, SECRET, WORKLOAD,
 };
 use model::{Change, Key, Labels, Resource};
 use store::State;
@@ -66,6 +67,7 @@ impl Index {
     /// Applies a change, and adds what it can affect to the work set.
     pub fn follow(&mut self, change: &Change, state: &State, work_set: &mut WorkSet) {
         let (key, kind) = (&change.key, change.key.kind);
+        work_set.token_secrets |= (kind == SECRET || kind == GLOBAL_SECRET) && is_reserved_for_tokens(&key.name);
         if kind == DATAPLANE {
             self.dataplane(change, work_set);
         } else if kind == DATAPLANE_INSIGHT {

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{
-    DATAPLANE, DATAPLANE_INSIGHT, HOSTNAME_GENERATOR, MESH, MESH_ACCESS_LOG, MESH_EXTERNAL_SERVICE, MESH_IDENTITY,
-    MESH_METRIC, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRACE, MESH_TRUST, SECRET,
-    WORKLOAD,
+    DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, MESH_ACCESS_LOG, MESH_EXTERNAL_SERVICE,
+    MESH_IDENTITY, MESH_METRIC, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRACE,
+    MESH_TRUST, SECRET, WORKLOAD,
 };
 use model::{Change, Key, Kind};
 use store::{CommitError, Event, KindFilter, Leadership, Revision, State, Store, Txn, Watch};
@@ -28,6 +28,7 @@ use super::work_set::WorkSet;
 const KINDS: &[Kind] = &[
     DATAPLANE,
     DATAPLANE_INSIGHT,
+    GLOBAL_SECRET,
     HOSTNAME_GENERATOR,
     MESH,
     MESH_ACCESS_LOG,

@@ -17,6 +17,7 @@ mod index;
 pub mod leader_loop;
 pub mod pass;
 mod reconcile;
+mod revoked_tokens;
 pub mod selectors;
 pub mod services;
 pub mod settings;

@@ -11,7 +11,7 @@ use super::services::{hostnames, mesh_services, multi_zone_services, service_sta
 use super::settings::ControllerSettings;
 use super::stale_insights::{self, Heartbeats, close_dead, collect_garbage};
 use super::vips::LastAllocated;
-use super::{backend_refs, identities, vips, workloads};
+use super::{backend_refs, identities, revoked_tokens, vips, workloads};
 
 /// What controllers remember between passes.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +40,9 @@ pub fn reconcile_all(
         retiring.iter().for_each(|service| pass.look_at(&service.mesh, &service.name));
     } else {
         stale_insights::watch(pass, settings, &mut reconcile_state.heartbeats);
+    }
+    if timed || pass.work_set().token_secrets {
+        revoked_tokens::deregister(pass, settings);
     }
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
     identities::reconcile(pass, settings, &mut reconcile_state.waiting_for_authorities);

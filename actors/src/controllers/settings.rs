@@ -28,6 +28,8 @@ pub struct ControllerSettings {
     pub label_propagation: Option<LabelPropagation>,
     /// `runtime.universal.dataplaneCleanupAge`.
     pub dataplane_cleanup_age: Duration,
+    /// `xdsServer.dataplaneDeregistrationDelay`.
+    pub deregistration_delay: Duration,
     /// `metrics.dataplane.idleTimeout`: a subscription without a heartbeat for this time is closed.
     pub dataplane_idle_timeout: Duration,
     /// What resources may read of this machine.
@@ -54,6 +56,7 @@ impl Default for ControllerSettings {
             deletion_grace_period: Duration::from_secs(3600),
             label_propagation: None,
             dataplane_cleanup_age: Duration::from_secs(72 * 3600),
+            deregistration_delay: Duration::from_secs(10),
             dataplane_idle_timeout: Duration::from_secs(300),
             local_sources: LocalSources::default(),
         }

@@ -109,6 +109,6 @@ pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings) {
     }
 }
 
-fn after(at: Timestamp, duration: Duration) -> Timestamp {
+pub(super) fn after(at: Timestamp, duration: Duration) -> Timestamp {
     SignedDuration::try_from(duration).ok().and_then(|d| at.checked_add(d).ok()).unwrap_or(Timestamp::MAX)
 }

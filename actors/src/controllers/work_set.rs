@@ -25,6 +25,8 @@ pub struct WorkSet {
     pub backend_refs: BTreeSet<Arc<str>>,
     /// Whether destinations may lack a virtual address.
     pub addresses: bool,
+    /// Whether a list of revoked dataplane tokens may have changed.
+    pub token_secrets: bool,
     /// Insights of proxies that connected. Their control plane may crash without closing them.
     pub came: BTreeSet<Key>,
     /// When the first of the disconnected proxies disconnected.

@@ -1,12 +1,12 @@
 //! Finds the resource that caused a NACK. It runs outside the actors, and once for all proxies that
-//! reject the same resource.
+//! reject the same resource with the same policies.
 
 use std::sync::Arc;
 
 use limits::Budget;
 use model::Key;
 use tokio::time::Instant;
-use xds::nack_cause::{RejectedName, causes, causes_of_address};
+use xds::nack_cause::{RejectedName, causes, causes_of_address, search_key};
 use xds::session::Rejection;
 use xds::{MeshView, ProxyInputs};
 
@@ -28,8 +28,11 @@ impl NackDiagnosis {
     pub(super) async fn run(self, shared: &SharedContext, publisher: &MeshPublisher, budget: Budget) -> Arc<[Key]> {
         let Ok(permit) = Arc::clone(&shared.nack_diagnoses).acquire_owned().await else { return Arc::default() };
         // Another proxy may have rejected the same listener for its content.
-        let is_shared = !self.rejection.is_about_address();
-        if let Some(found) = self.known(publisher).filter(|_| is_shared) {
+        let key =
+            (!self.rejection.is_about_address()).then(|| search_key(&self.view, &self.inputs, self.changed.as_deref()));
+        if let Some(found) =
+            key.and_then(|key| publisher.causes(&self.rejection, key)).filter(|found| !found.is_empty())
+        {
             return found;
         }
         let rejection = self.rejection.clone();
@@ -42,23 +45,10 @@ impl NackDiagnosis {
         };
         let Ok((found, _permit)) = tokio::task::spawn_blocking(search).await else { return Arc::default() };
         let found = Arc::from(found);
-        if is_shared {
-            publisher.blame(&rejection, &found);
+        if let Some(key) = key {
+            publisher.blame(&rejection, key, &found);
         }
         found
-    }
-
-    /// Causes that were already found for another proxy, or before this one reconnected.
-    fn known(&self, publisher: &MeshPublisher) -> Option<Arc<[Key]>> {
-        let found = publisher.causes(&self.rejection).filter(|found| !found.is_empty())?;
-        let fits = match &self.changed {
-            Some(changed) => {
-                let may_be = |key| changed.contains(key) || self.view.resource(key).is_some();
-                found.iter().any(|key| changed.contains(key)) && found.iter().all(may_be)
-            }
-            None => found.iter().all(|key| self.view.resource(key).is_some()),
-        };
-        fits.then_some(found)
     }
 
     fn search(self) -> Vec<Key> {

@@ -5,7 +5,6 @@ mod certificate_request;
 mod certificate_state;
 mod issuer;
 pub(crate) mod mesh_ca;
-pub(crate) mod spiffe_ids;
 
 pub(crate) use admin_certificate::AdminCertificate;
 pub(crate) use certificate_request::IdentityNeed;

@@ -62,8 +62,9 @@ struct Exclusions {
 /// For how many proxies that is remembered.
 const EXCLUSIONS_LEN_MAX: usize = 4096;
 
-/// Causes of rejected resources, shared by all proxies that reject the same one.
-type Causes = BTreeMap<(ResourceType, Arc<str>, ContentHash), Arc<[Key]>>;
+/// Causes of rejected resources, shared by all proxies that reject the same version and have the same
+/// [`xds::nack_cause::search_key`].
+type Causes = BTreeMap<(ResourceType, Arc<str>, ContentHash, ContentHash), Arc<[Key]>>;
 
 /// Maximum number of cached causes.
 const CAUSES_LEN_MAX: usize = 256;
@@ -152,18 +153,18 @@ impl MeshPublisher {
     }
 
     /// Cached causes of a rejected resource.
-    pub(crate) fn causes(&self, refused: &Rejection) -> Option<Arc<[Key]>> {
+    pub(crate) fn causes(&self, refused: &Rejection, search: ContentHash) -> Option<Arc<[Key]>> {
         let causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
-        causes.get(&(refused.ty, Arc::clone(&refused.name), refused.version)).cloned()
+        causes.get(&(refused.ty, Arc::clone(&refused.name), refused.version, search)).cloned()
     }
 
     /// Caches the causes of a rejected resource.
-    pub(crate) fn blame(&self, refused: &Rejection, found: &Arc<[Key]>) {
+    pub(crate) fn blame(&self, refused: &Rejection, search: ContentHash, found: &Arc<[Key]>) {
         let mut causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
         if causes.len() >= CAUSES_LEN_MAX {
             causes.clear();
         }
-        causes.insert((refused.ty, Arc::clone(&refused.name), refused.version), Arc::clone(found));
+        causes.insert((refused.ty, Arc::clone(&refused.name), refused.version, search), Arc::clone(found));
     }
 
     /// The policies that the proxy ran without when it was last connected with this token.

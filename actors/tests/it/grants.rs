@@ -95,7 +95,8 @@ async fn every_spiffe_id_that_its_service_lists_must_be_granted() {
         for (selector, spiffe_id, is_refused) in [
             (json!({}), json!({"path": r#"/app/{{ label "app" }}"#}), true),
             (json!({"app": "payments"}), json!({"path": "/bank"}), true),
-            (json!({"app": "payments"}), json!({"trustDomain": "example.org"}), false),
+            (json!({"app": "payments"}), json!({"trustDomain": "example.org"}), true),
+            (json!({"app": "payments"}), json!({}), false),
         ] {
             let mut other = identity(selector, spiffe_id);
             other["provider"] = provider.clone();
@@ -143,18 +144,30 @@ async fn a_later_identity_lists_no_spiffe_id_that_was_not_granted() {
     }));
     let document = dataplane_document("web", PAYMENTS);
 
-    for later_metadata in [&[(RESOURCE, &*document)][..], &[]] {
-        connect(&of_workload, &[(RESOURCE, &document)]).await;
-        world.put(MESH_IDENTITY, "selector", without_provider(json!({"app": "payments"}), "/bank")).await;
+    let without_name = issue(claims(|c| (c.name, c.workload) = (String::new(), "payments".into())));
+    let inline = [(RESOURCE, &*document)];
+    for (first_token, later_metadata) in [(&of_workload, &inline[..]), (&of_workload, &[]), (&without_name, &inline)] {
+        if *first_token == without_name {
+            // A user has stored the same labels, with other ports.
+            let key = Key::new(DATAPLANE, "default", "web");
+            let labels = world.store.snapshot().get(&key).unwrap().meta.labels.clone();
+            let spec = DATAPLANE.codec.admit(json!({"networking": {"address": "10.9.9.9", "inbound": [{"port": 9}]}}));
+            world.store.commit(Txn::new().delete(key.clone()).put(key, labels, spec.unwrap())).await.unwrap();
+        }
+        connect(first_token, &inline).await;
+        world
+            .put(MESH_IDENTITY, "selector", without_provider(json!({"app": "payments"}), "/bank/{{ .Workload }}"))
+            .await;
         world.put(MESH_IDENTITY, "template", without_provider(json!({}), r#"/app/{{ label "app" }}"#)).await;
-        world.put(MESH_IDENTITY, "usual", without_provider(json!({"app": "payments"}), "/of/{{ .Workload }}")).await;
+        world.put(MESH_IDENTITY, "usual", without_provider(json!({}), "/of/{{ .Workload }}")).await;
         until_listed(&["/of/payments"]).await;
 
         connect(&with_tag, later_metadata).await;
-        until_listed(&["/app/payments", "/bank", "/of/payments"]).await;
+        until_listed(&["/app/payments", "/bank/payments", "/of/payments"]).await;
         for name in ["selector", "template", "usual"] {
             world.delete(MESH_IDENTITY, name).await;
         }
+        until_listed(&[]).await;
     }
 }
 
@@ -314,6 +327,34 @@ async fn a_revoked_token_ends_its_streams() {
     proxy.next_clusters().await;
     revoke(&world, &token).await;
     assert!(proxy.end().await.message().contains("token is revoked"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_revoked_token_has_registered_is_deleted() {
+    let deregistration_delay = Duration::from_secs(600);
+    let (world, issue) = world_with_tokens(ActorSettings { deregistration_delay, ..settings() }).await;
+    let stop = CancellationToken::new();
+    let _stop = stop.clone().drop_guard();
+    let settings = ControllerSettings { deregistration_delay: Duration::from_millis(50), ..Default::default() };
+    tokio::spawn(controllers::run(world.store.clone(), settings, stop));
+    let [stolen, new] = [(); 2].map(|()| issue(claims(|c| c.name.clear())));
+    world.dataplane("stored").await;
+    for (name, token, registers) in [
+        ("thief", &stolen, true),
+        ("thief", &stolen, false),
+        ("stored", &stolen, false),
+        ("renewed", &stolen, true),
+        ("renewed", &new, true),
+    ] {
+        let (node, document) = (format!("default.{name}"), dataplane_document(name, &[]));
+        let metadata = registers.then_some((RESOURCE, &*document));
+        let mut proxy = Proxy::with(world.channel().await, Some(&node), metadata.as_slice(), &[token]).await;
+        proxy.begin().await;
+        proxy.next_clusters().await;
+    }
+    revoke(&world, &stolen).await;
+    world.until_stored(|state| state.get(&Key::new(DATAPLANE, "default", "thief")).is_none()).await;
+    assert!(world.has(DATAPLANE, "stored") && world.has(DATAPLANE, "renewed"));
 }
 
 /// Each replica knows only its own streams: another proxy can register the same Dataplane at another replica.

@@ -96,6 +96,30 @@ async fn refusal_in_the_first_configuration_is_traced_to_the_last_policy_that_sh
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_does_not_choose_what_others_blame() {
+    let world = World::new().await;
+    put_patch(&world, "added").await;
+    let mut liar = world.settled_proxy("liar").await;
+    let add = |name| json!({"cluster": {"operation": "Add", "value": json!({"name": name}).to_string()}});
+    world.put(MESH_PROXY_PATCH, "bystander", json!({"default": {"appendModifications": [add("a"), add("b")]}})).await;
+    // It asks for the cluster again while it has not accepted a change, which then seems to be the cause.
+    let unanswered = liar.next().await;
+    liar.ask(xds::ResourceType::Cluster, &["added"]).await;
+    liar.answer(&unanswered, Some("no")).await;
+    refuse(&mut liar, "added", 1).await;
+    world.until(|control_plane| refused(control_plane).iter().any(|refused| !refused.causes.is_empty())).await;
+    assert!(!is_traced_to_the_patch(&world.control_plane));
+    drop(liar);
+    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+
+    world.dataplane("web").await;
+    let mut proxy = world.proxy("web").await;
+    proxy.begin().await;
+    refuse(&mut proxy, "added", 1).await;
+    world.until(is_traced_to_the_patch).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_that_comes_back_starts_without_what_it_refused_and_is_offered_it_once_more() {
     let world = after_a_refusal().await;
 

@@ -93,8 +93,17 @@ impl Redactor {
     }
 
     /// Hides values in free text, such as an error message, and all data sources that it quotes.
+    ///
+    /// The name of a rejected listener stays. Whoever names a port could otherwise make it look like the start of a key, and so
+    /// hide why it was rejected.
     pub fn mask_text(&self, text: &str) -> String {
-        let text = without_secrets(text).into_owned();
+        let name_end = text.find(": ").filter(|_| text.starts_with("Error adding/updating listener(s) "));
+        let (start, rest) = text.split_at(name_end.unwrap_or_default());
+        start.to_owned() + &self.mask_all(rest)
+    }
+
+    fn mask_all(&self, text: &str) -> String {
+        let text = without_secrets(text);
         let hidden = self.encoded.iter().chain(&self.lines).filter(|hidden| text.contains(&***hidden));
         let hidden: Vec<_> = hidden.collect();
         hidden.into_iter().fold(text.clone(), |text, hidden| text.replace(&**hidden, REDACTED))
@@ -167,6 +176,15 @@ mod tests {
                 "endpoints": [{"address": "example.org", "port": 443}], "tls": {"verification": {"caCert": source}}});
             let service = resource(&json!({"type": "MeshExternalService", "name": "out", "spec": spec}));
             assert_eq!(Redactor::of([&service], |_| Some(&secret)).hides(&STANDARD.encode("1234")), is_hidden);
+        }
+    }
+
+    #[test]
+    fn the_name_of_a_port_does_not_hide_why_its_listener_is_rejected() {
+        for port in ["-----BEGIN", "eyJa.eyJa"] {
+            let message =
+                format!("Error adding/updating listener(s) kri_msvc_m_z__a_{port}: cannot bind '127.1.0.1:80'");
+            assert_eq!(redactor().mask_text(&format!("{message} {KEY}")), format!("{message} {REDACTED}-----\n"));
         }
     }
 }

@@ -20,6 +20,7 @@ mod in_flight;
 mod known_versions;
 mod message;
 mod subscription;
+mod suspects;
 #[cfg(test)]
 mod tests;
 mod type_state;

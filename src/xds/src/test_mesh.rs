@@ -22,7 +22,11 @@ pub(crate) fn resource(document: &Value) -> Arc<Resource> {
     let mesh = if kind.scope == Scope::Mesh { MESH } else { "" };
     let labels: Labels = serde_json::from_value(document["labels"].clone()).unwrap_or_default();
     let spec = kind.codec.admit(document["spec"].clone()).unwrap_or_else(|e| panic!("{document}: {e}"));
-    let status = document.get("status").map(|status| (kind.codec.decode_status)(status.clone()).unwrap());
+    let status = document.get("status").map(|status| {
+        (kind.codec.decode_status)(status.clone())
+            .or_else(|_| (kind.codec.restore_status)(&status.to_string()))
+            .unwrap()
+    });
     let created = Timestamp::from_second(document["created"].as_i64().unwrap_or_default()).unwrap();
     let meta = Meta { labels, ..Meta::new(created) };
     Arc::new(Resource { key: Key::new(kind, mesh, &text("name")), meta, spec, status })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 use model::kinds::conditions::ConditionStatus;
-use model::kinds::dataplane::{Dataplane, Registration};
+use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_identity::{self, MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
 use model::kinds::mesh_service::{
     DataplaneProxies, MeshService, MeshServiceStatus, MeshServiceTls, ServiceIdentity, ServiceIdentityType,
@@ -18,7 +18,7 @@ use model::{Key, Labels, Resource, Spec};
 use super::super::pass::Pass;
 use super::super::selectors::{is_online, selects, serves_all_ports};
 use super::super::settings::ControllerSettings;
-use crate::identities::{mesh_ca, spiffe_ids};
+use crate::identities::mesh_ca;
 
 /// Updates state, identities and status of local MeshServices.
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
@@ -93,11 +93,11 @@ impl<'a> MeshIdentities<'a> {
         'all: for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
             let Some(spec) = identity.spec::<MeshIdentity>() else { continue };
             for dataplane in dataplanes.iter().filter(|d| spec.specificity(&d.meta.labels).is_some()) {
-                let Ok(id) = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, self.zone) else { continue };
-                if ids.contains(&id) || !self.is_granted(&id, identity, dataplane) {
+                let Some(id) = mesh_identity::accepted_id(identity, dataplane, &dataplane.meta.labels, self.zone)
+                else {
                     continue;
-                }
-                bytes += id.len();
+                };
+                bytes += if ids.contains(&id) { 0 } else { id.len() };
                 if bytes > BYTES_MAX {
                     tracing::warn!(dataplane = %dataplane.key, "a service has too many SPIFFE IDs, callers refuse further ones");
                     break 'all;
@@ -106,13 +106,6 @@ impl<'a> MeshIdentities<'a> {
             }
         }
         ids.into_iter().map(|value| ServiceIdentity { kind: ServiceIdentityType::SpiffeId, value }).collect()
-    }
-
-    /// A proxy may have registered before the identity existed, so admission has not checked its labels against it.
-    fn is_granted(&self, id: &str, identity: &Resource, dataplane: &Resource) -> bool {
-        dataplane.status::<Registration>().is_none_or(|registration| {
-            spiffe_ids::is_granted(id, identity, &registration.granted(&dataplane.meta.labels), self.zone)
-        })
     }
 
     /// A service that was ready once stays ready as long as the mesh has an identity.

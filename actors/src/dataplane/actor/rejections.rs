@@ -12,7 +12,7 @@ use xds::session::Rejection;
 use super::DataplaneActor;
 use crate::dataplane::nack_diagnosis::NackDiagnosis;
 
-/// How many searches one proxy may have waiting, and what each takes from its budget besides its time.
+/// How many searches one proxy may have waiting, and what each takes from its budget for searches besides its time.
 const DIAGNOSES_MAX: usize = 64;
 const DIAGNOSIS_COST: Duration = Duration::from_millis(50);
 
@@ -21,9 +21,10 @@ impl DataplaneActor {
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
         for rejection in self.rejections.update(self.session.rejections(), self.exclusions.reasons()) {
             let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
-            warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
-            self.budget.charge(DIAGNOSIS_COST);
+            // Others can cause rejections. So searches have their own budget, and the requests of the proxy do not wait for it.
+            let budget = self.shared.budget_of(&format!("rejections of {}", self.slot.id));
             let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else { continue };
+            warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
             self.diagnoses += 1;
             let (shared, publisher) = (Arc::clone(&self.shared), Arc::clone(self.slot.publisher()));
             let excluded = self.exclusions.excluded();
@@ -38,9 +39,10 @@ impl DataplaneActor {
                 rejection: rejection.clone(),
                 view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
             };
-            let (budget, turn) = (self.budget.clone(), Arc::clone(&self.diagnosis_turn));
+            let turn = Arc::clone(&self.diagnosis_turn);
             let finding = async move {
                 let _turn = turn.acquire().await;
+                budget.spend(DIAGNOSIS_COST).await;
                 diagnosis.run(&shared, &publisher, budget).await
             };
             ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));

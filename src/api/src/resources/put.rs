@@ -3,7 +3,7 @@
 use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
-use model::kinds::dataplane::{Dataplane, InboundState};
+use model::kinds::dataplane::{Dataplane, InboundState, Registration};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
 use store::{Put, Revision, StatusChange, Txn};
@@ -39,7 +39,8 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     let warnings = (kind.codec.warn)(&document);
     sources::check(&call, &key, &labels, &spec, &state)?;
-    let put = Put { key: key.clone(), labels, spec, status: StatusChange::Keep, owner: owner(&key), times: None };
+    let status = status(stored).map_err(|e| Problem::internal(title, e))?;
+    let put = Put { key: key.clone(), labels, spec, status, owner: owner(&key), times: None };
     let expected = call.expected_revision()?;
     let txn = transaction(put, stored, expected, site).await.map_err(|why| Problem::internal(title, why))?;
     let committed = call.api.store.commit(txn.by(&call.user.name)).await;
@@ -104,6 +105,12 @@ fn prepare(key: &Key, spec: Spec, creates: bool, site: &Site) -> Result<Spec, se
         }
     }
     Spec::of(dataplane)
+}
+
+/// A Dataplane that a user has written is not deleted any more when the token that registered it is revoked.
+fn status(stored: Option<&Resource>) -> Result<StatusChange, serde_json::Error> {
+    let Some(registration) = stored.and_then(Resource::status::<Registration>) else { return Ok(StatusChange::Keep) };
+    Spec::of(Registration { token_id: String::new(), ..registration.clone() }).map(StatusChange::Set)
 }
 
 /// The resource that owns this one and whose deletion deletes it. Dataplanes have none, because a mesh with

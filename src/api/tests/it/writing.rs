@@ -1,10 +1,11 @@
 //! Creates, replaces and deletes resources.
 
 use api::Settings;
+use model::kinds::dataplane::Registration;
 use model::labels::Site;
-use model::{Key, registry};
+use model::{Key, Spec, registry};
 use serde_json::{Value, json};
-use store::Store;
+use store::{Store, Txn};
 
 use crate::server::{Server, dataplane};
 
@@ -189,4 +190,19 @@ async fn a_writer_that_names_the_revision_it_read_replaces_nothing_else() {
     assert_eq!(write("DELETE", &first.to_string()).await.status, 412);
     assert_eq!(write("PUT", "yesterday").await.status, 400);
     assert_eq!(write("DELETE", &second.revision().to_string()).await.status, 200);
+}
+
+#[tokio::test]
+async fn the_registration_of_a_dataplane_is_not_shown_and_loses_its_token_when_a_user_writes_it() {
+    let server = Server::new();
+    server.mesh("default").await;
+    server.dataplane("default", "web").await;
+    let key = Key::new(registry::DATAPLANE, "default", "web");
+    let registration =
+        |token: &str| Registration { claimed_labels: ["app".to_owned()].into(), token_id: token.to_owned() };
+    server.store.commit(Txn::new().put_status(key.clone(), Spec::of(registration("4711")).unwrap())).await.unwrap();
+    assert!(!server.local("GET /meshes/default/dataplanes/web", None).await.text.contains("tokenId"));
+
+    assert_eq!(server.local("PUT /meshes/default/dataplanes/web", Some(dataplane("default", "web"))).await.status, 200);
+    assert_eq!(server.store.snapshot().get(&key).unwrap().status(), Some(&registration("")));
 }

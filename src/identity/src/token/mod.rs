@@ -14,7 +14,7 @@ pub use dataplane::{DataplaneRefusal, DataplaneSubject};
 pub use issue::{DEFAULT_VALIDITY_HOURS, issue};
 pub use jwt::JwtError;
 pub use keys::{KeyNotFound, KeyRing, SigningKey, SigningKeyError, latest_signing_key, secret_data, secret_spec};
-pub use validate::{PublicKeyEntry, TokenError, Validator, claimed_mesh, expiry};
+pub use validate::{PublicKeyEntry, TokenError, Validator, claimed_mesh, expiry, revoked_ids, token_id};
 
 #[cfg(test)]
 mod tests;

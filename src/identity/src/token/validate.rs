@@ -59,6 +59,16 @@ pub fn expiry(token: &str) -> Option<Timestamp> {
     Unverified::parse(token).ok()?.expiry()
 }
 
+/// The id (`jti`) of a valid token; empty if it has none.
+pub fn token_id(token: &str) -> String {
+    Unverified::parse(token).map(|token| token.claimed("jti").to_owned()).unwrap_or_default()
+}
+
+/// The ids in a list of revoked tokens. They are separated by commas or white space.
+pub fn revoked_ids(list: &[u8]) -> impl Iterator<Item = &[u8]> {
+    list.split(|byte| *byte == b',' || byte.is_ascii_whitespace()).filter(|id| !id.is_empty())
+}
+
 /// Validates one type of token.
 #[derive(Clone, Debug)]
 pub struct Validator<'a> {
@@ -127,17 +137,13 @@ impl Validator<'_> {
         }
     }
 
-    /// Whether the id of the token is in a list of revoked ids, separated by commas. One newline at the end is
-    /// ignored.
     fn is_revoked(
         &self,
         claims: &Map<String, Value>,
         secret: &dyn Fn(&Key) -> Option<Vec<u8>>,
     ) -> Result<bool, String> {
         let id = claims::text(claims, "jti")?;
-        Ok(self.ring.revocations().iter().filter_map(secret).any(|list| {
-            let mut revoked = list.split(|byte| *byte == b',' || byte.is_ascii_whitespace());
-            !id.is_empty() && revoked.any(|revoked| revoked == id.as_bytes())
-        }))
+        let mut lists = self.ring.revocations().into_iter().filter_map(|key| secret(&key));
+        Ok(lists.any(|list| revoked_ids(&list).any(|revoked| revoked == id.as_bytes())))
     }
 }

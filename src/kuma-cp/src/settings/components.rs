@@ -270,6 +270,7 @@ impl Settings {
             label_propagation: propagation
                 .then(|| LabelPropagation { allowed_keys: tree.list("meshService.labelPropagation.allowedLabelKeys") }),
             dataplane_cleanup_age: tree.time("runtime.universal.dataplaneCleanupAge").to_std(),
+            deregistration_delay: tree.time("xdsServer.dataplaneDeregistrationDelay").to_std(),
             dataplane_idle_timeout: tree.time("metrics.dataplane.idleTimeout").to_std(),
             local_sources: self.local_sources(),
         })

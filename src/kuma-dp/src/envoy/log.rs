@@ -1,7 +1,7 @@
 //! Passes on Envoy's log without secrets. When Envoy rejects a resource, it logs the whole message, with its private key. At
 //! the level `debug` it logs the dataplane token.
 
-use model::envoy::quotes::without_secrets;
+use model::envoy::quotes::without_credentials;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 
 /// The rest of a longer line is dropped, in bytes. By itself it could be the rest of a key.
@@ -17,7 +17,7 @@ pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrit
         if std::mem::replace(&mut is_line_start, line.ends_with(b"\n")) && !has_ended {
             // Envoy escapes the line breaks of a key.
             let line = String::from_utf8_lossy(line.strip_suffix(b"\n").unwrap_or(&line));
-            lines.extend_from_slice(without_secrets(&line).as_bytes());
+            lines.extend_from_slice(without_credentials(&line).as_bytes());
             lines.push(b'\n');
         }
         // Lines that were read together are written together.
@@ -45,17 +45,18 @@ mod tests {
     async fn keys_are_not_written_to_the_log_of_envoy() {
         let key = r"-----BEGIN EC PRIVATE KEY-----\nMHcCAQEE\n-----END EC PRIVATE KEY-----";
         let log = format!("first\n\nrejected: \"{key}\" and \"{}\nlast", &key[..36]);
-        let expected = "first\n\nrejected: \"[redacted]-----\" and \"[redacted]\nlast\n";
+        let expected = "first\n\nrejected: \"[redacted]-----END EC PRIVATE KEY-----\" and \"[redacted]\nlast\n";
         assert_eq!(String::from_utf8(passed_on(log.as_bytes()).await).unwrap(), expected);
         assert_eq!(passed_on(b"no UTF-8: \xff\n").await, "no UTF-8: \u{fffd}\n".as_bytes());
         assert_eq!(
             passed_on(b"'authorization', 'eyJhbGciOi.eyJOYW1l.c2ln-_'\n").await,
             b"'authorization', '[redacted]'\n"
         );
-        assert_eq!(passed_on(br#"{"inlineBytes":"LS0tLS1CRUdJTi"}"#).await, b"{\"[redacted]}\n");
+        assert_eq!(passed_on(br#"{"inlineBytes":"LS0tLS1CRUdJTi"}"#).await, b"{\"inlineBytes\":\"[redacted]\"}\n");
+        assert_eq!(passed_on(b"GET /?-----BEGIN PRIVATE KEY HTTP/1.1 200").await, b"GET /?[redacted] HTTP/1.1 200\n");
 
         let start = "a".repeat(usize::try_from(LINE_LEN_MAX).unwrap() - 10);
         let long = passed_on(format!("{start}{key}\nnext\n").as_bytes()).await;
-        assert!(long == format!("{start}[redacted]\nnext\n").into_bytes());
+        assert!(long == format!("{start}-----BEGIN\nnext\n").into_bytes());
     }
 }

@@ -137,6 +137,9 @@ pub(crate) fn check_changes(faults: &mut Violations, lists: [(&str, Option<&Vec<
     }
 }
 
+/// Most headers that Envoy adds to a request or a response at one place.
+pub(crate) const ADDED_MAX: usize = 1000;
+
 /// Most headers that one list may change.
 const CHANGES_MAX: usize = 16;
 

@@ -232,6 +232,13 @@ impl HealthCheckConf {
                 let lists =
                     [("set", set), ("add", add)].map(|(name, list)| (name, list.as_ref(), HeaderChange::SetInRequest));
                 headers::check_changes(&mut inner, lists);
+                // The two lists may come from different policies, and one more header has the tags of the proxy.
+                let most = (headers::ADDED_MAX - 1) / 2;
+                for (name, list, _) in lists {
+                    if list.into_iter().flatten().flat_map(|header| header.value.split(',')).count() > most {
+                        inner.add(name, format!("must not have more than {most} values, which commas separate"));
+                    }
+                }
                 faults.nest("http.requestHeadersToAdd", inner);
             }
             for (n, status) in http.expected_statuses.iter().flatten().enumerate() {

@@ -1,10 +1,14 @@
 //! MeshIdentity: who workloads are and who vouches for them.
 
+mod grants;
+
 use std::cmp::Reverse;
 use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+pub use grants::{accepted_id, default_id, is_granted};
 
 use super::conditions::ConditionsStatus;
 use super::data_source::{self, SecureDataSource};
@@ -77,14 +81,22 @@ pub fn trust_domain(identity: &Resource, local_zone: &str) -> Result<String, Spi
 /// When a template is invalid, or its result is not a SPIFFE ID.
 pub fn spiffe_id(identity: &Resource, dataplane: &Labels, local_zone: &str) -> Result<String, SpiffeTemplateError> {
     let domain = trust_domain(identity, local_zone)?;
-    let path =
-        identity.spec::<MeshIdentity>().and_then(|spec| spec.spiffe_id.as_ref()).and_then(|id| id.path.as_deref());
-    let environment_default = if dataplane.contains_key(NAMESPACE) {
-        spiffe::DEFAULT_PATH_KUBERNETES
-    } else {
-        spiffe::DEFAULT_PATH_UNIVERSAL
-    };
-    Ok(spiffe::spiffe_id(&domain, path.unwrap_or(environment_default), dataplane)?.as_str().to_owned())
+    Ok(spiffe::spiffe_id(&domain, path_template(identity, dataplane), dataplane)?.as_str().to_owned())
+}
+
+/// The SPIFFE path template of a MeshIdentity, or the default of the dataplane's environment.
+pub fn path_template<'a>(identity: &'a Resource, dataplane: &Labels) -> &'a str {
+    let template = identity.spec::<MeshIdentity>().and_then(|spec| spec.spiffe_id.as_ref()?.path.as_deref());
+    template.unwrap_or_else(|| default_path(dataplane))
+}
+
+fn default_path(dataplane: &Labels) -> &'static str {
+    if dataplane.contains_key(NAMESPACE) { spiffe::DEFAULT_PATH_KUBERNETES } else { spiffe::DEFAULT_PATH_UNIVERSAL }
+}
+
+/// Whether a MeshIdentity selects a dataplane with these labels.
+pub fn selects(identity: &Resource, dataplane: &Labels) -> bool {
+    identity.spec::<MeshIdentity>().is_some_and(|spec| spec.specificity(dataplane).is_some())
 }
 
 /// The dataplanes of an identity.

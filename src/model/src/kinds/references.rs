@@ -118,7 +118,7 @@ pub fn is_for_tokens(name: &str) -> bool {
     OWN_SECRETS.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Whether a name begins like these. All zones get such Secrets, so the control plane makes no others with such a name.
+/// Whether a name begins like these, or like that of the public half of a key. All zones get such Secrets, so the control plane makes no others with such a name.
 pub fn is_reserved_for_tokens(name: &str) -> bool {
     name.starts_with("dataplane-token-")
 }

@@ -7,7 +7,9 @@ use std::sync::LazyLock;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
+use envoy_types::pb::envoy::extensions::filters::network::connection_limit::v3::ConnectionLimit;
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
+use envoy_types::pb::google::protobuf::UInt64Value;
 use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher};
@@ -25,7 +27,7 @@ use crate::envoy::tcp_proxy::UpstreamConnectMode;
 use crate::envoy::{UInt32Value, matcher, pack, seconds};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
 use crate::generators::tls::MESH_ALPN;
-use crate::resource_set::{ListenerResource, Origin, ResourceSet, route_config_mut};
+use crate::resource_set::{ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};
 
 const COUNTED_STATUS: &str = "[0-9]{1,3}";
 /// Matches every header that is present, also one that is not UTF-8.
@@ -37,6 +39,10 @@ const EARLY_DATA_BYTES: u32 = 16 << 10;
 /// How long a connection for readiness or metrics may be idle, and how many Envoy opens to ask for readiness.
 const OPEN_IDLE_TIMEOUT_S: i64 = 75;
 const OPEN_CONNECTIONS_MAX: u32 = 32;
+/// How many clients each filter chain of these ports has, and how long their headers are. Each needs about 50 KiB.
+const OPEN_CLIENTS_MAX: u64 = 1024;
+const OPEN_HEADERS_KIB: u32 = 16;
+const CONNECTION_LIMIT: &str = "envoy.filters.network.connection_limit";
 /// Answers with metrics are long. A client that does not read its answer keeps a connection to kuma-dp, and its buffers.
 const METRICS_CONNECTIONS_MAX: u32 = 256;
 const METRICS_BUFFER_BYTES: u32 = 32 << 10;
@@ -56,11 +62,23 @@ const TCP_DEFER_ACCEPT: i64 = 9;
 pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
     let is_open = |origin| matches!(origin, Origin::Admin | Origin::Prometheus);
     for hcm in set.listeners.values_mut().filter(|open| is_open(open.origin)).flat_map(ListenerResource::hcms_mut) {
+        hcm.max_request_headers_kb.get_or_insert(UInt32Value { value: OPEN_HEADERS_KIB });
         hcm.request_headers_timeout.get_or_insert(seconds(HANDSHAKE_TIMEOUT_S));
         hcm.common_http_protocol_options
             .get_or_insert_default()
             .idle_timeout
             .get_or_insert(seconds(OPEN_IDLE_TIMEOUT_S));
+    }
+    for chain in set.listeners.values_mut().filter(|open| is_open(open.origin)).flat_map(|open| &mut open.chains) {
+        if chain.terminates_tls() {
+            chain.chain.transport_socket_connect_timeout.get_or_insert(seconds(HANDSHAKE_TIMEOUT_S));
+        }
+        if !matches!(chain.filters.first(), Some(NetworkFilter::Other(first)) if first.name == CONNECTION_LIMIT) {
+            let max_connections = Some(UInt64Value { value: OPEN_CLIENTS_MAX });
+            let limit =
+                ConnectionLimit { stat_prefix: "system_open_ports".to_owned(), max_connections, ..Default::default() };
+            chain.filters.insert(0, NetworkFilter::other(CONNECTION_LIMIT, pack(&limit)));
+        }
     }
     for resource in set.clusters.values_mut().filter(|cluster| is_open(cluster.origin)) {
         let mut most = OPEN_CONNECTIONS_MAX;

@@ -13,6 +13,7 @@ use super::in_flight::InFlight;
 use super::known_versions::{KnownVersions, ProxyHas};
 use super::message::{DeltaRequest, Rejection, RequestKind, RevisionRange, and_then};
 use super::subscription::Subscription;
+use super::suspects::Suspects;
 use crate::proxy_config::{ContentHash, ResourceType, TypeConfig};
 
 /// A version that the proxy rejected.
@@ -42,11 +43,7 @@ pub(super) struct TypeState {
     /// The first request for this type takes so long that nothing waits for it any longer.
     is_overdue: bool,
     rejected: BTreeMap<Arc<str>, Refused>,
-    /// Versions that an error message has named. They are sent alone.
-    suspects: BTreeMap<Arc<str>, ContentHash>,
-    /// Maximum number of resources in the next response. It is halved after a rejection, to find the invalid resource
-    /// and send the others.
-    limit: usize,
+    suspects: Suspects,
     /// The difference between configuration and proxy; `None` when it must be computed again.
     difference: Option<Difference>,
     /// The proxy has accepted or rejected all changes up to this revision.
@@ -66,8 +63,7 @@ impl TypeState {
             tells_missing: false,
             is_overdue: false,
             rejected: BTreeMap::new(),
-            suspects: BTreeMap::new(),
-            limit: usize::MAX,
+            suspects: Suspects::default(),
             difference: None,
             answered: 0,
         }
@@ -134,7 +130,7 @@ impl TypeState {
         self.difference = None;
         self.known.compare_with(config);
         let wants = |config: &TypeConfig, name: &str, version| config.get(name).is_some_and(|e| e.version == version);
-        self.suspects.retain(|name, version| wants(config, name, *version));
+        self.suspects.retain(|name, version| wants(config, name, version));
         let is_back = |name: &str, version| wants(config, name, version) && !wants(former, name, version);
         for (name, Refused { rejection, .. }) in &mut self.rejected {
             if is_back(name, rejection.version) {
@@ -262,7 +258,6 @@ impl TypeState {
                     // The replaced listener may have had the address that a rejected one needs.
                     self.retry_refused();
                 }
-                self.limit = self.limit.saturating_mul(2);
                 self.answered = self.answered.max(sent.covers);
                 RequestKind::Ack
             }
@@ -288,10 +283,7 @@ impl TypeState {
         }
         match self.in_flight.last_mut() {
             Some(sent) => sent.covers = sent.covers.max(revision),
-            None => {
-                self.answered = self.answered.max(revision);
-                self.limit = usize::MAX;
-            }
+            None => self.answered = self.answered.max(revision),
         }
     }
 

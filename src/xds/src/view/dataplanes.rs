@@ -81,7 +81,11 @@ impl DataplaneEntry {
 
     /// Whether both are equal for all proxies. Times and versions are ignored.
     pub(super) fn same(&self, other: &Self) -> bool {
-        self.labels == other.labels && self.resource.spec == other.resource.spec
+        let (own, others) = (&self.resource, &other.resource);
+        // The status decides which SPIFFE ID of a zone egress is accepted.
+        self.labels == other.labels
+            && own.spec == others.spec
+            && (own.status == others.status || !self.spec.is_zone_proxy())
     }
 
     /// Whether it calls other dataplanes directly by their addresses.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::kinds::dataplane::{ListenerState, ListenerType};
-use model::kinds::mesh_identity::{best_match, spiffe_id};
+use model::kinds::mesh_identity::{accepted_id, best_match};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::{Labels, Resource};
 use pem::{EncodeConfig, LineEnding, Pem};
@@ -93,7 +93,8 @@ pub(super) fn zone_egresses<'a>(
     for entry in dataplanes {
         let Some(networking) = &entry.spec.networking else { continue };
         let identity = identity_of(identities, &entry.labels);
-        let spiffe_id = identity.and_then(|identity| spiffe_id(identity, &entry.labels, &settings.zone).ok());
+        let spiffe_id =
+            identity.and_then(|identity| accepted_id(identity, &entry.resource, &entry.labels, &settings.zone));
         for listener in &networking.listeners {
             if listener.kind == ListenerType::ZoneEgress && listener.state == ListenerState::Ready {
                 egresses.push(ZoneEgress {

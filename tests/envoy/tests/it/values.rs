@@ -294,7 +294,7 @@ impl Draw for Values<'_> {
         }
         // Just beyond the lengths that Envoy's API allows in some fields.
         let padding = if self.below(30) == 0 { self.one_of(&[256, 1025, 16_385]) } else { 0 };
-        self.one_of(all).to_owned() + &"a".repeat(padding)
+        self.one_of(all).to_owned() + &self.one_of(&["a", "a", ","]).repeat(padding)
     }
 
     fn number(&mut self, path: &str) -> i64 {

@@ -12,6 +12,8 @@ use crate::meta::Labels;
 pub struct Registration {
     /// The keys of the labels that the proxy has chosen, and that its token does not grant.
     pub claimed_labels: BTreeSet<String>,
+    /// The id (`jti`) of that token. Empty without one, and after a user has written the Dataplane.
+    pub token_id: String,
 }
 
 impl Registration {

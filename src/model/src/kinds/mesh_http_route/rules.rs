@@ -119,6 +119,15 @@ impl HttpRouteRule {
         for (f, filter) in self.default.filters.iter().flatten().enumerate() {
             faults.nest(&format!("default.filters[{f}]"), filter.faults(all_prefixes));
         }
+        let filters = || self.default.filters.iter().flatten();
+        let of_requests = added_headers(filters().filter_map(|filter| filter.request_header_modifier.as_ref()));
+        let of_responses = added_headers(filters().filter_map(|filter| filter.response_header_modifier.as_ref()));
+        if of_requests.max(of_responses) > headers::ADDED_MAX {
+            faults.add(
+                "default.filters",
+                format!("must not set or add more than {} headers together", headers::ADDED_MAX),
+            );
+        }
         let backends = self.default.backend_refs.as_deref().unwrap_or_default();
         for (b, backend) in backends.iter().enumerate() {
             faults.nest(&format!("default.backendRefs[{b}]"), backend.faults());
@@ -126,6 +135,10 @@ impl HttpRouteRule {
         rules::weights(&mut faults, "default.backendRefs", backends.iter().map(|backend| backend.weight));
         faults
     }
+}
+
+fn added_headers<'a>(modifiers: impl Iterator<Item = &'a HeaderModifier>) -> usize {
+    modifiers.flat_map(|modifier| modifier.set.iter().chain(&modifier.add)).map(Vec::len).sum()
 }
 
 impl RouteMatch {

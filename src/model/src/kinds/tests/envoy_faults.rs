@@ -128,3 +128,32 @@ fn answers_have_final_and_registered_statuses() {
         ],
     );
 }
+
+#[test]
+fn names_and_lists_have_the_lengths_that_envoy_takes() {
+    let service = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "a"}});
+    let route = |name_len: usize, filters: usize| {
+        let matched = json!({"queryParams": [{"type": "Exact", "name": "a".repeat(name_len), "value": "1"}]});
+        let filter =
+            json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": {"add": [{"name": "a", "value": "1"}]}});
+        json!({"to": [{"targetRef": service, "rules": [{"matches": [matched], "default": {"filters": vec![filter; filters]}}]}]})
+    };
+    check(
+        "MeshHTTPRoute",
+        &[
+            (route(1024, 1000), ""),
+            (route(1025, 1), "spec.to[0].rules[0].matches[0].queryParams[0].name: must not be longer than 1024 bytes"),
+            (
+                route(1, 1001),
+                "spec.to[0].rules[0].default.filters: must not set or add more than 1000 headers together",
+            ),
+        ],
+    );
+    let health = |commas: usize| {
+        let http = json!({"requestHeadersToAdd": {"add": [{"name": "a", "value": ",".repeat(commas)}]}});
+        json!({"to": [{"targetRef": service, "default": {"http": http}}]})
+    };
+    let fault =
+        "spec.to[0].default.http.requestHeadersToAdd.add: must not have more than 499 values, which commas separate";
+    check("MeshHealthCheck", &[(health(498), ""), (health(499), fault)]);
+}

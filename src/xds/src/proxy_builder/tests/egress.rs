@@ -63,3 +63,15 @@ fn what_came_from_a_secret_is_not_shown_in_any_field() {
     assert!(shown.contains(r#""trustedCa":{"inlineString":"[redacted]"}"#), "{shown}");
     assert!(!shown.contains(&STANDARD.encode(CERTIFICATE)) && !shown.contains(&STANDARD.encode(KEY)));
 }
+
+#[test]
+fn callers_accept_no_id_that_an_egress_has_only_claimed() {
+    let mut egress = dataplane("egress", "10.0.0.9");
+    egress["spec"]["networking"]["listeners"] =
+        json!([{"type": "ZoneEgress", "address": "10.0.0.9", "port": 10002, "name": "egress"}]);
+    let mut world = World::new(&[egress.clone(), identity()]);
+    assert!(world.view.zone_egresses()[0].spiffe_id.is_some());
+    egress["status"] = json!({"claimedLabels": ["kuma.io/workload"]});
+    world.put(&egress);
+    assert_eq!(world.view.zone_egresses()[0].spiffe_id, None);
+}

@@ -34,7 +34,8 @@ fn requests_for_readiness_and_metrics_keep_few_files_open() {
         [(ENVOY_ADMIN, PROBE_READINESS, json!(32)), (PROMETHEUS, PROMETHEUS, json!(256))]
     {
         let listener = resource::<Listener>(ResourceType::Listener, listener);
-        let hcm = &listener["filterChains"][0]["filters"][0]["typedConfig"];
+        let [limit, hcm] = [0, 1].map(|index| &listener["filterChains"][0]["filters"][index]["typedConfig"]);
+        assert_eq!([&limit["maxConnections"], &hcm["maxRequestHeadersKb"]], [&json!("1024"), &json!(16)]);
         assert_eq!([&hcm["requestHeadersTimeout"], &hcm["commonHttpProtocolOptions"]["idleTimeout"]], ["10s", "75s"]);
         let cluster = resource::<Cluster>(ResourceType::Cluster, cluster);
         assert_eq!(cluster["circuitBreakers"]["thresholds"][0]["maxConnections"], connections);

@@ -135,8 +135,7 @@ fn a_name_within_the_name_of_a_refused_listener_is_not_refused() {
     let mut session = settled(&config(&[]), &[]);
     let evil = "evil_a\ninbound: b";
     session.offer(2, with_entries(vec![listener(evil, "1", "80"), listener("inbound", "1", "8080")]));
-    let sent = refuse_each(&mut session, |name| (name == evil).then(|| format!("{evil}: cannot bind '127.1.0.1:80'")));
-    assert_eq!(sent[1], ["+inbound=1 port=8080"], "it is no suspect, so it comes first");
+    refuse_each(&mut session, |name| (name == evil).then(|| format!("{evil}: cannot bind '127.1.0.1:80'")));
     assert_eq!(session.rejections().map(|rejection| &*rejection.name).collect::<Vec<_>>(), [evil]);
 }
 
@@ -149,6 +148,44 @@ fn a_resource_that_the_error_of_another_one_quotes_is_not_refused() {
         assert_eq!(session.rejections().map(|rejection| &*rejection.name).collect::<Vec<_>>(), ["outbound"]);
         assert_eq!(session.answered(), Some(2));
     }
+}
+
+#[test]
+fn resources_that_are_refused_again_and_again_keep_no_other_back() {
+    let with = |round: u64, inbound: &str| {
+        let of_others = (0..50).map(|port| listener(&format!("evil{port}"), &round.to_string(), &port.to_string()));
+        with_entries(of_others.chain([listener("inbound", inbound, "8080")]).collect())
+    };
+    // The proxy applies nothing of a response that it refuses, and names no resource.
+    let mut session = settled(&with(0, "allow"), &[]);
+    let (mut first_sent, mut accepted) = (None, None);
+    for round in 2..30 {
+        session.offer(round, with(round, if round < 20 { "allow" } else { "deny" }));
+        let response = session.next_response().unwrap();
+        let names: Vec<_> = response.upserts.iter().map(|entry| &*entry.resource.name).collect();
+        first_sent = first_sent.or(names.contains(&"inbound").then_some(round));
+        if names == ["inbound"] {
+            accepted = Some(round);
+            ack(&mut session, &response);
+        } else {
+            nack(&mut session, &response, "invalid");
+        }
+    }
+    assert_eq!((first_sent, accepted), (Some(20), Some(21)));
+}
+
+#[test]
+fn many_invalid_resources_are_not_sent_again_for_each_of_them() {
+    let mut session = settled(&config(&[]), &[]);
+    session
+        .offer(2, with_entries((100..356).map(|port| listener(&format!("l{port}"), "1", &port.to_string())).collect()));
+    let mut lens = Vec::new();
+    while let Some(response) = session.next_response() {
+        lens.push(response.upserts.len());
+        nack(&mut session, &response, &format!("{}: a long text...(truncated)", response.upserts[0].resource.name));
+    }
+    assert_eq!((lens[1], session.rejections().count()), (1, 256), "the search for the first cause begins at once");
+    assert!(lens.iter().sum::<usize>() < 256 * 9, "{lens:?}");
 }
 
 #[test]

@@ -1,26 +1,23 @@
 //! What happens after a NACK: which resources count as rejected, what the proxy has now, and what is sent again.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Refused, TypeState};
-use crate::proxy_config::{ContentHash, VersionedResource};
+use crate::proxy_config::ContentHash;
 use crate::session::in_flight::{Change, SentResponse};
 use crate::session::known_versions::ProxyHas;
 use crate::session::message::{Rejection, and_then, shorten};
 
 /// How much of an error message is searched for names, in bytes. Envoy sends at most 4 KiB.
 const SEARCHED_LEN_MAX: usize = 16 << 10;
-/// How much of the end of a message that Envoy has cut is not searched, in bytes. It is longer than a name and its reason.
-const CUT_END_LEN: usize = 1024;
 
 impl TypeState {
     /// The proxy rejected a response. It keeps its old versions. Resources that caused the rejection are not sent
     /// again.
     ///
-    /// An error message quotes texts of policies, so it can name any resource. A resource counts as rejected only after the
-    /// proxy has rejected it alone. Those that a message names are sent again one by one, after the others.
+    /// An error message quotes texts of policies, so it can name any resource. A version counts as rejected only after the
+    /// proxy has rejected it alone.
     pub(super) fn refuse(&mut self, sent: &SentResponse, message: &str) {
         self.difference = None;
         let upserts: Vec<_> = sent.upserts().collect();
@@ -29,55 +26,38 @@ impl TypeState {
             return;
         }
         let named = named_in(message, upserts.iter().map(|(name, _)| &***name));
-        // Each resource gets its own part of a message about many.
-        let message_for = |name: &str| shorten(&message[*named.get(name).filter(|_| named.len() > 1).unwrap_or(&0)..]);
         let alone = upserts.len() == 1;
-        let mut blamed = 0;
+        let (mut suspected, mut others) = (Vec::new(), Vec::new());
         for change in &sent.changes {
-            let is_named = named.contains_key(&*change.name);
-            match change.after {
-                ProxyHas::Nothing => {
-                    self.refused_removals.insert(Arc::clone(&change.name));
-                    self.restore(change, ProxyHas::UnknownVersion);
+            // Envoy applies the valid resources of a response that it rejects.
+            self.restore(
+                change,
+                if alone && change.after != ProxyHas::Nothing { change.before } else { ProxyHas::UnknownVersion },
+            );
+            let ProxyHas::Version(version) = change.after else {
+                self.refused_removals.insert(Arc::clone(&change.name));
+                continue;
+            };
+            let is_named = named.contains(&*change.name);
+            let former = self.rejected.get(&change.name).map(|refused| &refused.rejection);
+            let again =
+                former.filter(|former| is_named && former.version == version).map(|former| Arc::clone(&former.message));
+            match if alone { Some(shorten(message)) } else { again } {
+                Some(message) if self.subscription.wants(&change.name) => {
+                    self.reject(&change.name, version, sent, message)
                 }
-                ProxyHas::Version(version) if alone || is_named && self.has_rejected(&change.name, version) => {
-                    blamed += 1;
-                    // A message can quote the name of a resource that the proxy has applied.
-                    self.restore(change, if alone { change.before } else { ProxyHas::UnknownVersion });
-                    if self.subscription.wants(&change.name) {
-                        self.reject(&change.name, version, sent, message_for(&change.name));
-                    }
-                }
-                ProxyHas::Version(version) if is_named => {
-                    self.restore(change, ProxyHas::UnknownVersion);
-                    self.suspects.insert(Arc::clone(&change.name), version);
-                }
-                // Envoy applies the valid resources of a response that it rejects.
-                ProxyHas::Version(_) | ProxyHas::UnknownVersion => self.restore(change, ProxyHas::UnknownVersion),
+                Some(_) => {}
+                None if is_named => suspected.push((&change.name, version)),
+                None => others.push((&change.name, version)),
             }
         }
+        self.suspects.add(&suspected, &others);
         // Resources that must be sent again are not covered by later responses.
         let answered = self.answered;
         self.in_flight.iter_mut().for_each(|later| later.covers = answered);
-        self.limit = if alone {
-            self.limit
-        } else if named.is_empty() {
-            (upserts.len() / 2).max(1)
-        } else {
-            usize::MAX
-        };
-        if blamed == upserts.len() && !sent.removes() {
+        if suspected.is_empty() && others.is_empty() && !sent.removes() {
             self.answered = self.answered.max(sent.covers);
         }
-    }
-
-    fn has_rejected(&self, name: &str, version: ContentHash) -> bool {
-        self.rejected.get(name).is_some_and(|refused| refused.rejection.version == version)
-    }
-
-    /// Whether an error message has named this version, and it was not sent alone since.
-    pub(super) fn is_suspect(&self, entry: &VersionedResource) -> bool {
-        self.suspects.get(&entry.resource.name) == Some(&entry.version)
     }
 
     fn reject(&mut self, name: &Arc<str>, version: ContentHash, sent: &SentResponse, message: Arc<str>) {
@@ -119,29 +99,16 @@ impl TypeState {
     }
 }
 
-/// The names that an error message is about, and where it first mentions them.
-///
-/// Whoever names a port chooses a part of the name of a resource. So a name within another one does not count, nor one at the
-/// cut end of a message, where the other one may be incomplete. Those resources are sent again.
-fn named_in<'a>(message: &str, names: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, usize> {
+/// The names that an error message mentions. They are only hints.
+fn named_in<'a>(message: &str, names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
     let searched = &message[..message.floor_char_boundary(SEARCHED_LEN_MAX)];
-    let end = searched.len().saturating_sub(if message.ends_with("(truncated)") { CUT_END_LEN } else { 0 });
-    let mut found: Vec<_> = names.flat_map(|name| mentions(searched, name).map(move |at| (at, name))).collect();
-    found.sort_unstable_by_key(|(at, name)| (*at, Reverse(name.len())));
-    let (mut named, mut free_from) = (BTreeMap::new(), 0);
-    for (at, name) in found {
-        if (free_from..end).contains(&at) {
-            named.entry(name).or_insert(at);
-            free_from = at + name.len();
-        }
-    }
-    named
+    names.filter(|name| mentions(searched, name)).collect()
 }
 
-/// Where an error message contains exactly this name, and not a longer name that contains it.
-fn mentions(message: &str, name: &str) -> impl Iterator<Item = usize> {
+/// Whether an error message contains exactly this name, and not a longer name that contains it.
+fn mentions(message: &str, name: &str) -> bool {
     let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
-    message.match_indices(name).map(|(at, _)| at).filter(move |&at| {
+    message.match_indices(name).any(|(at, _)| {
         let before = message[..at].chars().next_back();
         let mut after = message[at + name.len()..].chars();
         let (next, second) = (after.next(), after.next());

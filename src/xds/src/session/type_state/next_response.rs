@@ -24,7 +24,7 @@ pub(in crate::session) enum Part {
 /// The changes that the proxy still needs.
 #[derive(Clone, Debug, Default)]
 pub(in crate::session) struct Difference {
-    /// New and changed resources. Those that an error message has named come last.
+    /// New and changed resources.
     pub(in crate::session) upserts: Vec<VersionedResource>,
     /// Resources that are gone.
     pub(in crate::session) removals: Vec<Arc<str>>,
@@ -56,9 +56,6 @@ impl TypeState {
                 None if *has != ProxyHas::Nothing => removals.push(Arc::clone(name)),
                 Some(_) | None => {}
             }
-        }
-        if !self.suspects.is_empty() {
-            upserts.sort_by_cached_key(|entry| self.is_suspect(entry));
         }
         Difference { upserts, removals }
     }
@@ -106,9 +103,6 @@ impl TypeState {
             removals.iter().for_each(|name| self.known.set(name, ProxyHas::Nothing));
             Difference { upserts: Vec::new(), removals }
         };
-        if let [alone] = &sent.upserts[..] {
-            self.suspects.remove(&alone.resource.name);
-        }
         let upserts = sent.upserts.iter().map(|e| (&e.resource.name, ProxyHas::Version(e.version)));
         let changes = upserts.chain(sent.removals.iter().map(|name| (name, ProxyHas::Nothing)));
         let changes = changes.map(|(name, after)| {
@@ -124,14 +118,11 @@ impl TypeState {
     fn take_due(&mut self, config: &TypeConfig, part: Part) -> Difference {
         let displaced = if self.ty == ResourceType::Listener { self.displaced(config) } else { BTreeSet::new() };
         self.difference(config);
-        let unsuspected =
-            self.difference.as_ref().map_or(0, |due| due.upserts.partition_point(|e| !self.is_suspect(e)));
         let due = self.difference.get_or_insert_default();
         let mut sent = Difference::default();
         if part != Part::Removals {
             self.owes_answer = false;
-            let rest = due.upserts.split_off(due.upserts.len().min(unsuspected.clamp(1, self.limit)));
-            sent.upserts = std::mem::replace(&mut due.upserts, rest);
+            sent.upserts = self.suspects.take_next(&mut due.upserts);
         }
         if part != Part::Additions {
             self.tells_missing = false;
