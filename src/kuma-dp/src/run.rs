@@ -69,9 +69,7 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
         settings.dataplane_runtime.system_ca_path = machine::system_ca_path();
     }
     if settings.dataplane_runtime.max_connections.is_none() {
-        let configured = Some(settings.dataplane_runtime.max_memory_bytes).filter(|bytes| *bytes > 0);
-        let memory = configured.into_iter().chain(machine::memory_bytes()).min();
-        settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, memory);
+        settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, settings.memory_bytes());
     }
     let control_plane = &mut settings.control_plane;
     if control_plane.ca_cert.is_empty() && !control_plane.ca_cert_file.is_empty() {
@@ -125,7 +123,7 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
     })
     .await?;
     if let Some(limit) = settings.connection_limit() {
-        connection_limit::apply(&mut bootstrap.value, limit);
+        connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
     }
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;

@@ -159,6 +159,12 @@ impl Settings {
         !self.dataplane_runtime.resource.is_empty() || !self.dataplane_runtime.resource_path.is_empty()
     }
 
+    /// The memory of the proxy: as configured, or less if its machine or its control group has less.
+    pub(crate) fn memory_bytes(&self) -> Option<u64> {
+        let configured = Some(self.dataplane_runtime.max_memory_bytes).filter(|bytes| *bytes > 0);
+        configured.into_iter().chain(crate::machine::memory_bytes()).min()
+    }
+
     /// How many connections Envoy accepts at the same time, if there is a limit.
     pub(crate) fn connection_limit(&self) -> Option<u64> {
         self.dataplane_runtime.max_connections.filter(|limit| *limit > 0)

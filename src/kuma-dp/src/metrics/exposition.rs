@@ -80,7 +80,7 @@ pub(crate) struct Family {
 /// A text that is not in Prometheus' format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: expected {expected}")]
-pub(super) struct ExpositionError {
+pub(crate) struct ExpositionError {
     /// Counted from 1.
     line: usize,
     expected: &'static str,
@@ -90,7 +90,7 @@ pub(super) struct ExpositionError {
 ///
 /// # Errors
 /// The first line that is none.
-pub(super) fn parse(text: &str) -> Result<Vec<Family>, ExpositionError> {
+pub(crate) fn parse(text: &str) -> Result<Vec<Family>, ExpositionError> {
     let mut families = Families::default();
     for (index, line) in text.lines().enumerate() {
         let fault = |expected| ExpositionError { line: index + 1, expected };
@@ -102,7 +102,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Family>, ExpositionError> {
                     let kind = FamilyKind::parse(kind.trim()).ok_or_else(|| fault("a known type"))?;
                     families.named(name).kind = kind;
                 }
-                (Some("HELP"), Some(name), help) => families.named(name).help = Some(help.unwrap_or("").to_owned()),
+                (Some("HELP"), Some(name), help) => families.named(name).help = Some(short_help(help.unwrap_or(""))),
                 _ => {}
             }
         } else if !line.is_empty() {
@@ -264,4 +264,12 @@ pub(super) fn number(value: f64) -> String {
         return format!("{mantissa}e{sign}{:02}", exponent.abs());
     }
     format!("{value}")
+}
+
+/// The text of a metric is copied for each of its scopes and parts, so it is cut.
+fn short_help(help: &str) -> String {
+    const LEN_MAX: usize = 1024;
+    // Half of an escape sequence would be invalid.
+    if help.len() > LEN_MAX { help[..help.floor_char_boundary(LEN_MAX)].trim_end_matches('\\') } else { help }
+        .to_owned()
 }

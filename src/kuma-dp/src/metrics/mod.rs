@@ -18,6 +18,8 @@ mod shared_scrapes;
 mod tests;
 
 pub(crate) use config::{MetricsHandler, SharedConfig};
+#[cfg(test)]
+pub(crate) use exposition::parse;
 pub(crate) use exposition::{Family, FamilyKind, Labels, Sample};
 pub(crate) use own::OwnMetrics;
 pub(crate) use scrape::Scraper;

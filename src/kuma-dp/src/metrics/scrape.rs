@@ -177,6 +177,10 @@ async fn families(mut answer: reqwest::Response, limits: Limits) -> Result<Vec<F
         body.extend_from_slice(&piece);
     }
     limits.check(&body)?;
+    // The replacement of an invalid byte has three bytes.
+    if body.len() > limits.bytes / 3 && str::from_utf8(&body).is_err() {
+        bail!("a long answer that is not UTF-8");
+    }
     let text = String::from_utf8_lossy(&body);
     let text = if is_openmetrics { openmetrics::to_prometheus(&text).into() } else { text };
     Ok(exposition::parse(&text)?)

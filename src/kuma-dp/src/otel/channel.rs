@@ -1,16 +1,19 @@
 //! A way to a collector: gRPC over one connection that is made again when it is lost, or HTTP.
 
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::{SendRequest, handshake};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper::rt::Executor;
+use hyper_util::rt::TokioIo;
 use tokio::net::{TcpStream, UnixStream};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::backlog::Backlog;
 use super::config::{Backend, Signal};
 use super::grpc::{self, Body, Failure};
 
@@ -23,7 +26,13 @@ const COMPLAINT_LEN_MAX: usize = 1024;
 
 /// A way to a collector.
 #[derive(Debug)]
-pub(super) enum Channel {
+pub(super) struct Channel {
+    way: Way,
+    backlog: Backlog,
+}
+
+#[derive(Debug)]
+enum Way {
     /// gRPC.
     Grpc(Connection),
     /// Protobuf in the body of a POST.
@@ -31,32 +40,39 @@ pub(super) enum Channel {
 }
 
 impl Channel {
+    fn new(way: Way) -> Self {
+        Self { way, backlog: Backlog::default() }
+    }
+
     /// The way to the collector of a backend.
     pub(super) fn to(backend: &Backend) -> reqwest::Result<Self> {
         if !backend.use_http {
-            return Ok(Self::Grpc(Connection::new(Target::Tcp(backend.address()))));
+            return Ok(Self::new(Way::Grpc(Connection::new(Target::Tcp(backend.address())))));
         }
         let client = crate::http::client_builder()
             .no_proxy()
             .redirect(crate::http::redirects_within_server())
             .timeout(TIMEOUT)
             .build()?;
-        Ok(Self::Http(client, Box::new(backend.clone())))
+        Ok(Self::new(Way::Http(client, Box::new(backend.clone()))))
     }
 
     /// The way to a listener of Envoy that leads to a collector.
     pub(super) fn to_socket(path: &str) -> Self {
-        Self::Grpc(Connection::new(Target::Unix(path.into())))
+        Self::new(Way::Grpc(Connection::new(Target::Unix(path.into()))))
     }
 
     /// Sends a framed message; the collector's answer.
     pub(super) async fn send(&self, signal: Signal, framed: Bytes) -> Result<Response<Body>, Failure> {
-        match self {
-            Self::Grpc(connection) => {
+        let framed = self.backlog.add(framed)?;
+        match &self.way {
+            Way::Grpc(connection) => {
                 let sent = tokio::time::timeout(TIMEOUT, connection.send(signal.method(), framed)).await;
-                sent.map_err(|_| Failure::unavailable("the collector did not answer in time"))?
+                // The message may stay in the queue of the connection.
+                sent.inspect_err(|_| connection.close())
+                    .map_err(|_| Failure::unavailable("the collector did not answer in time"))?
             }
-            Self::Http(client, backend) => {
+            Way::Http(client, backend) => {
                 let message = grpc::unframe(&framed)?;
                 let request = client.post(backend.url(signal)).body(message);
                 let request = request.header(header::CONTENT_TYPE, "application/x-protobuf");
@@ -97,7 +113,20 @@ enum Target {
 #[derive(Debug)]
 pub(super) struct Connection {
     target: Target,
-    open: Mutex<Option<SendRequest<Full<Bytes>>>>,
+    open: Mutex<Option<Open>>,
+}
+
+/// The connection is closed when the guard is dropped.
+type Open = (SendRequest<Full<Bytes>>, DropGuard);
+
+/// Runs the tasks of a connection until it is closed.
+#[derive(Clone)]
+struct Tasks(CancellationToken);
+
+impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Tasks {
+    fn execute(&self, task: F) {
+        tokio::spawn(self.0.clone().run_until_cancelled_owned(task));
+    }
 }
 
 impl Connection {
@@ -128,31 +157,43 @@ impl Connection {
     }
 
     async fn sender(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
-        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some(open) = open.filter(|open| !open.is_closed()) {
-            return Ok(open);
+        let usable =
+            |open: &Option<Open>| open.as_ref().map(|(sender, _)| sender.clone()).filter(|sender| !sender.is_closed());
+        if let Some(sender) = usable(&self.open()) {
+            return Ok(sender);
         }
-        let sender = match &self.target {
+        let new = match &self.target {
             Target::Tcp(address) => connected(TcpStream::connect(address).await).await?,
             Target::Unix(path) => connected(UnixStream::connect(path).await).await?,
         };
-        *self.open.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender.clone());
-        Ok(sender)
+        // Another message may have opened one meanwhile.
+        let mut open = self.open();
+        Ok(usable(&open).unwrap_or_else(|| open.insert(new).0.clone()))
+    }
+
+    fn close(&self) {
+        *self.open() = None;
+    }
+
+    fn open(&self) -> MutexGuard<'_, Option<Open>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-async fn connected<S>(stream: std::io::Result<S>) -> Result<SendRequest<Full<Bytes>>, Failure>
+async fn connected<S>(stream: std::io::Result<S>) -> Result<Open, Failure>
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
 {
     let stream = TokioIo::new(stream.map_err(Failure::unavailable)?);
-    let (sender, connection) = handshake(TokioExecutor::new(), stream).await.map_err(Failure::unavailable)?;
-    tokio::spawn(async move {
+    let tasks = Tasks(CancellationToken::new());
+    let guard = tasks.0.clone().drop_guard();
+    let (sender, connection) = handshake(tasks.clone(), stream).await.map_err(Failure::unavailable)?;
+    tasks.execute(async move {
         if let Err(error) = connection.await {
             tracing::debug!(%error, "the connection to the collector ended");
         }
     });
-    Ok(sender)
+    Ok((sender, guard))
 }
 
 /// The status of an answer that has no trailers.

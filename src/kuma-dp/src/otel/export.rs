@@ -18,6 +18,8 @@ use crate::metrics::{Family, FamilyKind, Labels, Sample, Scraper};
 
 /// Beginning of the labels that name who measured.
 const SCOPE_PREFIX: &str = "otel_scope_";
+/// In how many scopes a metric has its description.
+const DESCRIBED_SCOPES_MAX: usize = 2;
 /// The label with the upper bound of a bucket.
 const BOUND: &str = "le";
 
@@ -56,8 +58,9 @@ pub(super) fn request(families: Vec<Family>, now: u64) -> ExportMetricsServiceRe
             sample.labels.retain(|(name, _)| !name.starts_with(SCOPE_PREFIX));
             by_scope.entry(scope).or_default().push(sample);
         }
-        for (scope, samples) in by_scope {
-            let description = family.help.clone().unwrap_or_default();
+        for (index, (scope, samples)) in by_scope.into_iter().enumerate() {
+            let description =
+                family.help.as_ref().filter(|_| index < DESCRIBED_SCOPES_MAX).cloned().unwrap_or_default();
             let Some(data) = data(family.kind, &samples, now) else { continue };
             let metric = Metric { name: family.name.clone(), description, data: Some(data) };
             scopes.entry(scope).or_default().push(metric);

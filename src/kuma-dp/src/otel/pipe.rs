@@ -16,7 +16,6 @@ use tokio::net::UnixStream;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::backlog::Backlog;
 use super::channel::Channel;
 use super::config::{Backend, SharedPlan, Signal};
 use super::export::export;
@@ -26,15 +25,10 @@ use crate::metrics::Scraper;
 
 /// The longest message that is passed on, in bytes.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
+/// Pause after a connection could not be accepted: there may be too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long servers may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// What the connections of Envoy for one collector share.
-struct Pipe {
-    backend: Backend,
-    channel: Arc<Channel>,
-    backlog: Backlog,
-}
 
 /// Serves the collectors of the plan, and sends them metrics, until `stop`.
 pub(crate) async fn run(plan: SharedPlan, scraper: Arc<Scraper>, stop: CancellationToken) -> Result<()> {
@@ -105,19 +99,22 @@ async fn serve_backend(backend: Backend, scraper: Arc<Scraper>, stop: Cancellati
 async fn serve(backend: &Backend, channel: &Arc<Channel>, stop: &CancellationToken) -> Result<()> {
     let socket = Path::new(&backend.socket_path);
     let listener = private_files::listen(socket)?;
-    let pipe = Arc::new(Pipe { backend: backend.clone(), channel: Arc::clone(channel), backlog: Backlog::default() });
+    let backend = Arc::new(backend.clone());
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
-        let (stream, _) = accepted.context("could not accept a connection")?;
-        tokio::spawn(serve_connection(stream, Arc::clone(&pipe), stop.clone()));
+        let Ok((stream, _)) = accepted else {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        tokio::spawn(serve_connection(stream, Arc::clone(&backend), Arc::clone(channel), stop.clone()));
     }
     std::fs::remove_file(socket).ok();
     Ok(())
 }
 
-async fn serve_connection(stream: UnixStream, pipe: Arc<Pipe>, stop: CancellationToken) {
+async fn serve_connection(stream: UnixStream, backend: Arc<Backend>, channel: Arc<Channel>, stop: CancellationToken) {
     let service = service_fn(move |request| {
-        let pipe = Arc::clone(&pipe);
-        async move { Ok::<_, Infallible>(answer(request, &pipe).await) }
+        let (backend, channel) = (Arc::clone(&backend), Arc::clone(&channel));
+        async move { Ok::<_, Infallible>(answer(request, &backend, &channel).await) }
     });
     let connection = http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service);
     if let Some(Err(error)) = stop.run_until_cancelled(connection).await {
@@ -125,24 +122,24 @@ async fn serve_connection(stream: UnixStream, pipe: Arc<Pipe>, stop: Cancellatio
     }
 }
 
-async fn answer(request: Request<Incoming>, pipe: &Pipe) -> Response<Body> {
-    match pass_on(request, pipe).await {
+async fn answer(request: Request<Incoming>, backend: &Backend, channel: &Channel) -> Response<Body> {
+    match pass_on(request, backend, channel).await {
         Ok(response) => response,
         Err(failure) => {
-            tracing::debug!(backend = pipe.backend.name, %failure, "telemetry was not passed on");
+            tracing::debug!(backend = backend.name, %failure, "telemetry was not passed on");
             grpc::failed(&failure)
         }
     }
 }
 
-async fn pass_on(request: Request<Incoming>, pipe: &Pipe) -> Result<Response<Body>, Failure> {
+async fn pass_on(request: Request<Incoming>, backend: &Backend, channel: &Channel) -> Result<Response<Body>, Failure> {
     let method = request.uri().path();
     let signal = Signal::ALL.into_iter().find(|signal| signal.method() == method);
     let signal = signal.ok_or_else(|| Failure::new(Code::Unimplemented, format!("unknown method {method}")))?;
-    if let Some(why) = pipe.backend.refusal(signal) {
+    if let Some(why) = backend.refusal(signal) {
         let message = format!("OTEL {} exporter is unavailable: {why}", signal.name());
         return Err(Failure::new(Code::FailedPrecondition, message));
     }
     let body = http_server::read_body(request.into_body(), MESSAGE_LEN_MAX).await.map_err(Failure::unavailable)?;
-    pipe.channel.send(signal, pipe.backlog.add(body)?).await
+    channel.send(signal, body).await
 }

@@ -169,3 +169,26 @@ fn families_become_messages() {
     let keys: Vec<_> = sum.data_points[0].attributes.iter().map(|attribute| attribute.key.as_str()).collect();
     assert_eq!((sum.is_monotonic, keys), (true, vec!["a", "b"]));
 }
+
+#[tokio::test]
+async fn the_connection_of_a_collector_that_does_not_answer_is_closed() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let plan = plan(json!({"backends": [{"endpoint": listener.local_addr().unwrap().to_string()}]}));
+    let channel = Channel::to(&plan.backends[0]).unwrap();
+    let collector = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        tokio::io::AsyncReadExt::read_u8(&mut stream).await.unwrap();
+        tokio::time::pause();
+        drop(tokio::io::copy(&mut stream, &mut tokio::io::sink()).await);
+    };
+    let (sent, ()) = tokio::join!(channel.send(Signal::Logs, grpc::frame(b"lines")), collector);
+    assert_eq!(sent.unwrap_err().message, "the collector did not answer in time");
+}
+
+#[test]
+fn a_long_description_is_not_copied_for_each_scope() {
+    let samples: String = (0..100).map(|scope| format!("up{{otel_scope_name=\"{scope}\"}} 1\n")).collect();
+    let text = format!("# HELP up {}\n# TYPE up gauge\n{samples}", "a".repeat(1 << 20));
+    let request = super::export::request(crate::metrics::parse(&text).unwrap(), 1);
+    assert!(prost::Message::encoded_len(&request) < 10_000);
+}
