@@ -79,7 +79,7 @@ pub(crate) async fn register(
             return Err(RegistrationError::Throttled.into());
         }
         let chosen = labels.get(WORKLOAD).filter(|_| grants.binds_only_name());
-        if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, workload)) {
+        if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, credential.id(), workload)) {
             return Err(RegistrationError::Workloads(WORKLOADS_MAX).into());
         }
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };

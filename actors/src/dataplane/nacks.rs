@@ -1,6 +1,6 @@
 //! The resources that a proxy currently rejects, and their causes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Key;
@@ -18,6 +18,8 @@ type ResourceName = (ResourceType, Arc<str>);
 #[derive(Debug, Default)]
 pub(super) struct Nacks {
     resources: BTreeMap<ResourceName, RejectedResource>,
+    /// Those of them whose causes were not searched yet.
+    postponed: BTreeSet<ResourceName>,
     /// What this proxy adds to the metric, by type and kind of the cause.
     counted: Vec<(ResourceType, &'static str)>,
     /// Whether the list has changed since it was last read.
@@ -37,10 +39,14 @@ impl Nacks {
             return Vec::new();
         }
         let mut former = std::mem::take(&mut self.resources);
-        let mut unexplained = Vec::new();
+        let (mut unexplained, mut waiting) = (Vec::new(), Vec::new());
+        let postponed = std::mem::take(&mut self.postponed);
         for rejection in rejections {
             let name = (rejection.ty, Arc::clone(&rejection.name));
             let known = former.remove(&name).filter(|known| known.rejection == *rejection);
+            if known.is_some() && postponed.contains(&name) {
+                waiting.push(rejection.clone());
+            }
             let refused = known.unwrap_or_else(|| {
                 unexplained.push(rejection.clone());
                 RejectedResource { rejection: rejection.clone(), causes: Arc::default() }
@@ -59,7 +65,13 @@ impl Nacks {
         unexplained.truncate(BLAMED_LEN_MAX);
         self.has_news |= !unexplained.is_empty() || !former.is_empty();
         self.count();
+        unexplained.extend(waiting);
         unexplained
+    }
+
+    /// Has the next [`Self::update`] return a rejection again, if the proxy still rejects it.
+    pub(super) fn postpone(&mut self, rejection: &Rejection) {
+        self.postponed.insert((rejection.ty, Arc::clone(&rejection.name)));
     }
 
     /// Sets the causes of a rejection; `false` when the proxy no longer rejects the resource.
@@ -143,6 +155,15 @@ mod tests {
         assert_eq!(rejections.news(), None, "it runs something else now, for the same reason");
         rejections.update([].into_iter(), &[]);
         assert_eq!(rejections.news().as_deref(), Some(&[][..]));
+    }
+
+    #[test]
+    fn a_postponed_search_is_not_forgotten() {
+        let (mut rejections, refused) = (Nacks::default(), rejection("a", 1));
+        rejections.update([&refused].into_iter(), &[]);
+        rejections.postpone(&refused);
+        assert_eq!(rejections.update([&refused].into_iter(), &[]), vec![refused.clone()]);
+        assert_eq!(rejections.update([&refused].into_iter(), &[]), []);
     }
 
     #[test]

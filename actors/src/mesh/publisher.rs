@@ -8,7 +8,7 @@ use model::{Key, Timestamp};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
-use xds::{ContentHash, ExcludedPolicies, MeshView, PolicyFault, ResourceType, Touched};
+use xds::{ContentHash, ExcludedPolicies, MeshView, PolicyFault, Touched};
 
 use crate::admission::ConnectionSlot;
 use crate::propagation::{ConnectedProxy, Propagation, RejectedResource, RevisionQuery, Subscribers, ViewChanges};
@@ -46,7 +46,6 @@ pub(crate) struct MeshPublisher {
     pub(crate) left: Notify,
     /// Notified when the propagation of a revision may have changed.
     moved: Arc<Notify>,
-    causes: Mutex<Causes>,
     /// Policies that proxies run without, by proxy: one that restarts needs a configuration that works.
     exclusions: Mutex<BTreeMap<Arc<str>, Exclusions>>,
 }
@@ -62,13 +61,6 @@ struct Exclusions {
 /// For how many proxies that is remembered.
 const EXCLUSIONS_LEN_MAX: usize = 4096;
 
-/// Causes of rejected resources, shared by all proxies that reject the same version and have the same
-/// [`xds::nack_cause::search_key`].
-type Causes = BTreeMap<(ResourceType, Arc<str>, ContentHash, ContentHash), Arc<[Key]>>;
-
-/// Maximum number of cached causes.
-const CAUSES_LEN_MAX: usize = 256;
-
 impl MeshPublisher {
     pub(crate) fn new(mesh: Arc<str>, moved: Arc<Notify>) -> Self {
         Self {
@@ -77,7 +69,6 @@ impl MeshPublisher {
             subscribers: Mutex::default(),
             left: Notify::new(),
             moved,
-            causes: Mutex::default(),
             exclusions: Mutex::default(),
         }
     }
@@ -150,21 +141,6 @@ impl MeshPublisher {
     /// Stored resources whose change may have caused the rejection; `None` when unknown.
     pub(crate) fn changed(&self, slot: &ConnectionSlot, refused: &Rejection) -> Option<Vec<Key>> {
         self.subscribers().changed(&slot.id.name, |revision| refused.covers(revision))
-    }
-
-    /// Cached causes of a rejected resource.
-    pub(crate) fn causes(&self, refused: &Rejection, search: ContentHash) -> Option<Arc<[Key]>> {
-        let causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
-        causes.get(&(refused.ty, Arc::clone(&refused.name), refused.version, search)).cloned()
-    }
-
-    /// Caches the causes of a rejected resource.
-    pub(crate) fn blame(&self, refused: &Rejection, search: ContentHash, found: &Arc<[Key]>) {
-        let mut causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
-        if causes.len() >= CAUSES_LEN_MAX {
-            causes.clear();
-        }
-        causes.insert((refused.ty, Arc::clone(&refused.name), refused.version, search), Arc::clone(found));
     }
 
     /// The policies that the proxy ran without when it was last connected with this token.

@@ -303,6 +303,7 @@ async fn one_proxy_leaves_few_services_behind() {
     }
     assert!(refusal(&world, &unbound, &document("d")).await.unwrap().contains("3 other workloads"));
     assert_eq!(refusal(&world, &bound, &document("d")).await, None);
+    assert_eq!(refusal(&world, &issue(claims(|_| ())), &document("e")).await, None, "a new token");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -67,16 +67,6 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     found
 }
 
-/// Tells apart the searches of [`causes`] for one version of a resource. A proxy chooses its policies by its labels, and the
-/// changes by the time of its NACK. So its result may be shared only with proxies for which both are the same.
-pub fn search_key(view: &MeshView, inputs: &ProxyInputs, changed: Option<&[Key]>) -> ContentHash {
-    let policies = in_force(view, inputs);
-    let versions: Vec<_> =
-        policies.iter().map(|policy| (policy.resource.key.to_string(), policy.resource.meta.version)).collect();
-    let changed = changed.map(|changed| changed.iter().map(Key::to_string).collect::<Vec<_>>());
-    ContentHash::of(format!("{versions:?} {changed:?}").as_bytes())
-}
-
 /// The causes of a listener whose address was refused: only a policy that chose this address counts. Others can name ports
 /// that a proxy cannot open, and the policies that it would run without also apply to its other listeners.
 pub fn causes_of_address(view: &MeshView, inputs: &ProxyInputs, listener: &str) -> Vec<Key> {

@@ -23,12 +23,15 @@ impl DataplaneActor {
             let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
             // Others can cause rejections. So searches have their own budget, and the requests of the proxy do not wait for it.
             let budget = self.shared.budget_of(&format!("rejections of {}", self.slot.id));
-            let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else { continue };
+            let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else {
+                self.rejections.postpone(&rejection);
+                continue;
+            };
             warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
             self.diagnoses += 1;
-            let (shared, publisher) = (Arc::clone(&self.shared), Arc::clone(self.slot.publisher()));
+            let shared = Arc::clone(&self.shared);
             let excluded = self.exclusions.excluded();
-            let changed = publisher.changed(&self.slot, &rejection).map(|mut changed| {
+            let changed = self.slot.publisher().changed(&self.slot, &rejection).map(|mut changed| {
                 changed.retain(|key| !excluded.contains(key));
                 changed
             });
@@ -43,7 +46,7 @@ impl DataplaneActor {
             let finding = async move {
                 let _turn = turn.acquire().await;
                 budget.spend(DIAGNOSIS_COST).await;
-                diagnosis.run(&shared, &publisher, budget).await
+                diagnosis.run(&shared, budget).await
             };
             ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
         }
@@ -60,6 +63,8 @@ impl DataplaneActor {
                 info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
             }
         }
+        // There is room for a search that was postponed.
+        self.diagnose_rejections(ctx);
         self.report();
     }
 

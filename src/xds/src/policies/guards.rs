@@ -19,7 +19,7 @@ use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::address::Address;
 use crate::envoy::core::socket_option::{self, SocketState};
-use crate::envoy::core::{SocketOption, TypedExtensionConfig};
+use crate::envoy::core::{SocketOption, TrafficDirection, TypedExtensionConfig};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
@@ -91,6 +91,17 @@ pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
         }
         for Thresholds { max_connections, .. } in thresholds(&mut resource.cluster) {
             max_connections.get_or_insert(UInt32Value { value: most });
+        }
+    }
+}
+
+/// Envoy would accept all waiting connections before it serves any. During a flood it would then notice too late that its memory
+/// is short.
+pub(crate) fn pace_accepts(set: &mut ResourceSet) {
+    const ACCEPTS_AT_ONCE: u32 = 16;
+    for ListenerResource { origin, listener, .. } in set.listeners.values_mut() {
+        if listener.traffic_direction() == TrafficDirection::Inbound && *origin != Origin::ProxyTemplateModifications {
+            listener.max_connections_to_accept_per_socket_event.get_or_insert(UInt32Value { value: ACCEPTS_AT_ONCE });
         }
     }
 }

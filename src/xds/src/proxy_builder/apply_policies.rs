@@ -19,6 +19,7 @@ impl ProxyContext<'_> {
             guards::wait_for_handshakes(set);
             guards::protect_ingress(set);
             guards::limit_open_ports(set);
+            guards::pace_accepts(set);
             if self.inputs.metadata.has_old_envoy() {
                 guards::remove_known_forged_identities(set);
             } else {

@@ -127,7 +127,8 @@ impl MeshView {
                 }
                 Details::External(spec) => {
                     let ids: BTreeSet<_> = self.zone_egresses.iter().filter_map(|e| e.spiffe_id.clone()).collect();
-                    let ids = (!ids.is_empty()).then(|| Arc::new(ids));
+                    // Without an accepted ID no egress is called. It must not mean plain text.
+                    let ids = (!self.zone_egresses.is_empty()).then(|| Arc::new(ids));
                     (ids, EndpointSet::new(self.egress_endpoints(destination, spec)), Arc::clone(&none))
                 }
                 Details::MultiZone(members) => {

@@ -69,9 +69,19 @@ fn callers_accept_no_id_that_an_egress_has_only_claimed() {
     let mut egress = dataplane("egress", "10.0.0.9");
     egress["spec"]["networking"]["listeners"] =
         json!([{"type": "ZoneEgress", "address": "10.0.0.9", "port": 10002, "name": "egress"}]);
-    let mut world = World::new(&[egress.clone(), identity()]);
-    assert!(world.view.zone_egresses()[0].spiffe_id.is_some());
-    egress["status"] = json!({"claimedLabels": ["kuma.io/workload"]});
-    world.put(&egress);
-    assert_eq!(world.view.zone_egresses()[0].spiffe_id, None);
+    let bank = json!({"type": "MeshExternalService", "name": "bank", "status": {"vip": {"ip": "242.0.0.1"}}, "spec": {
+        "match": {"type": "HostnameGenerator", "port": 443, "protocol": "http"},
+        "endpoints": [{"address": "10.0.0.5", "port": 443}],
+    }});
+    let mut world = World::new(&[dataplane("web", "10.0.0.2"), identity(), trust("CA"), bank]);
+    for (claimed, is_accepted) in [(json!([]), true), (json!(["kuma.io/workload"]), false)] {
+        egress["status"] = json!({"claimedLabels": claimed});
+        world.put(&egress);
+        let config = world.config("web").unwrap();
+        let cluster =
+            config.of(ResourceType::Cluster).iter().find(|entry| entry.resource.name.contains("bank")).unwrap();
+        let cluster = String::from_utf8_lossy(&cluster.resource.body);
+        assert!(cluster.contains("UpstreamTlsContext"), "it is called in plain text");
+        assert_eq!(cluster.contains("/workload/egress"), is_accepted);
+    }
 }

@@ -43,6 +43,17 @@ fn requests_for_readiness_and_metrics_keep_few_files_open() {
 }
 
 #[test]
+fn listeners_for_others_accept_few_connections_at_once() {
+    for name in [ENVOY_ADMIN, PROMETHEUS, "self_transparentproxy_passthrough_inbound_ipv4", "self_inbound_dp_main"] {
+        assert_eq!(
+            resource::<Listener>(ResourceType::Listener, name)["maxConnectionsToAcceptPerSocketEvent"],
+            16,
+            "{name}"
+        );
+    }
+}
+
+#[test]
 fn direct_access_is_only_for_outbound_connections() {
     let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
