@@ -50,17 +50,12 @@ pub(crate) async fn register(
         // the proxy's own, and only a new resource gets an owner.
         let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
         let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
-        let is_as_user_stored =
-            of_user.is_some_and(|stored| !takes_over && stored.spec == spec && stored.status.is_none());
+        let claimed_labels = grants.claimed_labels(&state, settings, claimant);
+        let registration = Registration { claimed_labels, token_id: credential.id() };
+        let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
         // Objects of Dataplanes on Kubernetes cannot have a status.
-        let status = if settings.kubernetes || is_as_user_stored {
-            StatusChange::Keep
-        } else {
-            let claimed_labels = grants.claimed_labels(&state, settings, claimant);
-            let registration = Registration { claimed_labels, token_id: credential.id() };
-            // What is deleted loses its status.
-            status_change(state.get(&key).map(Arc::as_ref).filter(|_| !takes_over), registration)?
-        };
+        let has_no_status = settings.kubernetes || replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
+        let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
         let txn = match state.get(&key) {
             None => Txn::new().require_absent(key.clone()),
             Some(stored) => {
@@ -99,6 +94,11 @@ pub(crate) async fn register(
         }
     }
     Err(RegistrationError::Contended.into())
+}
+
+/// Whether a user has stored the Dataplane with this spec, and no proxy has written it since.
+fn is_as_user_stored(stored: &Resource, spec: &Spec) -> bool {
+    stored.meta.owner.is_none() && stored.status.is_none() && stored.spec == *spec
 }
 
 fn status_change(stored: Option<&Resource>, registration: Registration) -> Result<StatusChange, RegistrationError> {

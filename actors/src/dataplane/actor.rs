@@ -12,7 +12,7 @@ use futures::StreamExt;
 use limits::{AuthenticatedStream, Budget};
 use model::Timestamp;
 use store::Revision;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
@@ -85,10 +85,8 @@ pub(crate) struct DataplaneActor {
     budget: Budget,
     /// Whether its next configuration waits for the budget.
     offers_later: bool,
-    /// How many causes of rejections are being searched.
-    diagnoses: usize,
-    /// Only one of them waits in the queue of all proxies.
-    diagnosis_turn: Arc<Semaphore>,
+    /// Whether the causes of a rejection are being searched.
+    is_diagnosing: bool,
     _counted: CountedStream,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
@@ -142,8 +140,7 @@ impl DataplaneActor {
                 own_dataplane: None,
                 budget,
                 offers_later: false,
-                diagnoses: 0,
-                diagnosis_turn: Arc::new(Semaphore::new(1)),
+                is_diagnosing: false,
                 _counted: counted,
                 slot: admitted.slot,
             }

@@ -1,6 +1,6 @@
 //! The resources that a proxy currently rejects, and their causes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::Key;
@@ -10,16 +10,14 @@ use xds::session::Rejection;
 
 use crate::propagation::RejectedResource;
 
-/// Maximum number of rejected resources per proxy whose causes are looked for.
-const BLAMED_LEN_MAX: usize = 16;
-
 type ResourceName = (ResourceType, Arc<str>);
 
 #[derive(Debug, Default)]
 pub(super) struct Nacks {
     resources: BTreeMap<ResourceName, RejectedResource>,
-    /// Those of them whose causes were not searched yet.
-    postponed: BTreeSet<ResourceName>,
+    /// Those of them whose causes were not searched yet, each with its place in the queue.
+    unsearched: BTreeMap<ResourceName, u64>,
+    last_place: u64,
     /// What this proxy adds to the metric, by type and kind of the cause.
     counted: Vec<(ResourceType, &'static str)>,
     /// Whether the list has changed since it was last read.
@@ -27,30 +25,25 @@ pub(super) struct Nacks {
 }
 
 impl Nacks {
-    /// Replaces the list, and returns the new rejections, whose causes are unknown. `reasons` are rejections
+    /// Replaces the list. `reasons` are rejections
     /// because of which the proxy runs without some policies: it is not sent the same again.
-    pub(super) fn update<'a>(
-        &mut self,
-        rejections: impl Iterator<Item = &'a Rejection>,
-        reasons: &[BlamedRejection],
-    ) -> Vec<Rejection> {
+    pub(super) fn update<'a>(&mut self, rejections: impl Iterator<Item = &'a Rejection>, reasons: &[BlamedRejection]) {
         let mut rejections = rejections.peekable();
         if self.resources.is_empty() && rejections.peek().is_none() && reasons.is_empty() {
-            return Vec::new();
+            return;
         }
         let mut former = std::mem::take(&mut self.resources);
-        let (mut unexplained, mut waiting) = (Vec::new(), Vec::new());
-        let postponed = std::mem::take(&mut self.postponed);
+        let mut waiting = std::mem::take(&mut self.unsearched);
         for rejection in rejections {
             let name = (rejection.ty, Arc::clone(&rejection.name));
             let known = former.remove(&name).filter(|known| known.rejection == *rejection);
-            if known.is_some() && postponed.contains(&name) {
-                waiting.push(rejection.clone());
-            }
-            let refused = known.unwrap_or_else(|| {
-                unexplained.push(rejection.clone());
-                RejectedResource { rejection: rejection.clone(), causes: Arc::default() }
-            });
+            self.has_news |= known.is_none();
+            self.last_place += 1;
+            // A resource keeps its place when a newer version is rejected.
+            let place = waiting.remove(&name).or(known.is_none().then_some(self.last_place));
+            self.unsearched.extend(place.map(|place| (name.clone(), place)));
+            let refused =
+                known.unwrap_or_else(|| RejectedResource { rejection: rejection.clone(), causes: Arc::default() });
             self.resources.insert(name, refused);
         }
         for BlamedRejection { rejection, causes } in reasons {
@@ -62,16 +55,15 @@ impl Nacks {
             self.has_news |= former.remove(&name).is_none_or(|known| known != reason);
             self.resources.insert(name, reason);
         }
-        unexplained.truncate(BLAMED_LEN_MAX);
-        self.has_news |= !unexplained.is_empty() || !former.is_empty();
+        self.has_news |= !former.is_empty();
         self.count();
-        unexplained.extend(waiting);
-        unexplained
     }
 
-    /// Has the next [`Self::update`] return a rejection again, if the proxy still rejects it.
-    pub(super) fn postpone(&mut self, rejection: &Rejection) {
-        self.postponed.insert((rejection.ty, Arc::clone(&rejection.name)));
+    /// Takes the rejection that has waited longest for the search of its causes.
+    pub(super) fn next_unsearched(&mut self) -> Option<Rejection> {
+        let name = self.unsearched.iter().min_by_key(|(_, place)| **place)?.0.clone();
+        self.unsearched.remove(&name);
+        self.resources.get(&name).map(|refused| refused.rejection.clone())
     }
 
     /// Sets the causes of a rejection; `false` when the proxy no longer rejects the resource.
@@ -120,21 +112,27 @@ mod tests {
         Rejection { ty: ResourceType::Cluster, name: name.into(), version, message: "no".into(), spans }
     }
 
+    /// Replaces the list, and takes all rejections that wait for a search.
+    fn update(nacks: &mut Nacks, rejections: &[&Rejection], reasons: &[BlamedRejection]) -> Vec<Rejection> {
+        nacks.update(rejections.iter().copied(), reasons);
+        std::iter::from_fn(|| nacks.next_unsearched()).collect()
+    }
+
     #[test]
     fn what_was_found_stays_until_something_else_is_refused() {
         let mut rejections = Nacks::default();
         let (a, b) = (rejection("a", 1), rejection("b", 1));
-        assert_eq!(rejections.update([&a].into_iter(), &[]), vec![a.clone()]);
+        assert_eq!(update(&mut rejections, &[&a], &[]), vec![a.clone()]);
         let policy = Key::new(model::registry::MESH_PROXY_PATCH, "m", "p");
         assert!(rejections.blame(&a, [policy.clone()].into()));
-        assert_eq!(rejections.update([&a, &b].into_iter(), &[]), vec![b.clone()]);
+        assert_eq!(update(&mut rejections, &[&a, &b], &[]), vec![b.clone()]);
         let found = rejections.news().expect("it is new");
         assert!(found[0].causes.iter().eq([&policy]));
-        assert_eq!(rejections.update([&a, &b].into_iter(), &[]), []);
+        assert_eq!(update(&mut rejections, &[&a, &b], &[]), []);
         assert_eq!(rejections.news(), None);
         assert_eq!(rejections.counted, [(ResourceType::Cluster, "MeshProxyPatch"), (ResourceType::Cluster, "unknown")]);
         let newer = rejection("a", 2);
-        assert_eq!(rejections.update([&newer].into_iter(), &[]), [newer]);
+        assert_eq!(update(&mut rejections, &[&newer], &[]), [newer]);
         assert!(!rejections.blame(&a, [policy].into()), "that was the former one");
         assert!(rejections.news().expect("another one")[0].causes.is_empty());
         rejections.update([].into_iter(), &[]);
@@ -151,26 +149,18 @@ mod tests {
         rejections.blame(&refused, Arc::clone(&policy));
         rejections.news();
         let reasons = [BlamedRejection { rejection: refused, causes: policy }];
-        assert_eq!(rejections.update([].into_iter(), &reasons), []);
+        assert_eq!(update(&mut rejections, &[], &reasons), []);
         assert_eq!(rejections.news(), None, "it runs something else now, for the same reason");
         rejections.update([].into_iter(), &[]);
         assert_eq!(rejections.news().as_deref(), Some(&[][..]));
     }
 
     #[test]
-    fn a_postponed_search_is_not_forgotten() {
-        let (mut rejections, refused) = (Nacks::default(), rejection("a", 1));
-        rejections.update([&refused].into_iter(), &[]);
-        rejections.postpone(&refused);
-        assert_eq!(rejections.update([&refused].into_iter(), &[]), vec![refused.clone()]);
-        assert_eq!(rejections.update([&refused].into_iter(), &[]), []);
-    }
-
-    #[test]
-    fn flood_of_refusals_asks_for_few_causes() {
+    fn causes_are_searched_in_turn_and_only_for_current_versions() {
         let mut rejections = Nacks::default();
-        let many: Vec<_> = (0..100).map(|n| rejection(&n.to_string(), 1)).collect();
-        assert_eq!(rejections.update(many.iter(), &[]).len(), BLAMED_LEN_MAX);
-        assert_eq!(rejections.news().map(|all| all.len()), Some(100));
+        let [gone, z, newer_z, a] =
+            [("gone", 1), ("z", 1), ("z", 2), ("a", 1)].map(|(name, version)| rejection(name, version));
+        rejections.update([&gone, &z].into_iter(), &[]);
+        assert_eq!(update(&mut rejections, &[&a, &newer_z], &[]), [newer_z, a]);
     }
 }

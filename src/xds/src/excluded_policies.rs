@@ -21,8 +21,8 @@ use crate::session::Rejection;
 use crate::view::MeshView;
 use crate::{ProxyCache, ProxyInputs, generate};
 
-/// Maximum number of remembered rejections of a proxy. One policy can cause many. Causes are searched for 16 at a time, and
-/// each round of the search adds so many. With fewer, it would forget its first rounds and never end.
+/// Maximum number of remembered rejections of a proxy. One policy can cause many. Each round of the search
+/// adds at least one. With few, it would forget its first rounds and never end.
 const REFUSALS_MAX: usize = 256;
 
 /// The rejections of one proxy, and the policies that it runs without.

@@ -41,11 +41,20 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     }
     let mut found = match changed {
         Some(changed) => among(view, inputs, refused, changed),
-        None => latest(view, inputs, refused).into_iter().collect(),
+        None => latest(view, inputs, refused, |_| true).into_iter().collect(),
     };
     let producers = by_producer(view, inputs);
     let with = version(view, inputs, refused);
     let affects = |policies: &[Key]| differs(view, inputs, refused, with, policies);
+    // A changed permission makes a new version of a listener that an older policy has made invalid. The permission cannot be left out,
+    // and would never take effect.
+    let is_kept = |key: &Key| view.resource(key).is_none_or(|policy| !may_be_left_out(policy));
+    if found.iter().all(is_kept) && found.iter().any(|key| key.kind.is_policy) {
+        let is_patch = |policy: &Resource| policy.key.kind == registry::MESH_PROXY_PATCH;
+        found.extend(latest(view, inputs, refused, |policy| {
+            (is_patch(policy) || !is_valid(policy)) && may_be_left_out(policy)
+        }));
+    }
     if let Some(changed @ [only]) = changed
         && producers.iter().any(|policies| policies.contains(only))
         && affects(changed)
@@ -126,8 +135,14 @@ fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, chang
 /// The cause when the changes are unknown: of the policies that affect the rejected resource one that today's
 /// validation would refuse, or else the most recently written one. Older policies affected resources that the
 /// proxy accepted.
-fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
+fn latest(
+    view: &MeshView,
+    inputs: &ProxyInputs,
+    refused: RejectedName<'_>,
+    may_be: impl Fn(&Resource) -> bool,
+) -> Option<Key> {
     let mut in_force = in_force(view, inputs);
+    in_force.retain(|policy| may_be(&policy.resource));
     in_force.sort_by_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
     let with = version(view, inputs, refused);
     let mut tried = in_force.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
@@ -165,7 +180,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::test_mesh::{MESH, World, dataplane, service};
+    use crate::test_mesh::{MESH, World, dataplane, identity, service, trust};
 
     const ADDED: RejectedName<'_> = RejectedName { ty: ResourceType::Cluster, name: "added" };
     const BACKEND: RejectedName<'_> = RejectedName { ty: ResourceType::Cluster, name: "kri_msvc_m_east__backend_http" };
@@ -221,6 +236,22 @@ mod tests {
     }
 
     #[test]
+    fn an_older_patch_does_not_keep_back_a_changed_permission() {
+        let (web, inbound) = ("web", RejectedName { ty: ResourceType::Listener, name: "self_inbound_dp_main" });
+        let patch = json!({"type": "MeshProxyPatch", "name": "oops", "spec": {"default": {"appendModifications": [
+            {"listener": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "tcpBacklogSize: 7"}}]}}});
+        let permission = json!({"type": "MeshTrafficPermission", "name": "deny", "spec": {"rules": [
+            {"default": {"deny": [{"spiffeID": {"type": "Exact", "value": "spiffe://a/b"}}]}}]}});
+        let mut world = World::new(&[dataplane(web, "10.0.0.1"), identity(), trust("ca"), patch, permission]);
+        world.config(web);
+        let [deny, deleted] = ["deny", "deleted"].map(|name| key(registry::MESH_TRAFFIC_PERMISSION, name));
+        for changed in [Some(from_ref(&deny)), Some(from_ref(&deleted)), None] {
+            let found = causes(&world.view, world.inputs(web), inbound, changed);
+            assert!(names(&found).contains(&"oops"), "{changed:?}: {found:?}");
+        }
+    }
+
+    #[test]
     fn of_two_that_say_the_same_both_are_to_blame() {
         let (world, inputs) = world(&[timeout("a", "1s"), timeout("b", "1s")]);
         let changed = [key(registry::MESH_TIMEOUT, "a"), key(registry::MESH_TIMEOUT, "b")];
@@ -232,10 +263,10 @@ mod tests {
         let (mut world, inputs) = world(&[timeout("t", "1s")]);
         world.put_version(&patch("p", "added"), 7);
         world.put_version(&timeout("other", "2s"), 8);
-        assert_eq!(latest(&world.view, &inputs, ADDED), Some(key(registry::MESH_PROXY_PATCH, "p")));
-        assert_eq!(latest(&world.view, &inputs, BACKEND), Some(key(registry::MESH_TIMEOUT, "other")));
+        assert_eq!(latest(&world.view, &inputs, ADDED, |_| true), Some(key(registry::MESH_PROXY_PATCH, "p")));
+        assert_eq!(latest(&world.view, &inputs, BACKEND, |_| true), Some(key(registry::MESH_TIMEOUT, "other")));
         let unknown = RejectedName { ty: ResourceType::Listener, name: "unknown" };
-        assert_eq!(latest(&world.view, &inputs, unknown), None);
+        assert_eq!(latest(&world.view, &inputs, unknown, |_| true), None);
     }
 
     #[test]

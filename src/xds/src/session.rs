@@ -42,6 +42,10 @@ const NAMES_LEN_MAX: usize = 1 << 17;
 /// Maximum size of these names together, in bytes.
 const NAME_BYTES_MAX: usize = 8 << 20;
 
+/// How many resources of a type are kept for the last good versions of rejected ones. Then all are removed: others can cause a
+/// rejection, and make new clusters without end.
+const WITHHELD_REMOVALS_MAX: usize = 256;
+
 /// The order in which new and changed resources are sent.
 const ADDITION_ORDER: [ResourceType; 5] = [Cluster, Endpoint, Secret, Listener, Route];
 
@@ -311,7 +315,9 @@ impl Session {
     }
 
     fn keeps_last_good(&self, offer: &Offer) -> bool {
-        ResourceType::ALL.into_iter().any(|ty| self.type_states[ty as usize].runs_last_good(offer.of(ty)))
+        let mut types = ResourceType::ALL.into_iter().map(|ty| (&self.type_states[ty as usize], offer.of(ty)));
+        types.clone().any(|(state, config)| state.runs_last_good(config))
+            && !types.any(|(state, config)| state.has_more_unwanted_than(WITHHELD_REMOVALS_MAX, config))
     }
 }
 

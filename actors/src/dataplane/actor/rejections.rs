@@ -12,49 +12,42 @@ use xds::session::Rejection;
 use super::DataplaneActor;
 use crate::dataplane::nack_diagnosis::NackDiagnosis;
 
-/// How many searches one proxy may have waiting, and what each takes from its budget for searches besides its time.
-const DIAGNOSES_MAX: usize = 64;
+/// What a search takes from the budget for searches, besides its time.
 const DIAGNOSIS_COST: Duration = Duration::from_millis(50);
 
 impl DataplaneActor {
-    /// Updates the list of rejected resources, and searches the causes of new ones.
+    /// Updates the list of rejected resources, and searches their causes, one at a time. The first cause often ends the others.
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
-        for rejection in self.rejections.update(self.session.rejections(), self.exclusions.reasons()) {
-            let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
-            // Others can cause rejections. So searches have their own budget, and the requests of the proxy do not wait for it.
-            let budget = self.shared.budget_of(&format!("rejections of {}", self.slot.id));
-            let Some(published) = self.newest.clone().filter(|_| self.diagnoses < DIAGNOSES_MAX) else {
-                self.rejections.postpone(&rejection);
-                continue;
-            };
-            warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
-            self.diagnoses += 1;
-            let shared = Arc::clone(&self.shared);
-            let excluded = self.exclusions.excluded();
-            let changed = self.slot.publisher().changed(&self.slot, &rejection).map(|mut changed| {
-                changed.retain(|key| !excluded.contains(key));
-                changed
-            });
-            let diagnosis = NackDiagnosis {
-                // If all changed policies are excluded already, the cause is older: then all policies are searched.
-                changed: changed.filter(|changed| !changed.is_empty()),
-                inputs: self.inputs.clone(),
-                rejection: rejection.clone(),
-                view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
-            };
-            let turn = Arc::clone(&self.diagnosis_turn);
-            let finding = async move {
-                let _turn = turn.acquire().await;
-                budget.spend(DIAGNOSIS_COST).await;
-                diagnosis.run(&shared, budget).await
-            };
-            ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
-        }
+        self.rejections.update(self.session.rejections(), self.exclusions.reasons());
+        let Some(published) = self.newest.as_ref().filter(|_| !self.is_diagnosing) else { return };
+        let Some(rejection) = self.rejections.next_unsearched() else { return };
+        let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
+        warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
+        let excluded = self.exclusions.excluded();
+        let changed = self.slot.publisher().changed(&self.slot, &rejection).map(|mut changed| {
+            changed.retain(|key| !excluded.contains(key));
+            changed
+        });
+        let diagnosis = NackDiagnosis {
+            // If all changed policies are excluded already, the cause is older: then all policies are searched.
+            changed: changed.filter(|changed| !changed.is_empty()),
+            inputs: self.inputs.clone(),
+            rejection: rejection.clone(),
+            view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
+        };
+        // Others can cause rejections. So searches have their own budget, and the requests of the proxy do not wait for it.
+        let (shared, budget) =
+            (Arc::clone(&self.shared), self.shared.budget_of(&format!("rejections of {}", self.slot.id)));
+        let finding = async move {
+            budget.spend(DIAGNOSIS_COST).await;
+            diagnosis.run(&shared, budget).await
+        };
+        self.is_diagnosing = true;
+        ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
     }
 
     /// The causes of a rejection were found. The proxy gets its configuration without these policies.
     fn found(&mut self, rejection: &Rejection, causes: &Arc<[Key]>, ctx: &mut Context<Self>) {
-        self.diagnoses -= 1;
         let is_refused = self.rejections.blame(rejection, Arc::clone(causes));
         if is_refused && self.exclusions.refused(rejection, causes) {
             self.offer_newest(ctx);
@@ -63,7 +56,7 @@ impl DataplaneActor {
                 info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
             }
         }
-        // There is room for a search that was postponed.
+        self.is_diagnosing = false;
         self.diagnose_rejections(ctx);
         self.report();
     }

@@ -109,6 +109,11 @@ impl TypeState {
         self.rejections().any(|r| self.known.get(&r.name) != ProxyHas::Nothing && is_wanted(&r.name, r.version))
     }
 
+    /// Whether the proxy has more than so many resources that the configuration lacks.
+    pub(super) fn has_more_unwanted_than(&self, count: usize, config: &TypeConfig) -> bool {
+        self.known.differences().keys().filter(|name| config.get(name).is_none()).nth(count).is_some()
+    }
+
     pub(super) fn answered(&self) -> u64 {
         self.answered
     }

@@ -167,11 +167,13 @@ fn apply_rewrite(action: &mut RouteAction, rewrite: &UrlRewrite, twin: Twin) {
     if let Some(hostname) = &rewrite.hostname {
         action.host_rewrite_specifier = Some(HostRewriteSpecifier::HostRewriteLiteral(hostname.clone()));
     }
-    match rewrite.path.as_ref().and_then(|path| path_change(path, twin)) {
-        Some(PathChange::Prefix(prefix)) => action.prefix_rewrite = prefix,
-        Some(PathChange::Full(regex)) => action.regex_rewrite = Some(regex),
-        None => {}
-    }
+    // Envoy takes only one of the two, so a later filter replaces an earlier one.
+    (action.prefix_rewrite, action.regex_rewrite) = match rewrite.path.as_ref().and_then(|path| path_change(path, twin))
+    {
+        Some(PathChange::Prefix(prefix)) => (prefix, None),
+        Some(PathChange::Full(regex)) => (String::new(), Some(regex)),
+        None => return,
+    };
 }
 
 /// An invalid percentage mirrors nothing, because mirroring everything could overload the destination.

@@ -312,6 +312,21 @@ fn prefixes_are_rewritten_by_whole_segments() {
 }
 
 #[test]
+fn the_last_of_two_rewrites_of_a_path_counts() {
+    let rewrite = |path| json!({"type": "URLRewrite", "urlRewrite": {"path": path}});
+    let full = rewrite(json!({"type": "ReplaceFullPath", "replaceFullPath": "/full"}));
+    let filters = [full, rewrite(json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": "/"}))];
+    check(
+        json!([{"matches": prefix("/v1"), "default": {"filters": filters}}]),
+        expect![[r#"
+            /v1 => kri_msvc_m___web_80 path=/ [r]
+            /v1/* => kri_msvc_m___web_80 prefix=/ [r]
+            /* => kri_msvc_m___web_80 [catch-all]
+        "#]],
+    );
+}
+
+#[test]
 fn a_prefix_can_be_taken_away_without_a_slash_too_many_or_too_few() {
     for to in ["", "/"] {
         let rewrite = json!([{"type": "URLRewrite", "urlRewrite": {

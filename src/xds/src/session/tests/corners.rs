@@ -175,6 +175,19 @@ fn resources_that_are_refused_again_and_again_keep_no_other_back() {
 }
 
 #[test]
+fn clusters_do_not_pile_up_behind_a_refused_listener() {
+    let mut session = settled(&config(&[(Listener, "l", "good")]), &[]);
+    let mut kept = 0;
+    for round in 2..12 {
+        let clusters = (0..100).map(|n| entry(Cluster, &format!("c{round}-{n}"), "1"));
+        session.offer(round, with_entries(clusters.chain([entry(Listener, "l", "bad")]).collect()));
+        let sent = refuse_each(&mut session, |name| (name == "l").then(|| "no".to_owned())).concat();
+        kept = kept + 100 - sent.iter().filter(|word| word.starts_with("-c")).count();
+        assert!((100..=100 + WITHHELD_REMOVALS_MAX).contains(&kept), "{kept}");
+    }
+}
+
+#[test]
 fn many_invalid_resources_are_not_sent_again_for_each_of_them() {
     let mut session = settled(&config(&[]), &[]);
     session
