@@ -1,12 +1,13 @@
 //! Finds the resource that caused a NACK. It runs outside the actors. Proxies share no results: one can make up a rejection, and
 //! choose what is blamed for it by its Dataplane and its timing.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use limits::Budget;
 use model::Key;
 use tokio::time::Instant;
-use xds::nack_cause::{RejectedName, causes, causes_of_address};
+use xds::nack_cause::{RejectedName, causes, causes_of_address, older_cause};
 use xds::session::Rejection;
 use xds::{MeshView, ProxyInputs};
 
@@ -17,6 +18,8 @@ pub(super) struct NackDiagnosis {
     pub(super) rejection: Rejection,
     /// Stored resources whose change may have caused it; `None` when unknown.
     pub(super) changed: Option<Vec<Key>>,
+    /// The policies that the proxy ran without before.
+    pub(super) former: BTreeSet<Key>,
     /// The view from which the rejected resource was generated.
     pub(super) view: Arc<MeshView>,
     pub(super) inputs: ProxyInputs,
@@ -42,6 +45,8 @@ impl NackDiagnosis {
             return causes_of_address(&self.view, &self.inputs, &self.rejection.name);
         }
         let refused = RejectedName { ty: self.rejection.ty, name: &self.rejection.name };
-        causes(&self.view, &self.inputs, refused, self.changed.as_deref())
+        let mut found = causes(&self.view, &self.inputs, refused, self.changed.as_deref());
+        found.extend(older_cause(&self.view, &self.inputs, refused, &found, &self.former));
+        found
     }
 }

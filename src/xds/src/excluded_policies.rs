@@ -31,6 +31,8 @@ pub struct ExcludedPolicies {
     /// Oldest first.
     refusals: Vec<BlamedRejection>,
     excluded: BTreeSet<Key>,
+    /// The policies that were excluded until the rejected resources changed.
+    former: BTreeSet<Key>,
     /// The entries of [`Self::refusals`] that the proxy would get again with all policies.
     reasons: Vec<BlamedRejection>,
     /// Whether the proxy must still be offered all policies once more.
@@ -70,6 +72,11 @@ impl ExcludedPolicies {
     pub fn excluded(&self) -> &BTreeSet<Key> {
         static NONE: BTreeSet<Key> = BTreeSet::new();
         if self.is_trying { &NONE } else { &self.excluded }
+    }
+
+    /// The policies that it ran without before. They may make the next versions invalid too.
+    pub fn former(&self) -> &BTreeSet<Key> {
+        &self.former
     }
 
     /// The rejections because of which they are missing.
@@ -130,7 +137,8 @@ impl ExcludedPolicies {
         let whole = generate(view, inputs, &mut ProxyCache::default())?;
         if !self.refusals.iter().any(|refusal| refusal.is_in(&whole)) {
             // The rejected versions are not generated any more.
-            *self = Self::default();
+            let former = if self.excluded.is_empty() { &mut self.former } else { &mut self.excluded };
+            *self = Self { former: std::mem::take(former), ..Self::default() };
             return generate(view, inputs, cache);
         }
         self.excluded = search::excluded(&self.refusals, view, inputs, &whole);
@@ -164,6 +172,11 @@ const HARMLESS: [Kind; 12] = [
     registry::MESH_RETRY,
     registry::MESH_METRIC,
 ];
+
+/// Whether policies of this kind may deny access.
+pub(crate) fn may_control_access(kind: Kind) -> bool {
+    kind.is_policy && !HARMLESS.contains(&kind)
+}
 
 /// Whether a proxy may run without a policy that it rejects. Policies that may deny access are never left out:
 /// permissions, TLS, passthrough, and patches with filters or sockets that authenticate, authorise or run code. The

@@ -2,7 +2,7 @@
 //! the rejected Envoy resource would change.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use policy::Policy;
 use prost::Message;
 
 use crate::envoy::listener::Listener;
-use crate::excluded_policies::may_be_left_out;
+use crate::excluded_policies::{may_be_left_out, may_control_access};
 use crate::names::TRUST_BUNDLE;
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
@@ -41,20 +41,11 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     }
     let mut found = match changed {
         Some(changed) => among(view, inputs, refused, changed),
-        None => latest(view, inputs, refused, |_| true).into_iter().collect(),
+        None => latest(view, inputs, refused).into_iter().collect(),
     };
     let producers = by_producer(view, inputs);
     let with = version(view, inputs, refused);
     let affects = |policies: &[Key]| differs(view, inputs, refused, with, policies);
-    // A changed permission makes a new version of a listener that an older policy has made invalid. The permission cannot be left out,
-    // and would never take effect.
-    let is_kept = |key: &Key| view.resource(key).is_none_or(|policy| !may_be_left_out(policy));
-    if found.iter().all(is_kept) && found.iter().any(|key| key.kind.is_policy) {
-        let is_patch = |policy: &Resource| policy.key.kind == registry::MESH_PROXY_PATCH;
-        found.extend(latest(view, inputs, refused, |policy| {
-            (is_patch(policy) || !is_valid(policy)) && may_be_left_out(policy)
-        }));
-    }
     if let Some(changed @ [only]) = changed
         && producers.iter().any(|policies| policies.contains(only))
         && affects(changed)
@@ -74,6 +65,35 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     found.sort();
     found.dedup();
     found
+}
+
+/// A further cause, if `found` has a policy that controls access, and none that may be left out.
+///
+/// A changed permission makes a new version of a listener that an older policy has made invalid. The permission cannot be left
+/// out, and would never take effect. The policies that the proxy ran without, `former`, are tried first, and then patches.
+pub fn older_cause(
+    view: &MeshView,
+    inputs: &ProxyInputs,
+    refused: RejectedName<'_>,
+    found: &[Key],
+    former: &BTreeSet<Key>,
+) -> Option<Key> {
+    let is_way_out = |key: &Key| view.resource(key).is_some_and(|policy| may_be_left_out(policy));
+    if found.iter().any(is_way_out) || !found.iter().any(|key| may_control_access(key.kind)) {
+        return None;
+    }
+    let mut policies = in_force(view, inputs);
+    policies.retain(|policy| may_be_left_out(&policy.resource));
+    policies.sort_by_cached_key(|policy| {
+        let Resource { key, meta, .. } = &*policy.resource;
+        (
+            !former.contains(key),
+            is_valid(&policy.resource),
+            key.kind != registry::MESH_PROXY_PATCH,
+            Reverse(meta.version),
+        )
+    });
+    first_that_affects(view, inputs, refused, &policies)
 }
 
 /// The causes of a listener whose address was refused: only a policy that chose this address counts. Others can name ports
@@ -135,17 +155,20 @@ fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, chang
 /// The cause when the changes are unknown: of the policies that affect the rejected resource one that today's
 /// validation would refuse, or else the most recently written one. Older policies affected resources that the
 /// proxy accepted.
-fn latest(
+fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
+    let mut in_force = in_force(view, inputs);
+    in_force.sort_by_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
+    first_that_affects(view, inputs, refused, &in_force)
+}
+
+fn first_that_affects(
     view: &MeshView,
     inputs: &ProxyInputs,
     refused: RejectedName<'_>,
-    may_be: impl Fn(&Resource) -> bool,
+    policies: &[Arc<Policy>],
 ) -> Option<Key> {
-    let mut in_force = in_force(view, inputs);
-    in_force.retain(|policy| may_be(&policy.resource));
-    in_force.sort_by_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
     let with = version(view, inputs, refused);
-    let mut tried = in_force.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
+    let mut tried = policies.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
     tried.find(|key| differs(view, inputs, refused, with, from_ref(key))).cloned()
 }
 
@@ -236,18 +259,29 @@ mod tests {
     }
 
     #[test]
-    fn an_older_patch_does_not_keep_back_a_changed_permission() {
+    fn an_older_policy_does_not_keep_back_a_changed_permission() {
         let (web, inbound) = ("web", RejectedName { ty: ResourceType::Listener, name: "self_inbound_dp_main" });
         let patch = json!({"type": "MeshProxyPatch", "name": "oops", "spec": {"default": {"appendModifications": [
             {"listener": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "tcpBacklogSize: 7"}}]}}});
         let permission = json!({"type": "MeshTrafficPermission", "name": "deny", "spec": {"rules": [
             {"default": {"deny": [{"spiffeID": {"type": "Exact", "value": "spiffe://a/b"}}]}}]}});
-        let mut world = World::new(&[dataplane(web, "10.0.0.1"), identity(), trust("ca"), patch, permission]);
+        let log = json!({"type": "MeshAccessLog", "name": "log", "spec": {"rules": [
+            {"default": {"backends": [{"type": "File", "file": {"path": "/nonexistent/log"}}]}}]}});
+        let mut world = World::new(&[dataplane(web, "10.0.0.1"), identity(), trust("ca"), patch, log, permission]);
         world.config(web);
         let [deny, deleted] = ["deny", "deleted"].map(|name| key(registry::MESH_TRAFFIC_PERMISSION, name));
-        for changed in [Some(from_ref(&deny)), Some(from_ref(&deleted)), None] {
-            let found = causes(&world.view, world.inputs(web), inbound, changed);
-            assert!(names(&found).contains(&"oops"), "{changed:?}: {found:?}");
+        let (patch, log) = (key(registry::MESH_PROXY_PATCH, "oops"), key(registry::MESH_ACCESS_LOG, "log"));
+        let older = |view: &MeshView, found: &Key, former: &[Key]| {
+            older_cause(view, world.inputs(web), inbound, from_ref(found), &former.iter().cloned().collect())
+        };
+        for changed in [&deny, &deleted] {
+            assert_eq!(older(&world.view, changed, &[]).as_ref(), Some(&patch));
+            assert_eq!(older(&world.view, changed, from_ref(&log)).as_ref(), Some(&log));
+            assert_eq!(older(&world.view.without(&[patch.clone()].into()), changed, &[]).as_ref(), Some(&log));
+        }
+        // Others can write and delete these.
+        for changed in [key(registry::MESH_HTTP_ROUTE, "deleted"), key(registry::MESH_SERVICE, "backend")] {
+            assert_eq!(older(&world.view, &changed, &[]), None);
         }
     }
 
@@ -263,10 +297,10 @@ mod tests {
         let (mut world, inputs) = world(&[timeout("t", "1s")]);
         world.put_version(&patch("p", "added"), 7);
         world.put_version(&timeout("other", "2s"), 8);
-        assert_eq!(latest(&world.view, &inputs, ADDED, |_| true), Some(key(registry::MESH_PROXY_PATCH, "p")));
-        assert_eq!(latest(&world.view, &inputs, BACKEND, |_| true), Some(key(registry::MESH_TIMEOUT, "other")));
+        assert_eq!(latest(&world.view, &inputs, ADDED), Some(key(registry::MESH_PROXY_PATCH, "p")));
+        assert_eq!(latest(&world.view, &inputs, BACKEND), Some(key(registry::MESH_TIMEOUT, "other")));
         let unknown = RejectedName { ty: ResourceType::Listener, name: "unknown" };
-        assert_eq!(latest(&world.view, &inputs, unknown, |_| true), None);
+        assert_eq!(latest(&world.view, &inputs, unknown), None);
     }
 
     #[test]

@@ -31,6 +31,7 @@ impl DataplaneActor {
         let diagnosis = NackDiagnosis {
             // If all changed policies are excluded already, the cause is older: then all policies are searched.
             changed: changed.filter(|changed| !changed.is_empty()),
+            former: self.exclusions.former().clone(),
             inputs: self.inputs.clone(),
             rejection: rejection.clone(),
             view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
