@@ -51,7 +51,8 @@ pub(crate) async fn register(
         let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
         let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
-        let registration = Registration { claimed_labels, token_id: credential.id() };
+        let token_id = credential.id();
+        let registration = Registration { claimed_labels, token_id: token_id.clone() };
         let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
         // Objects of Dataplanes on Kubernetes cannot have a status.
         let has_no_status = settings.kubernetes || replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
@@ -74,7 +75,7 @@ pub(crate) async fn register(
             return Err(RegistrationError::Throttled.into());
         }
         let chosen = labels.get(WORKLOAD).filter(|_| grants.binds_only_name());
-        if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, credential.id(), workload)) {
+        if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, token_id, workload)) {
             return Err(RegistrationError::Workloads(WORKLOADS_MAX).into());
         }
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };

@@ -91,8 +91,7 @@ impl<'a> MeshIdentities<'a> {
         const BYTES_MAX: usize = 256 << 10;
         let (mut ids, mut bytes) = (BTreeSet::new(), 0);
         'all: for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
-            let Some(spec) = identity.spec::<MeshIdentity>() else { continue };
-            for dataplane in dataplanes.iter().filter(|d| spec.specificity(&d.meta.labels).is_some()) {
+            for dataplane in dataplanes.iter().filter(|d| mesh_identity::selects(identity, &d.meta.labels)) {
                 let Some(id) = mesh_identity::accepted_id(identity, dataplane, &dataplane.meta.labels, self.zone)
                 else {
                     continue;
@@ -132,7 +131,7 @@ impl<'a> MeshIdentities<'a> {
                 mesh_identity::trust_domain(identity, self.zone)
                     .is_ok_and(|domain| self.trust_domains.contains(&domain))
             };
-            spec.specificity(&dataplane.meta.labels).is_some()
+            mesh_identity::selects(identity, &dataplane.meta.labels)
                 && self.is_ready(identity, false)
                 && (is_spire || is_trusted())
         })
