@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::Key;
 use xds::ResourceType;
 use xds::excluded_policies::BlamedRejection;
+use xds::names::controls_access;
 use xds::session::Rejection;
 
 use crate::propagation::RejectedResource;
@@ -59,9 +60,10 @@ impl Nacks {
         self.count();
     }
 
-    /// Takes the rejection that has waited longest for the search of its causes.
+    /// Takes the rejection that has waited longest for the search of its causes. Resources that control access come first, so
+    /// that others cannot delay a changed permission with rejections of their own.
     pub(super) fn next_unsearched(&mut self) -> Option<Rejection> {
-        let name = self.unsearched.iter().min_by_key(|(_, place)| **place)?.0.clone();
+        let name = self.unsearched.iter().min_by_key(|((_, name), place)| (!controls_access(name), **place))?.0.clone();
         self.unsearched.remove(&name);
         self.resources.get(&name).map(|refused| refused.rejection.clone())
     }
@@ -162,5 +164,13 @@ mod tests {
             [("gone", 1), ("z", 1), ("z", 2), ("a", 1)].map(|(name, version)| rejection(name, version));
         rejections.update([&gone, &z].into_iter(), &[]);
         assert_eq!(update(&mut rejections, &[&a, &newer_z], &[]), [newer_z, a]);
+    }
+
+    #[test]
+    fn the_cause_of_a_rejected_inbound_is_searched_before_those_of_services() {
+        let mut rejections = Nacks::default();
+        let [service, inbound] = ["kri_msvc_m_evil__a_80", "self_inbound_dp_main"].map(|name| rejection(name, 1));
+        rejections.update([&service].into_iter(), &[]);
+        assert_eq!(update(&mut rejections, &[&service, &inbound], &[]), [inbound, service]);
     }
 }

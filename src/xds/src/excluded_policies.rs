@@ -16,13 +16,15 @@ use std::sync::Arc;
 use model::kinds::mesh_trust::MeshTrustStatus;
 use model::{Key, Kind, Resource, registry};
 
+use crate::names::controls_access;
 use crate::proxy_config::ProxyConfig;
 use crate::session::Rejection;
 use crate::view::MeshView;
 use crate::{ProxyCache, ProxyInputs, generate};
 
 /// Maximum number of remembered rejections of a proxy. One policy can cause many. Each round of the search
-/// adds at least one. With few, it would forget its first rounds and never end.
+/// adds at least one. With few, it would forget its first rounds and never end. Those of resources that control access are
+/// forgotten last.
 const REFUSALS_MAX: usize = 256;
 
 /// The rejections of one proxy, and the policies that it runs without.
@@ -87,15 +89,16 @@ impl ExcludedPolicies {
     /// Records a rejection and its causes. Returns `true` when the proxy needs another configuration because of it.
     pub fn refused(&mut self, rejection: &Rejection, causes: &Arc<[Key]>) -> bool {
         let was_trying = std::mem::take(&mut self.is_trying);
-        let is_known = self.refusals.iter().any(|known| {
-            let known = &known.rejection;
-            (known.ty, &known.name, known.version) == (rejection.ty, &rejection.name, rejection.version)
-        });
-        if is_known {
+        let mut of_resource = self.refusals.iter().map(|known| &known.rejection);
+        let is_same_resource = |known: &Rejection| (known.ty, &known.name) == (rejection.ty, &rejection.name);
+        let is_known = of_resource.clone().any(|known| is_same_resource(known) && known.version == rejection.version);
+        // A rejection without a cause can only show that leaving out the causes of a former one did not help.
+        if is_known || (causes.is_empty() && !of_resource.any(is_same_resource)) {
             return was_trying;
         }
         if self.refusals.len() == REFUSALS_MAX {
-            self.refusals.remove(0);
+            let of_others = self.refusals.iter().position(|known| !controls_access(&known.rejection.name));
+            self.refusals.remove(of_others.unwrap_or_default());
         }
         self.may_try = true;
         self.refusals.push(BlamedRejection { rejection: rejection.clone(), causes: Arc::clone(causes) });

@@ -42,6 +42,12 @@ pub fn zone_egress(section: &str) -> String {
     format!("self_zoneegress_dp_{section}")
 }
 
+/// Whether the resource decides who may call the proxy, or where its workload may call: its inbounds, the passthrough, and the trust
+/// bundle. Other resources mostly belong to services, of which others can create any number.
+pub fn controls_access(name: &str) -> bool {
+    name.starts_with("self_") || name == TRUST_BUNDLE
+}
+
 /// Makes a name valid in statistics: characters outside `[a-zA-Z0-9_-]` become `_`.
 pub fn stat_name(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() || matches!(c, '_' | '-') { c } else { '_' }).collect()

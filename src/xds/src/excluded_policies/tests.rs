@@ -216,3 +216,23 @@ fn a_trust_that_envoy_refuses_does_not_take_the_others_with_it() {
         assert_eq!((is_accepted, exclusions.excluded().len()), (true, left_out), "{bad:?}");
     }
 }
+
+#[test]
+fn rejections_of_many_services_do_not_end_the_exclusion_for_an_inbound() {
+    let log = json!({"type": "MeshAccessLog", "name": "log", "spec": {"rules": [
+        {"default": {"backends": [{"type": "File", "file": {"path": "/nonexistent/log"}}]}}]}});
+    let (world, inputs) = world(&[log]);
+    let (ty, name) = (ResourceType::Listener, "self_inbound_dp_main");
+    for (of_services, remembered) in [(Arc::default(), 1), (causes(registry::MESH_SERVICE, "backend"), REFUSALS_MAX)] {
+        let mut exclusions = ExcludedPolicies::default();
+        let whole = made(&mut exclusions, &world, &inputs);
+        let inbound =
+            Rejection { ty, name: name.into(), version: whole.get(ty, name).unwrap().version, ..refusal(&whole) };
+        exclusions.refused(&inbound, &causes(registry::MESH_ACCESS_LOG, "log"));
+        for port in 0..2 * REFUSALS_MAX {
+            exclusions.refused(&Rejection { name: format!("{CLUSTER}{port}").into(), ..refusal(&whole) }, &of_services);
+        }
+        made(&mut exclusions, &world, &inputs);
+        assert_eq!((excluded(&exclusions), exclusions.len()), (vec!["log"], remembered));
+    }
+}

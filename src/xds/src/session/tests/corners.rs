@@ -175,6 +175,24 @@ fn resources_that_are_refused_again_and_again_keep_no_other_back() {
 }
 
 #[test]
+fn an_invalid_inbound_is_found_before_the_invalid_listeners_of_services() {
+    let with = |services: usize, inbound: &str| {
+        let of_others = (0..services).map(|port| listener(&format!("kri_{port}"), "1", &port.to_string()));
+        with_entries(of_others.chain([listener("self_inbound_dp_main", inbound, "8080")]).collect())
+    };
+    let mut session = settled(&with(0, "allow"), &[]);
+    let refuse_next = |session: &mut Session| {
+        let response = session.next_response().unwrap();
+        nack(session, &response, "invalid");
+    };
+    session.offer(2, with(500, "allow"));
+    (0..100).for_each(|_| refuse_next(&mut session));
+    session.offer(3, with(510, "deny"));
+    (0..3).for_each(|_| refuse_next(&mut session));
+    assert!(session.rejections().any(|rejection| &*rejection.name == "self_inbound_dp_main"));
+}
+
+#[test]
 fn clusters_do_not_pile_up_behind_a_refused_listener() {
     let mut session = settled(&config(&[(Listener, "l", "good")]), &[]);
     let mut kept = 0;
