@@ -54,8 +54,7 @@ pub(crate) async fn register(
         let token_id = credential.id();
         let registration = Registration { claimed_labels, token_id: token_id.clone() };
         let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
-        // Objects of Dataplanes on Kubernetes cannot have a status.
-        let has_no_status = settings.kubernetes || replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
+        let has_no_status = replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
         let txn = match state.get(&key) {
             None => Txn::new().require_absent(key.clone()),
@@ -118,7 +117,8 @@ pub(crate) async fn confirm_labels(
     grants: &Grants,
 ) -> Result<(), RegistrationError> {
     let Some(stored) = state.get(&id.dataplane()) else { return Ok(()) };
-    let Some(former) = stored.status::<Registration>() else { return Ok(()) };
+    let former = stored.status::<Registration>().filter(|former| !former.claimed_labels.is_empty());
+    let Some(former) = former else { return Ok(()) };
     let claimed = grants.claimed_labels(state, &shared.settings, Claimant::stored(id, stored));
     let registration = Registration { claimed_labels: &claimed & &former.claimed_labels, ..former.clone() };
     let StatusChange::Set(status) = status_change(Some(stored), registration)? else { return Ok(()) };

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kubernetes_api::{ApiError, Backoff, KubernetesApi};
+use model::registry::DATAPLANE;
 use model::{Change, Key, Resource, Timestamp};
 use serde_json::{Value, json};
 use store::{ChangeBatch, CommitError, Committed, Guard, Observation, Op, Txn};
@@ -88,7 +89,7 @@ impl Writer<'_> {
             let refused = |why: &dyn std::fmt::Display| CommitError::Refused(format!("{}: {why}", change.key));
             self.locations.split(&ObjectId::of(&change.key)).map_err(|error| refused(&error))?;
             let Some(after) = &change.after else { continue };
-            if after.status.is_some() && !change.key.kind.has_status {
+            if after.status.is_some() && !change.key.kind.has_status && change.key.kind != DATAPLANE {
                 return Err(refused(&"objects of this kind have no status on Kubernetes"));
             }
             let is_free = |namesake: &Key| plan.changes.iter().any(|c| c.key == *namesake && c.after.is_none());

@@ -1,7 +1,7 @@
 //! Resources, written as objects of Kubernetes.
 
-use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, VERSION};
-use model::registry::{CONFIG, DATAPLANE_INSIGHT, GLOBAL_SECRET, SECRET};
+use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, REGISTRATION, VERSION};
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, SECRET};
 use model::{Form, Kind, Labels, Resource, Scope, Spec, labels};
 use serde_json::{Map, Value, json};
 
@@ -30,7 +30,7 @@ pub(crate) fn new_object(resource: &Resource, name: &str, owner: Option<Value>) 
     }
     let (field, payload) = payload(kind, &resource.spec);
     object[field] = payload;
-    if let Some(status) = &resource.status {
+    if let Some(status) = resource.status.as_ref().filter(|_| kind.has_status) {
         object["status"] = json(status);
     }
     object
@@ -55,7 +55,7 @@ pub(crate) fn changes(
     }
     for (key, value) in &annotations {
         if old_annotations.get(key) != Some(value) {
-            set(format!("/metadata/annotations/{}", key.replace('/', "~1")), value.clone());
+            set(annotation_path(key), value.clone());
         }
     }
     if before.meta.owner != after.meta.owner {
@@ -65,10 +65,19 @@ pub(crate) fn changes(
         let (field, payload) = payload(after.key.kind, &after.spec);
         set(format!("/{field}"), payload);
     }
-    if before.status != after.status {
+    if before.status != after.status && after.key.kind.has_status {
         set("/status".to_owned(), after.status.as_ref().map_or_else(|| json!({}), json));
     }
+    for key in old_annotations.keys().filter(|key| !annotations.contains_key(*key)) {
+        // The object may have it as a label, or not at all, and a patch cannot remove what is missing.
+        let path = annotation_path(key);
+        operations.extend([json!({"op": "add", "path": path, "value": ""}), json!({"op": "remove", "path": path})]);
+    }
     operations
+}
+
+fn annotation_path(key: &str) -> String {
+    format!("/metadata/annotations/{}", key.replace('/', "~1"))
 }
 
 fn type_of(kind: Kind) -> (String, &'static str) {
@@ -102,10 +111,13 @@ fn split_labels(resource: &Resource) -> (Map<String, Value>, Map<String, Value>)
     let kind = resource.key.kind;
     let text = |(key, value): (&String, &String)| (key.clone(), Value::from(value.as_str()));
     let given: &Labels = &resource.meta.labels;
-    let (annotations, mut labels): (Map<_, _>, Map<_, _>) =
+    let (mut annotations, mut labels): (Map<_, _>, Map<_, _>) =
         given.iter().map(text).partition(|(key, _)| KEPT_AS_ANNOTATIONS.contains(&key.as_str()));
     if kind.scope == Scope::Mesh && (kind.form == Form::Spec || kind == SECRET) {
         labels.insert(labels::MESH.to_owned(), (&*resource.key.mesh).into());
+    }
+    if let Some(registration) = resource.status.as_ref().filter(|_| kind == DATAPLANE) {
+        annotations.insert(REGISTRATION.to_owned(), registration.json().into());
     }
     (labels, annotations)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kubernetes_api::Watched;
-use model::crd::{GROUP, KEPT_AS_ANNOTATIONS};
+use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, REGISTRATION};
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_SERVICE, SECRET};
 use model::{DecodeError, Form, Key, Kind, Labels, Meta, Resource, Scope, Timestamp, labels, registry};
 use serde::Deserialize;
@@ -85,6 +85,8 @@ impl StoredObject {
         let Self { metadata, spec, status, mut data, .. } = self;
         let mut labels = metadata.labels;
         let annotations = metadata.annotations.unwrap_or_default();
+        let registration = annotations.get(REGISTRATION).filter(|_| kind == DATAPLANE);
+        let registration = registration.map(|json| (kind.codec.restore_status)(json)).transpose()?;
         labels.extend(annotations.into_iter().filter(|(key, _)| KEPT_AS_ANNOTATIONS.contains(&key.as_str())));
         labels.entry(labels::DISPLAY_NAME.to_owned()).or_insert(metadata.name);
         let (spec, status) = if kind == CONFIG {
@@ -99,7 +101,7 @@ impl StoredObject {
         let mut spec = if spec.is_null() { json!({}) } else { spec };
         (kind.codec.default)(&mut spec);
         let status =
-            if kind.has_status && !status.is_null() { Some((kind.codec.decode_status)(status)?) } else { None };
+            if kind.has_status && !status.is_null() { Some((kind.codec.decode_status)(status)?) } else { registration };
         let creation_time = metadata.creation_timestamp.unwrap_or_default();
         let last_write =
             metadata.managed_fields.iter().filter_map(|manager| manager.time.as_ref()?.parse::<Timestamp>().ok()).max();

@@ -19,6 +19,10 @@ pub const CONTAINER_PATCH: &str = "ContainerPatch";
 /// Labels that objects have as annotations, because their values may be longer than labels of Kubernetes.
 pub const KEPT_AS_ANNOTATIONS: [&str; 3] = [labels::DISPLAY_NAME, labels::SERVICE_ACCOUNT, labels::WORKLOAD];
 
+/// The annotation with the [`Registration`](crate::kinds::dataplane::Registration) of a Dataplane, as JSON. Kuma's CRD has no
+/// status that could hold it.
+pub const REGISTRATION: &str = "kuma.io/registration";
+
 /// Where the API server has the objects of a kind: in a namespace, or in all when `namespace` is empty.
 pub fn path(kind: Kind, namespace: &str) -> String {
     let plural = plural(kind);

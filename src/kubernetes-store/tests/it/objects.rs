@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use http::Method;
+use model::kinds::dataplane::Registration;
 use model::kinds::mesh::Mesh;
 use model::registry::{CONFIG, DATAPLANE, MESH, MESH_TIMEOUT, SECRET};
 use model::{Key, Labels, Spec};
@@ -166,4 +167,28 @@ async fn a_name_moves_to_another_mesh_in_one_transaction() {
     store.commit(put("b")).await.unwrap();
     store.commit(put("a").delete(key("b"))).await.unwrap();
     assert_eq!(["a", "b"].map(|mesh| store.snapshot().get(&key(mesh)).is_some()), [true, false]);
+}
+
+#[tokio::test]
+async fn a_dataplane_keeps_its_registration_and_loses_removed_labels() {
+    let Some(turn) = turn().await else { return };
+    let store = turn.open("test").await;
+    let (mesh, key) = (Key::global(MESH, "default"), Key::new(DATAPLANE, "default", "web.kuma-system"));
+    let put = |txn: Txn, labels: Labels| {
+        txn.put(key.clone(), labels, spec(DATAPLANE, json!({"networking": {"address": "10.0.0.1"}})))
+    };
+    let registration = |token: &str| Registration { claimed_labels: ["app".into()].into(), token_id: token.into() };
+    let register = |txn: Txn, token: &str| txn.put_status(key.clone(), Spec::of(registration(token)).unwrap());
+    let read_by_another = async || turn.open("other").await.snapshot().get(&key).unwrap().clone();
+    let with_mesh = Txn::new().put(mesh, Labels::new(), Spec::of(Mesh::default()).unwrap());
+    let workload = [("kuma.io/workload".into(), "w".into())].into();
+    store.commit(register(put(with_mesh, workload), "first")).await.unwrap();
+    assert_eq!(read_by_another().await.status(), Some(&registration("first")));
+
+    store.commit(register(put(Txn::new(), Labels::new()), "second")).await.unwrap();
+    let dataplane = read_by_another().await;
+    assert_eq!((dataplane.status(), dataplane.label("kuma.io/workload")), (Some(&registration("second")), None));
+
+    store.commit(put(Txn::new().delete(key.clone()), Labels::new())).await.unwrap();
+    assert_eq!(read_by_another().await.status, None);
 }
