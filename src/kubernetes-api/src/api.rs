@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{AsyncBufRead, AsyncReadExt};
 use http::{Method, Request};
 use kube::Client;
 use kube::core::Status;
@@ -10,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::collection::{Collection, ObjectList};
-use crate::lenient::Lenient;
+use crate::lenient::{Lenient, parse};
 use crate::outage::Outage;
 
 /// How long an answer may take. The API server itself gives up after a minute.
@@ -190,19 +191,22 @@ impl KubernetesApi {
         }
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         let request = request.body(body).map_err(|error| ApiError::NotSent(error.to_string()))?;
-        let answer = match tokio::time::timeout(REQUEST_TIMEOUT, self.client.request_text(request)).await {
-            Ok(answer) => answer.map_err(classify),
-            Err(_) => Err(ApiError::NoAnswer(format!("none within {} s", REQUEST_TIMEOUT.as_secs()))),
+        let read = async {
+            let mut answer = Vec::new();
+            let read = self.open(request).await?.read_to_end(&mut answer).await;
+            read.map(|_| answer).map_err(|error| ApiError::NoAnswer(root_cause(&error)))
         };
-        let text = self.noted(answer)?;
-        serde_json::from_str(&text).or_else(|error| {
-            let shortened = serde_json::from_str(&text).ok().and_then(Lenient::read);
+        let late = |_| Err(ApiError::NoAnswer(format!("none within {} s", REQUEST_TIMEOUT.as_secs())));
+        let answer = self.noted(tokio::time::timeout(REQUEST_TIMEOUT, read).await.unwrap_or_else(late))?;
+        parse(&answer).or_else(|error| {
+            let shortened = parse(&answer).ok().and_then(Lenient::read);
             shortened.ok_or_else(|| ApiError::NoAnswer(format!("{path}: {error}")))
         })
     }
 
-    pub(crate) fn client(&self) -> &Client {
-        &self.client
+    /// Sends a request, and returns the body of a successful answer.
+    pub(crate) async fn open(&self, request: Request<Vec<u8>>) -> Result<impl AsyncBufRead + Unpin + use<>, ApiError> {
+        self.client.request_stream(request).await.map(Box::pin).map_err(classify)
     }
 
     /// Notes whether the API server answered.
@@ -216,7 +220,7 @@ impl KubernetesApi {
 }
 
 /// What an error of the client means for the one who asked.
-pub(crate) fn classify(error: kube::Error) -> ApiError {
+fn classify(error: kube::Error) -> ApiError {
     use hyper_util::client::legacy::Error as HttpError;
     match error {
         kube::Error::Api(status) => ApiError::Refused(status),

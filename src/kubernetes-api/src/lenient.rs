@@ -3,7 +3,8 @@
 use std::fmt;
 
 use serde::de::{DeserializeOwned, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 /// Levels of an object that are read. The parser fails at 128, and Kubernetes stores thousands.
@@ -25,16 +26,36 @@ impl<T> Lenient<T> {
 
 impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let object = Levels(DEPTH_MAX).deserialize(deserializer)?;
-        Ok(T::deserialize(&object).map(Self::Read).unwrap_or_else(|_| {
-            let field = |name: &str| Some((name.to_owned(), object["metadata"].get(name)?.clone()));
-            let metadata: Map<_, _> = ["name", "namespace", "uid", "resourceVersion"].into_iter().filter_map(field).collect();
-            let stub = json!({"metadata": metadata});
+        // Kubernetes stores JSON that the parser can skip but not read, such as half a surrogate pair.
+        let text = Box::<RawValue>::deserialize(deserializer)?;
+        let object = Levels(DEPTH_MAX).deserialize(&*text).and_then(T::deserialize);
+        Ok(object.map(Self::Read).unwrap_or_else(|_| {
+            let stub = json!(Stub::deserialize(&*text).unwrap_or_default());
             // The error can quote a Secret.
             tracing::warn!(object = %stub, expected = std::any::type_name::<T>(), "an object cannot be read and is ignored");
             Self::Unreadable(stub)
         }))
     }
+}
+
+/// What the API server has checked of every object.
+#[derive(Default, Serialize, Deserialize)]
+struct Stub {
+    metadata: StubMetadata,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct StubMetadata {
+    name: String,
+    namespace: String,
+    uid: String,
+    resource_version: String,
+}
+
+/// Parses an answer of the API server. Users can store bytes that are not UTF-8 in some fields; these are replaced.
+pub(crate) fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, serde_json::Error> {
+    serde_json::from_str(&String::from_utf8_lossy(answer))
 }
 
 /// Reads so many levels of a value. What is deeper becomes `null`.
@@ -109,5 +130,21 @@ mod tests {
         assert_eq!(items.into_iter().filter_map(Lenient::read).map(|object| object.port).collect::<Vec<_>>(), [1, 3]);
         let event = serde_json::from_str(&format!(r#"{{"type": "ADDED", "object": {deep}}}"#));
         assert!(matches!(event, Ok(WatchEvent::Added(Lenient::Read(Object { port: 1, .. })))));
+    }
+
+    #[test]
+    fn no_bytes_in_an_object_hide_another() {
+        for (odd, is_read) in [(&b"\"\xff\""[..], true), (br#""\ud800""#, false), (b"1e999", false)] {
+            let object = [br#"{"metadata": {"name": "a"}, "port": 1, "spec": "#, odd, b"}"].concat();
+            let list = [b"[", &object[..], br#", {"port": 2, "spec": 1}]"#].concat();
+            let items: Vec<Lenient<Object>> = parse(&list).unwrap();
+            assert!(matches!(items[1], Lenient::Read(Object { port: 2, .. })));
+            match parse(&[br#"{"type": "ADDED", "object": "#, &object[..], b"}"].concat()).unwrap() {
+                WatchEvent::Added(Lenient::<Object>::Unreadable(stub)) => {
+                    assert!(!is_read && stub["metadata"]["name"] == "a")
+                }
+                _ => assert!(is_read),
+            }
+        }
     }
 }

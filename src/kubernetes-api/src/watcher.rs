@@ -2,16 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{AsyncBufRead, AsyncBufReadExt, StreamExt};
 use http::Request;
+use http::header::ACCEPT_ENCODING;
 use kube::core::WatchEvent;
 use serde::de::DeserializeOwned;
 
-use crate::api::{ApiError, KubernetesApi, classify};
+use crate::api::{ApiError, KubernetesApi};
 use crate::backoff::Backoff;
 use crate::collection::{Collection, ObjectList};
 use crate::lenient::Lenient::{self, Read, Unreadable};
+use crate::lenient::parse;
 
 /// A watch that ends earlier without a change did not work.
 const SHORTEST_WATCH: Duration = Duration::from_secs(1);
@@ -53,7 +55,17 @@ enum Phase<T> {
     Following { version: String, events: Events<T>, began: Instant, is_quiet: bool },
 }
 
-type Events<T> = BoxStream<'static, Result<WatchEvent<Lenient<T>>, kube::Error>>;
+type Events<T> = BoxStream<'static, Result<WatchEvent<Lenient<T>>, serde_json::Error>>;
+
+/// One event for each line. They end with the connection, also within a line.
+fn events<T: Watched>(body: impl AsyncBufRead + Unpin + Send + 'static) -> Events<T> {
+    let next = async |mut body: Box<dyn AsyncBufRead + Unpin + Send>| {
+        let mut line = Vec::new();
+        body.read_until(b'\n', &mut line).await.ok()?;
+        line.ends_with(b"\n").then(|| (parse(&line), body))
+    };
+    futures::stream::unfold(Box::new(body) as Box<_>, next).boxed()
+}
 
 impl<T: Watched> Watcher<T> {
     /// Begins with everything that there is.
@@ -93,10 +105,11 @@ impl<T: Watched> Watcher<T> {
     }
 
     async fn follow(&mut self, version: String) -> Result<(), ApiError> {
-        let request = Request::get(self.collection.watch_path(&version)).body(Vec::new());
+        // Kubernetes compresses each event by itself, and the client would unpack only the first one.
+        let request =
+            Request::get(self.collection.watch_path(&version)).header(ACCEPT_ENCODING, "identity").body(Vec::new());
         let request = request.map_err(|error| ApiError::NotSent(error.to_string()))?;
-        let events = self.api.client().request_events::<Lenient<T>>(request).await.map_err(classify);
-        let events = self.api.noted(events)?.boxed();
+        let events = events(self.api.noted(self.api.open(request).await)?);
         self.phase = Phase::Following { version, events, began: Instant::now(), is_quiet: true };
         Ok(())
     }
@@ -105,7 +118,13 @@ impl<T: Watched> Watcher<T> {
     async fn event(&mut self) -> Result<Option<Sight<T>>, ApiError> {
         let Phase::Following { version, events, began, is_quiet } = &mut self.phase else { return Ok(None) };
         let event = match events.next().await {
-            Some(event) => event.map_err(classify)?,
+            Some(Ok(event)) => event,
+            Some(Err(error)) => {
+                // The same watch would bring the same event again. The text of the error can quote a Secret.
+                tracing::warn!(path = self.collection.path, kind = ?error.classify(), "an event cannot be read, reading all objects");
+                self.phase = Phase::Unknown;
+                return Err(ApiError::NoAnswer("an event cannot be read".to_owned()));
+            }
             None => {
                 let is_failure = *is_quiet && began.elapsed() < SHORTEST_WATCH;
                 self.phase = Phase::Known(std::mem::take(version));
@@ -172,5 +191,27 @@ impl<T: Watched> Watcher<T> {
             self.refusal = Some(status.message.clone());
         }
         tokio::time::sleep(self.backoff.failed(error.retry_after())).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Watched for String {
+        fn resource_version(&self) -> &str {
+            self
+        }
+    }
+
+    #[test]
+    fn bytes_that_are_not_utf_8_stop_no_watch() {
+        let event = |object: &[u8]| [br#"{"type": "ADDED", "object": ""#, object, b"\"}\n"].concat();
+        let body = futures::io::Cursor::new([event(b"\xff"), event(b"next"), b"{\"type".to_vec()].concat());
+        let added = futures::executor::block_on_stream(events::<String>(body)).map(|event| match event {
+            Ok(WatchEvent::Added(object)) => object.read(),
+            _ => None,
+        });
+        assert_eq!(added.collect::<Vec<_>>(), [Some("\u{fffd}".to_owned()), Some("next".to_owned())]);
     }
 }

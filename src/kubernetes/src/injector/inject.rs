@@ -13,7 +13,7 @@ use super::options::PodOptions;
 use super::settings::{InjectorSettings, ProxyDefaults};
 use super::{init_container, probes, sidecar, traffic};
 use crate::annotations::{Annotations, ENVOY_ADMIN_PORT, PROBE_PROXY_PORT, SIDECAR_INJECTED, TRANSPARENT_PROXY_CONFIG};
-use crate::objects::{PodView, ServiceView, read};
+use crate::objects::{PodView, ServiceView, check_object, read};
 
 /// Which container `kubectl logs` means.
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
@@ -55,6 +55,7 @@ pub fn inject(
     settings: &InjectorSettings,
     defaults: &ProxyDefaults,
 ) -> Result<Injection, InjectionError> {
+    [pod, &pod["metadata"], &pod["spec"]].into_iter().try_for_each(check_object)?;
     let view: PodView = read(pod)?;
     if let Some(reason) = decision::skip(&view, facts.namespace_labels, settings)? {
         return Ok(Injection::Skipped(reason));

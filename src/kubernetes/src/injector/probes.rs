@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::decision::SIDECAR;
 use super::error::InjectionError;
-use crate::objects::{ContainerPort, ContainerView, PodView, ProbeView, read};
+use crate::objects::{ContainerPort, ContainerView, PodView, ProbeView, check_object, read};
 
 const PROBES: [&str; 3] = ["livenessProbe", "readinessProbe", "startupProbe"];
 
@@ -49,6 +49,7 @@ pub(super) fn redirect(
                 if is_init { has_native_sidecars && is_probed_init_container(&view) } else { view.name != SIDECAR };
             for field in PROBES.into_iter().filter(|_| is_probed) {
                 if container.get(field).is_some_and(|probe| !probe.is_null()) {
+                    check_object(&container[field])?;
                     let probe = read(&container[field])?;
                     if let Some(request) = request(&probe, &view.ports, proxy_port)? {
                         paths.insert(line(&request));

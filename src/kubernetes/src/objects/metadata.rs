@@ -76,6 +76,11 @@ pub fn read<T: DeserializeOwned>(object: &Value) -> Result<T, BadObject> {
     Ok(T::deserialize(object)?)
 }
 
+/// Checks a value into which fields are written. [`read`] would also take a list of its fields.
+pub(crate) fn check_object(value: &Value) -> Result<(), BadObject> {
+    if value.is_array() { Err(BadObject(serde::de::Error::custom("expected an object, not a list"))) } else { Ok(()) }
+}
+
 /// Go writes `null` for what is empty.
 pub(crate) fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     deserializer: D,

@@ -9,8 +9,8 @@ pub use cluster::{
     EndpointConditions, EndpointSliceView, MetadataView, NodeAddress, NodeSpec, NodeStatus, NodeView, SliceEndpoint,
     TargetObject,
 };
-pub(crate) use metadata::or_default;
 pub use metadata::{BadObject, ObjectMeta, OwnerReference, read, stored_len};
+pub(crate) use metadata::{check_object, or_default};
 pub use pod::{
     ContainerEnd, ContainerPort, ContainerState, ContainerStatus, ContainerView, GrpcProbeView, HttpProbeView,
     PodAddress, PodCondition, PodSpec, PodStatus, PodView, PortRef, ProbeView, SecurityContext, TcpProbeView,
