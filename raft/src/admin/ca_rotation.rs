@@ -15,7 +15,7 @@ use crate::format::raft_types::ReplicaId;
 use crate::rpc::client::CallError;
 use crate::rpc::gossip::ReplicaReport;
 use crate::rpc::message::{Reply, Request};
-use crate::security::trust::{CaStatus, Pki};
+use crate::security::trust::{CaStatus, Pki, generation_after};
 use crate::security::trust_state::CaRotationStep;
 
 /// How long one replica may take for a step.
@@ -77,7 +77,7 @@ impl RaftStore {
         let (authority, trust) =
             pki.trust_step().map_err(|e| format!("could not create a certificate authority: {e}"))?;
         let generations = others.values().map(|(_, report)| report.join_secret);
-        let generation = generations.fold(pki.generation(), u64::max) + 1;
+        let generation = generation_after(generations.fold(pki.generation(), u64::max))?;
         for stage in stages {
             let step = match stage {
                 Stage::TrustNew => trust.clone(),

@@ -3,19 +3,21 @@
 //! It is an ordinary write: all replicas apply it, revisions grow, watchers miss nothing, and it succeeds
 //! or fails as a whole. If it is too large for one transaction, restore offline.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use model::{Key, Resource, Timestamp};
+use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
 use crate::RaftStore;
 use crate::errors::OpenError;
+use crate::format::secret_encryption::is_secret;
 
 /// How often to retry when another client writes at the same time.
 const ATTEMPTS_MAX: usize = 10;
 
 /// What a restore changed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
     /// The revision of the transaction, or the current one if there was no difference.
     pub revision: Revision,
@@ -25,6 +27,8 @@ pub struct Restored {
     pub updated: usize,
     /// Resources that were deleted. Those deleted together with their owner are not counted.
     pub deleted: usize,
+    /// Secrets that differ from the backup, and were left as they are.
+    pub kept_secrets: Vec<Key>,
 }
 
 /// Why a backup was not restored.
@@ -46,20 +50,26 @@ impl RaftStore {
     /// they are missing, never changed or deleted; it gets the key of a resource and the state of the
     /// backup.
     ///
+    /// Old secrets would make revoked tokens and replaced keys valid again. So unless `with_secrets` is set, a secret only comes
+    /// back, or goes, together with its owner.
+    ///
     /// # Errors
     /// See [`RestoreError`].
     pub async fn restore_online(
         &self,
         backup: impl Into<PathBuf>,
         stays: impl Fn(&Key, &State) -> bool + Send + Sync,
+        with_secrets: bool,
         author: &str,
     ) -> Result<Restored, RestoreError> {
-        let wanted = self.read_backup(backup).await?;
+        let backup = self.read_backup(backup).await?;
         let mut attempts = 0;
         loop {
             attempts += 1;
             let current = self.consistent().await?;
+            let wanted = if with_secrets { State::clone(&backup) } else { with_current_secrets(&backup, &current) };
             let (txn, mut restored) = difference(&current, &wanted, &stays);
+            restored.kept_secrets = differing_secrets(&backup, &wanted);
             if txn.is_empty() {
                 return Ok(Restored { revision: current.revision(), ..restored });
             }
@@ -73,6 +83,25 @@ impl RaftStore {
             }
         }
     }
+}
+
+/// The backup with the secrets of today, wherever both states have their owner.
+fn with_current_secrets(backup: &State, current: &State) -> State {
+    let has_owner = |state: &State, secret: &Resource| {
+        let mesh = (!secret.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &secret.key.mesh));
+        secret.meta.owner.clone().or(mesh).is_none_or(|owner| state.get(&owner).is_some())
+    };
+    let of_backup = backup.iter().filter(|old| !is_secret(old.key.kind) || !has_owner(current, old));
+    let of_today = current.iter().filter(|new| is_secret(new.key.kind) && has_owner(backup, new));
+    let resources: BTreeMap<_, _> = of_backup.chain(of_today).map(|resource| (&resource.key, resource)).collect();
+    State::restore(backup.revision(), resources.into_values().map(|resource| Resource::clone(resource)))
+}
+
+/// The secrets that only one state has, or that have different values.
+fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
+    let keys: BTreeSet<_> =
+        a.iter().chain(b.iter()).map(|resource| &resource.key).filter(|key| is_secret(key.kind)).collect();
+    keys.into_iter().filter(|key| a.get(key).map(|old| &old.spec) != b.get(key).map(|new| &new.spec)).cloned().collect()
 }
 
 /// The transaction that turns the current state into the wanted one.
@@ -152,7 +181,7 @@ fn put(resource: &Resource, is_left: bool) -> Put {
 
 #[cfg(test)]
 mod tests {
-    use model::{Labels, Spec, registry};
+    use model::{Labels, Spec};
     use store::Op;
 
     use super::*;
@@ -221,5 +250,28 @@ mod tests {
         let (txn, _) = difference(&current, &wanted, &|_, _| true);
         let written: Vec<_> = txn.ops.iter().map(|op| matches!(op, Op::Put(put) if put.key == key("gone"))).collect();
         assert_eq!(written, [true]);
+    }
+
+    #[test]
+    fn a_restore_makes_no_revoked_token_and_no_replaced_key_valid_again() {
+        let global =
+            |name: &str, value| Txn::new().put(Key::global(registry::GLOBAL_SECRET, name), Labels::new(), spec(value));
+        let mesh = |name: &str, value| {
+            let (mesh, secret) = (Key::global(registry::MESH, name), Key::new(registry::SECRET, name, name));
+            Txn::new().put(mesh.clone(), Labels::new(), spec("")).put_owned(secret, Labels::new(), spec(value), mesh)
+        };
+        let backup =
+            state(&[global("deleted", "old"), global("same", "old"), mesh("lost", "old"), mesh("rotated", "old")]);
+        let current =
+            state(&[global("revocations", "new"), global("same", "old"), mesh("later", "new"), mesh("rotated", "new")]);
+        let wanted = with_current_secrets(&backup, &current);
+        let expected =
+            [global("revocations", "new"), global("same", "old"), mesh("lost", "old"), mesh("rotated", "new")];
+        assert_eq!(contents(&wanted), contents(&state(&expected)));
+        let kept = differing_secrets(&backup, &wanted);
+        assert_eq!(
+            kept.iter().map(|key| &*key.name).collect::<BTreeSet<_>>(),
+            ["deleted", "revocations", "rotated"].into()
+        );
     }
 }

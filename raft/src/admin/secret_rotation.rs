@@ -5,11 +5,13 @@ use std::fmt::Display;
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::message::{Reply, Request};
+use crate::security::trust::{generation_after, tampered};
 
 impl RaftStore {
     pub(crate) async fn rotate_key_as_leader(&self) -> Reply {
         let mut ring = (*self.keys()).clone();
-        let (before, id) = (ring.active(), ring.add());
+        let before = ring.active();
+        let Some(id) = ring.add() else { return Reply::Refused(tampered("the key")) };
         // All replicas get the key before one uses it, so everybody can open what is sealed.
         for active in [before, id] {
             let keys: Vec<_> = ring.keys().map(|(id, key)| (id, *key)).collect();
@@ -33,9 +35,12 @@ impl RaftStore {
         let Some(pki) = self.pki() else {
             return Reply::Refused("this replica has no replica listener, so no replica can join".to_owned());
         };
-        let (generation, secret) = pki.next_secret();
-        if let Err(error) = self.take_secret(generation, secret) {
-            return Reply::Refused(error.to_string());
+        // A replica ignores a secret that is not newer than its own.
+        let reports = self.member_reports().await.into_iter().filter_map(|member| member.report.ok());
+        let newest = reports.map(|report| report.join_secret).fold(pki.generation(), u64::max);
+        let take = |generation| self.take_secret(generation, rand::random()).map_err(|error| error.to_string());
+        if let Err(why) = generation_after(newest).and_then(take) {
+            return Reply::Refused(why);
         }
         let request = Request::secret(pki);
         for (replica, address) in self.members().into_iter().filter(|(replica, _)| *replica != self.id()) {

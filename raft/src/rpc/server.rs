@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::codegen::{BoxFuture, Service, http};
-use tonic::server::{ClientStreamingService, Grpc, NamedService, UnaryService};
+use tonic::server::{ClientStreamingService, Grpc, UnaryService};
 use tonic::transport::{self, CertificateDer, ServerTlsConfig};
 use tonic::{Response, Status, Streaming};
 use tonic_prost::ProstCodec;
@@ -27,7 +27,7 @@ use crate::format::codec;
 use crate::format::raft_types::{ReplicaId, vote, vote_record};
 use crate::format::secret_encryption::Keyring;
 use crate::format::snapshot_file::SnapshotFile;
-use crate::rpc::client::{CALL, INSTALL, MESSAGE_BYTES_MAX, REMOVED, SERVICE, TARGET};
+use crate::rpc::client::{CALL, INSTALL, MESSAGE_BYTES_MAX, REMOVED, TARGET};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
 use crate::rpc::replica_stream::{ReplicaStream, peer};
 use crate::security::ca::{self, Fingerprint};
@@ -114,8 +114,9 @@ impl ReloadingServer {
         let builder = transport::Server::builder().max_concurrent_streams(STREAMS_MAX);
         // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
         let builder = builder.http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
-        let mut builder = builder.tls_config(tls).map_err(|e| e.to_string())?;
-        let router = builder.add_service(ReplicaService { store: store.clone(), trusted: trusted.into() });
+        let server = builder.tls_config(tls).map_err(|e| e.to_string())?;
+        // Without a router, so that the requests of strangers count whatever their path is.
+        let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
         let has_former = {
@@ -129,7 +130,7 @@ impl ReloadingServer {
         tokio::spawn(async move {
             let incoming = UnboundedReceiverStream::new(accepted).map(Ok::<_, std::io::Error>);
             let signal = async move { drop(closed.await) };
-            if let Err(error) = router.serve_with_incoming_shutdown(incoming, signal).await {
+            if let Err(error) = server.serve_with_incoming_shutdown(service, incoming, signal).await {
                 tracing::error!(%error, "replica listener stopped");
             }
         });
@@ -169,10 +170,6 @@ struct ReplicaService {
     store: RaftStore,
     /// The certificate authorities that were trusted when its connections were made.
     trusted: Arc<[Fingerprint]>,
-}
-
-impl NamedService for ReplicaService {
-    const NAME: &'static str = SERVICE;
 }
 
 impl Service<http::Request<tonic::body::Body>> for ReplicaService {

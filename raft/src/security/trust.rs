@@ -147,11 +147,6 @@ impl Pki {
         self.state.load().secret.generation
     }
 
-    /// Creates the next join secret.
-    pub(crate) fn next_secret(&self) -> (u64, [u8; SECRET_BYTES]) {
-        (self.generation() + 1, rand::random())
-    }
-
     /// Stores a join secret if it is newer. Returns whether it was.
     pub(crate) fn take_secret(&self, generation: u64, bytes: [u8; SECRET_BYTES], file: &Path) -> io::Result<bool> {
         let newer = |state: &PkiState| {
@@ -251,6 +246,22 @@ impl Pki {
         let (certificate, key) = state.current.leaf(id, renewal)?;
         Ok(ca::client_tls(&state.roots()).identity(Identity::from_pem(certificate, key)))
     }
+}
+
+/// The generation of the next join secret.
+///
+/// # Errors
+/// If there is none. Only an attacker chooses the last generation, so that his secret stays.
+pub(crate) fn generation_after(generation: u64) -> Result<u64, String> {
+    generation.checked_add(1).ok_or_else(|| tampered("the join token"))
+}
+
+/// The message for the operator when a counter of the group cannot grow.
+pub(crate) fn tampered(what: &str) -> String {
+    format!(
+        "{what} cannot be replaced: somebody with the keys of a replica has tampered with this group. Move to a new group, as \
+         docs/incidents.md describes for a stolen machine"
+    )
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Instant;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::{Duration, Instant};
 
 use openraft::storage::LogFlushed;
 use tokio::sync::oneshot;
@@ -11,6 +11,10 @@ use tokio::sync::oneshot;
 use crate::format::raft_types::TypeConfig;
 use crate::latency::Latency;
 use crate::storage::log::LogBackend;
+
+/// How long after the last write the hints are synced. One of them says which entries are committed. Without it, a replica that
+/// restarts alone would serve an older state than before, in which a revoked token is valid.
+const QUIET: Duration = Duration::from_millis(500);
 
 /// Who waits for a sync.
 pub(crate) enum Job {
@@ -70,7 +74,8 @@ impl Flusher {
 
 fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency) {
     let mut synced = Ok(());
-    while let Ok(first) = queue.recv() {
+    let mut next = queue.recv().ok();
+    while let Some(first) = next {
         let mut jobs = vec![first];
         jobs.extend(queue.try_iter());
         if synced.is_ok() {
@@ -84,5 +89,12 @@ fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency) {
         for job in jobs {
             job.complete(&synced);
         }
+        next = match queue.recv_timeout(QUIET) {
+            Err(RecvTimeoutError::Timeout) => {
+                synced = synced.and_then(|()| backend.sync_hints());
+                queue.recv().ok()
+            }
+            job => job.ok(),
+        };
     }
 }

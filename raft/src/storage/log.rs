@@ -322,7 +322,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.notifier.committed(committed);
-        // Not synced: if it is lost, a restarted replica only waits a little longer for the leader.
+        // Synced a moment later: if it is lost, a restarted replica learns it from the leader.
         let record = codec::encode(&committed.as_ref().map(log_id_record)).map_err(|e| write_error(&invalid(e)))?;
         self.backend.hint(COMMITTED, &record).map_err(|e| write_error(&e))
     }

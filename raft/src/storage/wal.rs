@@ -275,6 +275,10 @@ impl LogBackend for Wal {
         self.hard.hint(name, value)
     }
 
+    fn sync_hints(&self) -> io::Result<()> {
+        self.hard.sync_all()
+    }
+
     fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         self.hard.get(name)
     }

@@ -146,6 +146,21 @@ async fn a_stolen_old_ca_key_is_useless() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_rotation_succeeds_while_a_join_secret_cannot_be_replaced() {
+    let mut group = Group::of(3).await;
+    restart(&mut group, 2, |dir| {
+        let text = std::fs::read_to_string(dir.join("cluster.pki")).unwrap();
+        std::fs::write(dir.join("cluster.pki"), text.replacen('\n', &format!(" {}\n", u64::MAX), 1)).unwrap();
+    })
+    .await;
+    works(&group).await;
+    let store = &group.replicas[0].0;
+    for refused in [store.rotate_ca().await, store.rotate_join_token().await] {
+        assert!(matches!(&refused, Err(ChangeError::Refused(why)) if why.contains("tampered")), "{refused:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn after_a_ca_rotation_only_the_new_join_token_is_valid() {
     let mut group = Group::of(2).await;
     let former = group.invitation();

@@ -89,8 +89,8 @@ async fn execute(cli: Cli) -> Result<()> {
         Command::Backup { command: BackupCommand::Create { file } } => {
             commands::backup::create(&file, &client()?).await
         }
-        Command::Backup { command: BackupCommand::Restore { file } } => {
-            commands::backup::restore(&file, &client()?).await
+        Command::Backup { command: BackupCommand::Restore { file, with_secrets } } => {
+            commands::backup::restore(&file, with_secrets, &client()?).await
         }
         Command::Status => commands::raft::status(&client()?, now).await,
         Command::Generate { command } => {

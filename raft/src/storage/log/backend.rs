@@ -27,6 +27,10 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
     /// Makes all earlier writes durable.
     fn sync(&self) -> io::Result<()>;
+    /// Makes the last hints durable too. Called when nothing was written for a while.
+    fn sync_hints(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// How far the log was durable, as a separate file remembers it. If the log ends earlier, it has lost
     /// entries.
     fn reached(&self) -> DurableMark;

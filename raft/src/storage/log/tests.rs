@@ -10,9 +10,9 @@ use crate::storage::purge_gate::PurgeLimit;
 use crate::storage::wal::Wal;
 use crate::storage::watermark::DurableMark;
 
-/// A log whose process dies before the purge.
+/// A log whose process dies before the purge. It reports when its hints are synced.
 #[derive(Debug)]
-struct Uncut(Wal);
+struct Uncut(Wal, Arc<tokio::sync::Notify>);
 
 impl LogBackend for Uncut {
     fn append(&self, entries: &[(u64, Vec<u8>)]) -> io::Result<()> {
@@ -51,6 +51,11 @@ impl LogBackend for Uncut {
         self.0.sync()
     }
 
+    fn sync_hints(&self) -> io::Result<()> {
+        self.1.notify_one();
+        self.0.sync_hints()
+    }
+
     fn reached(&self) -> DurableMark {
         self.0.reached()
     }
@@ -78,7 +83,7 @@ async fn filled(dir: &TempDir, next: u64, backend: impl LogBackend) -> LogStore 
 #[tokio::test]
 async fn purged_entries_cannot_be_read_even_before_their_files_are_deleted() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = filled(&dir, 10, Uncut(Wal::open(dir.path()).unwrap())).await;
+    let mut log = filled(&dir, 10, Uncut(Wal::open(dir.path()).unwrap(), Arc::default())).await;
     log.purge(at(5)).await.unwrap();
     let indexes = |entries: Vec<Entry>| entries.into_iter().map(|entry| entry.log_id.index).collect::<Vec<_>>();
     assert_eq!(indexes(log.try_get_log_entries(0..10).await.unwrap()), [6, 7, 8, 9]);
@@ -150,6 +155,13 @@ async fn the_committed_mark_is_never_after_the_last_entry() {
         log.save_committed(Some(at(marked))).await.unwrap();
         assert_eq!(log.read_committed().await.unwrap(), Some(at(said)));
     }
+}
+
+#[tokio::test]
+async fn the_committed_mark_is_synced_without_a_further_write() {
+    let (dir, synced) = (tempfile::tempdir().unwrap(), Arc::default());
+    let _log = filled(&dir, 4, Uncut(Wal::open(dir.path()).unwrap(), Arc::clone(&synced))).await;
+    tokio::time::timeout(std::time::Duration::from_secs(30), synced.notified()).await.unwrap();
 }
 
 #[tokio::test]

@@ -58,6 +58,7 @@ async fn join_token(call: Call) -> Answer {
     }
     let none = || Problem::not_implemented("this replica has no listener for others (store.raft.listen)");
     let token = group(&call)?.join_token().ok_or_else(none)?;
+    call.confirm_token().await?;
     Ok(json::response(&Body { token }))
 }
 
@@ -86,9 +87,10 @@ async fn vitals(call: Call) -> Answer {
     Ok(json::response(&Body { items: group(&call)?.vitals().await }))
 }
 
-/// `POST /raft/restore`: the body is a backup.
+/// `POST /raft/restore`: the body is a backup. With `secrets=true` its secrets replace the current ones.
 async fn restore(call: Call) -> Answer {
-    let restored = group(&call)?.restore(call.body.clone(), call.user.name.clone()).await;
+    let with_secrets = call.query.get("secrets") == Some("true");
+    let restored = group(&call)?.restore(call.body.clone(), with_secrets, call.user.name.clone()).await;
     Ok(json::response(&restored.map_err(|error| explain("Could not restore the backup", error))?))
 }
 
@@ -109,7 +111,9 @@ fn explain(title: &str, error: GroupError) -> Problem {
 /// `GET /raft/backup`: the file as a stream.
 async fn backup(call: Call) -> Answer {
     const TITLE: &str = "Could not take a backup";
-    let file = group(&call)?.backup().await.map_err(|error| explain(TITLE, error))?;
+    let group = group(&call)?;
+    call.confirm_token().await?;
+    let file = group.backup().await.map_err(|error| explain(TITLE, error))?;
     let len = file.metadata().await.map_err(|error| Problem::internal(TITLE, error))?.len();
     let mut response = Response::new(Body::from_stream(futures::stream::try_unfold(file, next_chunk)));
     let headers = response.headers_mut();

@@ -25,8 +25,13 @@ pub trait Group: Send + Sync + 'static {
     /// Sends a question to the other replicas, each with the timeout `patience`. The answers arrive independently.
     fn ask(&self, question: &Value, patience: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>>;
 
-    /// Restores the resources of a backup in one transaction.
-    fn restore(&self, backup: Bytes, author: String) -> BoxFuture<'static, Result<RestoreSummary, GroupError>>;
+    /// Restores the resources of a backup in one transaction. Without `with_secrets`, secrets stay as they are.
+    fn restore(
+        &self,
+        backup: Bytes,
+        with_secrets: bool,
+        author: String,
+    ) -> BoxFuture<'static, Result<RestoreSummary, GroupError>>;
 
     /// A file with all resources, including every acknowledged write. Secrets in it are encrypted. The file has
     /// no name and is deleted when it is closed.
@@ -60,7 +65,8 @@ pub enum GroupChange {
 }
 
 /// Answer to `POST /raft/restore`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RestoreSummary {
     /// The revision of the transaction, or the current one if nothing differed.
     pub revision: u64,
@@ -70,6 +76,8 @@ pub struct RestoreSummary {
     pub updated: usize,
     /// Number of resources that were deleted.
     pub deleted: usize,
+    /// The secrets that differ from the backup, and were left as they are.
+    pub kept_secrets: Vec<String>,
 }
 
 /// An item of `GET /raft/vitals`: the state of one replica. If it did not answer, only its identity and the

@@ -18,21 +18,25 @@ use crate::settings::ApiState;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
+/// The token by which a user was authenticated. It has no `Debug`, so that it gets into no log.
+#[derive(Clone)]
+pub(crate) struct UserToken(Arc<str>);
+
 /// The user of a request: the administrator if the request can only come from a program on this machine,
 /// otherwise the user of its token, otherwise the anonymous user.
 ///
 /// # Errors
 /// When the bearer token is invalid.
-pub(crate) fn user(api: &ApiState, request: &Request) -> Result<User, Problem> {
+pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Option<UserToken>), Problem> {
     if api.settings.localhost_is_admin
         && let Some(admin) = local_admin(request)
     {
-        return Ok(admin);
+        return Ok((admin, None));
     }
     let authorization = request.headers().get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
     match authorization.and_then(|value| value.strip_prefix("Bearer ")) {
-        Some(token) => of_token(api, token),
-        None => Ok(User::anonymous()),
+        Some(token) => Ok((of_token(api, &api.store.snapshot(), token)?, Some(UserToken(token.into())))),
+        None => Ok((User::anonymous(), None)),
     }
 }
 
@@ -47,7 +51,7 @@ fn local_admin(request: &Request) -> Option<User> {
     identity::local_admin(&LocalRequest { peer, host: &host, server_name, header: &values })
 }
 
-fn of_token(api: &ApiState, token: &str) -> Result<User, Problem> {
+fn of_token(api: &ApiState, state: &store::State, token: &str) -> Result<User, Problem> {
     let settings = &api.settings;
     let validator = Validator {
         ring: KeyRing::User,
@@ -55,7 +59,6 @@ fn of_token(api: &ApiState, token: &str) -> Result<User, Problem> {
         use_secrets: settings.validate_user_tokens_with_secrets,
         in_memory: settings.store_type == "memory",
     };
-    let state = api.store.snapshot();
     let secret = |key: &model::Key| state.get(key).and_then(|secret| secret_data(secret));
     match validator.validate::<UserClaims>(token, &secret, Timestamp::now()) {
         Ok(claims) => Ok(User { name: claims.name, groups: claims.groups.unwrap_or_default() }.authenticated()),
@@ -88,7 +91,7 @@ pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
 /// A layer for other servers that lets only administrators pass.
 pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
     let user = match user(&api, &request) {
-        Ok(user) => user,
+        Ok((user, _)) => user,
         Err(problem) => return problem.into(),
     };
     match api.settings.access.check(&user, Action::ManageDiagnostics) {
@@ -98,6 +101,25 @@ pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Requ
 }
 
 impl Call {
+    /// Checks the token of the user again, with every revocation that was acknowledged so far. This comes before a change, and before
+    /// a secret is shown: the replica may be behind its group, and the client may have sent its body slowly.
+    pub(crate) async fn confirm_token(&self) -> Result<(), Problem> {
+        if self.token.is_none() {
+            return Ok(());
+        }
+        let state = match self.api.group {
+            Some(_) => self.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?,
+            // On Kubernetes a consistent read lists all objects.
+            None => self.api.store.snapshot(),
+        };
+        self.check_token(&state)
+    }
+
+    /// Returns an error if the user has a token that is not valid in this state.
+    pub(crate) fn check_token(&self, state: &store::State) -> Result<(), Problem> {
+        self.token.as_ref().map_or(Ok(()), |UserToken(token)| of_token(&self.api, state, token).map(drop))
+    }
+
     /// Returns an error if the user lacks the permission.
     pub(crate) fn may(&self, action: Action<'_>) -> Result<(), Problem> {
         let rules = &self.settings().access;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
-use model::{Key, Resource, registry};
+use model::{Key, Kind, Resource, registry};
 use store::Snapshot;
 
+use crate::request::auth::UserToken;
 use crate::response::errors::Problem;
 use crate::settings::{ApiState, Settings};
 
@@ -16,6 +17,7 @@ use crate::settings::{ApiState, Settings};
 pub(crate) struct Call {
     pub(crate) api: Arc<ApiState>,
     pub(crate) user: User,
+    pub(crate) token: Option<UserToken>,
     /// The path of the route with its parameters in braces.
     pub(crate) template: Arc<str>,
     /// The decoded parameters of the path.
@@ -43,9 +45,19 @@ impl Call {
     /// write.
     pub(crate) async fn state(&self) -> Result<Snapshot, Problem> {
         if self.query.get("consistent") == Some("true") {
-            return self.api.store.consistent().await.map_err(|e| Problem::from_read(&e));
+            let state = self.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
+            return self.check_token(&state).map(|()| state);
         }
         Ok(self.api.store.snapshot())
+    }
+
+    /// The same for a response with resources of this kind, which can be secrets.
+    pub(crate) async fn state_for(&self, kind: Kind) -> Result<Snapshot, Problem> {
+        let state = self.state().await?;
+        if kind.admin_only {
+            self.confirm_token().await?;
+        }
+        Ok(state)
     }
 
     /// The expected revision of the resource: `If-Match` with a value of the header `kuma-revision`.

@@ -163,8 +163,9 @@ async fn receive(
     let scheme = if parts.extensions.get::<Connection>().is_some_and(|c| c.tls) { "https" } else { "http" };
     let asked = parts.extensions.get::<OriginalUri>().map_or(&parts.uri, |uri| &uri.0);
     let host = auth::host(asked, &parts.headers).unwrap_or_default();
-    Ok(Call {
+    let call = Call {
         user,
+        token: parts.extensions.get().cloned(),
         template,
         params,
         path: asked.path().to_owned(),
@@ -173,7 +174,11 @@ async fn receive(
         body,
         if_match: parts.headers.get(header::IF_MATCH).cloned(),
         api,
-    })
+    };
+    if !parts.method.is_safe() {
+        call.confirm_token().await?;
+    }
+    Ok(call)
 }
 
 /// Checks the headers `Accept` and `Content-Type`.

@@ -14,7 +14,7 @@ use crate::response::errors::Problem;
 /// `GET /_kri/{kri}`.
 pub(crate) async fn by_kri(call: Call) -> Answer {
     let kri: Kri = call.param("kri").parse().map_err(Problem::bad_request)?;
-    let state = call.state().await?;
+    let state = call.state_for(kri.kind).await?;
     call.may_access(kri.kind)?;
     let resource = find(&call, &state, &kri).ok_or_else(|| Problem::not_found(read::TITLE))?;
     let format = "Could not format a resource";

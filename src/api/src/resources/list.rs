@@ -49,7 +49,7 @@ pub(crate) fn insight_of<'a>(state: &'a State, base: &Resource) -> Option<&'a Ar
 async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> String) -> Answer {
     let size = paging::size(&call, TITLE)?;
     let filters = Filters::parse(&call, kind, TITLE)?;
-    let state = call.state().await?;
+    let state = call.state_for(kind).await?;
     let mesh = match call.param("mesh") {
         "" => None,
         mesh => {

@@ -18,7 +18,7 @@ pub(crate) const TITLE: &str = "Could not retrieve a resource";
 
 /// `GET /meshes/{mesh}/things/{name}` and `GET /things/{name}`.
 pub(crate) async fn read(call: Call, kind: Kind) -> Answer {
-    let state = call.state().await?;
+    let state = call.state_for(kind).await?;
     let resource = find(&call, &state, kind)?;
     let response = answer(&call, &resource, TITLE, call.query.get("namespace"))?;
     Ok(with_revision(response, Revision(resource.meta.version)))
@@ -26,7 +26,7 @@ pub(crate) async fn read(call: Call, kind: Kind) -> Answer {
 
 /// The overview of one resource.
 pub(crate) async fn overview(call: Call, kind: Kind) -> Answer {
-    let state = call.state().await?;
+    let state = call.state_for(kind).await?;
     let base = find(&call, &state, kind)?;
     Ok(json::document(&document::render_overview(&base, insight_of(&state, &base).map(|insight| &insight.spec))))
 }

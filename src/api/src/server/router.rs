@@ -100,8 +100,8 @@ async fn refuse_several_hosts(request: Request, next: Next) -> Response {
 /// Finds the user of a request. The index needs no credential, so that clients can discover the server.
 async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().map(|path| template(&api, path.as_str()));
-    let user = if route.as_deref() == Some("/") {
-        User::anonymous()
+    let (user, token) = if route.as_deref() == Some("/") {
+        (User::anonymous(), None)
     } else {
         match auth::user(&api, &request) {
             Ok(user) => user,
@@ -113,5 +113,8 @@ async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, ne
         client.identify(if is_admin { Requester::Administrator } else { Requester::User(user.name.as_str().into()) });
     }
     request.extensions_mut().insert(user);
+    if let Some(token) = token {
+        request.extensions_mut().insert(token);
+    }
     next.run(request).await
 }

@@ -13,7 +13,7 @@ use store::{Store, Txn};
 
 use crate::server::Server;
 
-async fn with_user_key(server: &Server) {
+pub(crate) async fn with_user_key(server: &Server) {
     with_key(server, "user-token-signing-key-1").await;
 }
 

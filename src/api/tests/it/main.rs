@@ -7,6 +7,7 @@ mod admin;
 mod negotiation;
 mod raft_routes;
 mod reading;
+mod revoked_tokens;
 mod server;
 mod writing;
 mod zones;

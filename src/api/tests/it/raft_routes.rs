@@ -66,7 +66,12 @@ impl Group for Noted {
         self.others.iter().map(ask).collect()
     }
 
-    fn restore(&self, backup: Bytes, author: String) -> BoxFuture<'static, Result<RestoreSummary, GroupError>> {
+    fn restore(
+        &self,
+        backup: Bytes,
+        _: bool,
+        author: String,
+    ) -> BoxFuture<'static, Result<RestoreSummary, GroupError>> {
         assert_eq!(author, "mesh-system:admin");
         Box::pin(async move {
             match backup.len() {
@@ -136,7 +141,7 @@ async fn a_backup_is_restored_from_bytes_of_an_administrator() {
     };
     let bytes = "application/octet-stream";
     let restored = post([127, 0, 0, 1], bytes, &[1; 20]).await;
-    let body = json!({"revision": 9, "created": 20, "updated": 0, "deleted": 0});
+    let body = json!({"revision": 9, "created": 20, "updated": 0, "deleted": 0, "keptSecrets": []});
     assert_eq!((restored.status, restored.json()), (200, body));
     let refused = post([127, 0, 0, 1], bytes, &[]).await;
     assert_eq!((refused.status, &refused.json()["detail"]), (400, &json!("snapshot is cut off")));

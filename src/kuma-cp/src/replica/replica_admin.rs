@@ -77,16 +77,22 @@ impl Group for RaftGroup {
         self.replica.ask_others(question, patience).into_iter().map(|said| said.map(reply).boxed()).collect()
     }
 
-    fn restore(&self, backup: Bytes, author: String) -> BoxFuture<'static, Result<RestoreSummary, GroupError>> {
+    fn restore(
+        &self,
+        backup: Bytes,
+        with_secrets: bool,
+        author: String,
+    ) -> BoxFuture<'static, Result<RestoreSummary, GroupError>> {
         let (replica, path) = (self.replica.clone(), self.file("restore"));
         Box::pin(async move {
             let failed = |error: std::io::Error| GroupError::Failed(error.to_string());
             tokio::fs::write(&path, &backup).await.map_err(failed)?;
-            let restored = replica.restore_online(&path, stays, &author).await;
+            let restored = replica.restore_online(&path, stays, with_secrets, &author).await;
             tokio::fs::remove_file(&path).await.map_err(failed)?;
-            let raft::Restored { revision, created, updated, deleted } =
+            let raft::Restored { revision, created, updated, deleted, kept_secrets } =
                 restored.map_err(|error| not_restored(error, &path))?;
-            Ok(RestoreSummary { revision: revision.0, created, updated, deleted })
+            let kept_secrets = kept_secrets.iter().map(Key::to_string).collect();
+            Ok(RestoreSummary { revision: revision.0, created, updated, deleted, kept_secrets })
         })
     }
 

@@ -86,6 +86,10 @@ pub(crate) async fn open(settings: &StoreSettings, limits: &SharedLimits) -> Res
             let replica = open_replica(settings)
                 .await
                 .with_context(|| format!("could not open the store in {} (store.raft.dataDir)", data_dir.display()))?;
+            // Until it has caught up, a replica accepts the tokens that were revoked while it was down.
+            if let Err(error) = replica.consistent().await {
+                tracing::warn!(%error, "could not catch up with the group, serving the stored state meanwhile");
+            }
             if let Some(token) = replica.join_token() {
                 offer_token(data_dir, &token)?;
             }

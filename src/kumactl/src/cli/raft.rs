@@ -56,9 +56,12 @@ pub(crate) enum BackupCommand {
         /// path of the new file
         file: PathBuf,
     },
-    /// Restore all resources from a backup while the control plane runs
+    /// Restore the resources of a backup while the control plane runs
     Restore {
         /// path of the backup
         file: PathBuf,
+        /// restore the secrets too. Tokens that were revoked since, and keys that were replaced, become valid again
+        #[arg(long)]
+        with_secrets: bool,
     },
 }

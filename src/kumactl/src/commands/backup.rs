@@ -34,9 +34,9 @@ pub(crate) async fn create(path: &Path, client: &Client) -> Result<()> {
 ///
 /// # Errors
 /// If the file cannot be read, or the control plane refuses it. Then nothing is changed.
-pub(crate) async fn restore(path: &Path, client: &Client) -> Result<()> {
+pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) -> Result<()> {
     let backup = tokio::fs::read(path).await.with_context(|| format!("could not read {}", path.display()))?;
-    let answer = client.upload("/raft/restore", backup).await?;
+    let answer = client.upload(&format!("/raft/restore?secrets={with_secrets}"), backup).await?;
     let restored: Value = serde_json::from_str(&answer).context("the response is not JSON")?;
     let [revision, created, updated, deleted] =
         ["revision", "created", "updated", "deleted"].map(|field| restored.get(field).and_then(Value::as_u64));
@@ -49,6 +49,11 @@ pub(crate) async fn restore(path: &Path, client: &Client) -> Result<()> {
         count(updated),
         count(deleted)
     );
+    let kept: Vec<_> = restored["keptSecrets"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    if !kept.is_empty() {
+        println!("These secrets differ from the backup and were left as they are (see --with-secrets):");
+        kept.iter().for_each(|secret| println!("  {secret}"));
+    }
     Ok(())
 }
 
