@@ -23,7 +23,7 @@ use xds::{ContentHash, ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, Prox
 use certificates::Readiness;
 
 use super::exchange_log::ExchangeLog;
-use super::nacks::Nacks;
+use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
 use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, HeaderToken, check_node};
@@ -85,8 +85,8 @@ pub(crate) struct DataplaneActor {
     budget: Budget,
     /// Whether its next configuration waits for the budget.
     offers_later: bool,
-    /// Whether the causes of a rejection are being searched.
-    is_diagnosing: bool,
+    /// For each queue, whether the causes of a rejection are being searched.
+    is_diagnosing: [bool; Queue::ALL.len()],
     _counted: CountedStream,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
@@ -140,7 +140,7 @@ impl DataplaneActor {
                 own_dataplane: None,
                 budget,
                 offers_later: false,
-                is_diagnosing: false,
+                is_diagnosing: Default::default(),
                 _counted: counted,
                 slot: admitted.slot,
             }

@@ -13,6 +13,23 @@ use crate::propagation::RejectedResource;
 
 type ResourceName = (ResourceType, Arc<str>);
 
+/// The causes of rejections are searched in two queues, so that others cannot delay a changed permission with rejections of their
+/// services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Queue {
+    /// Resources that control access.
+    Access,
+    Other,
+}
+
+impl Queue {
+    pub(super) const ALL: [Self; 2] = [Self::Access, Self::Other];
+
+    pub(super) fn of(resource: &str) -> Self {
+        if controls_access(resource) { Self::Access } else { Self::Other }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Nacks {
     resources: BTreeMap<ResourceName, RejectedResource>,
@@ -60,10 +77,10 @@ impl Nacks {
         self.count();
     }
 
-    /// Takes the rejection that has waited longest for the search of its causes. Resources that control access come first, so
-    /// that others cannot delay a changed permission with rejections of their own.
-    pub(super) fn next_unsearched(&mut self) -> Option<Rejection> {
-        let name = self.unsearched.iter().min_by_key(|((_, name), place)| (!controls_access(name), **place))?.0.clone();
+    /// Takes the rejection of this queue that has waited longest for the search of its causes.
+    pub(super) fn next_unsearched(&mut self, queue: Queue) -> Option<Rejection> {
+        let waiting = self.unsearched.iter().filter(|((_, name), _)| Queue::of(name) == queue);
+        let name = waiting.min_by_key(|(_, place)| **place)?.0.clone();
         self.unsearched.remove(&name);
         self.resources.get(&name).map(|refused| refused.rejection.clone())
     }
@@ -117,7 +134,7 @@ mod tests {
     /// Replaces the list, and takes all rejections that wait for a search.
     fn update(nacks: &mut Nacks, rejections: &[&Rejection], reasons: &[BlamedRejection]) -> Vec<Rejection> {
         nacks.update(rejections.iter().copied(), reasons);
-        std::iter::from_fn(|| nacks.next_unsearched()).collect()
+        std::iter::from_fn(|| Queue::ALL.into_iter().find_map(|queue| nacks.next_unsearched(queue))).collect()
     }
 
     #[test]
@@ -167,10 +184,11 @@ mod tests {
     }
 
     #[test]
-    fn the_cause_of_a_rejected_inbound_is_searched_before_those_of_services() {
+    fn the_cause_of_a_rejected_inbound_is_searched_apart_from_those_of_services() {
         let mut rejections = Nacks::default();
         let [service, inbound] = ["kri_msvc_m_evil__a_80", "self_inbound_dp_main"].map(|name| rejection(name, 1));
         rejections.update([&service].into_iter(), &[]);
-        assert_eq!(update(&mut rejections, &[&service, &inbound], &[]), [inbound, service]);
+        rejections.update([&service, &inbound].into_iter(), &[]);
+        assert_eq!(Queue::ALL.map(|queue| rejections.next_unsearched(queue)), [Some(inbound), Some(service)]);
     }
 }

@@ -11,16 +11,23 @@ use xds::session::Rejection;
 
 use super::DataplaneActor;
 use crate::dataplane::nack_diagnosis::NackDiagnosis;
+use crate::dataplane::nacks::Queue;
 
 /// What a search takes from the budget for searches, besides its time.
 const DIAGNOSIS_COST: Duration = Duration::from_millis(50);
 
 impl DataplaneActor {
-    /// Updates the list of rejected resources, and searches their causes, one at a time. The first cause often ends the others.
+    /// Updates the list of rejected resources, and searches their causes, one of each queue at a time. The first cause often ends the others.
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
         self.rejections.update(self.session.rejections(), self.exclusions.reasons());
-        let Some(published) = self.newest.as_ref().filter(|_| !self.is_diagnosing) else { return };
-        let Some(rejection) = self.rejections.next_unsearched() else { return };
+        for queue in Queue::ALL {
+            self.search_next(queue, ctx);
+        }
+    }
+
+    fn search_next(&mut self, queue: Queue, ctx: &mut Context<Self>) {
+        let Some(published) = self.newest.as_ref().filter(|_| !self.is_diagnosing[queue as usize]) else { return };
+        let Some(rejection) = self.rejections.next_unsearched(queue) else { return };
         let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
         warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
         let excluded = self.exclusions.excluded();
@@ -36,14 +43,14 @@ impl DataplaneActor {
             rejection: rejection.clone(),
             view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
         };
-        // Others can cause rejections. So searches have their own budget, and the requests of the proxy do not wait for it.
+        // Others can cause rejections. So searches have their own budgets, and the requests of the proxy do not wait for them.
         let (shared, budget) =
-            (Arc::clone(&self.shared), self.shared.budget_of(&format!("rejections of {}", self.slot.id)));
+            (Arc::clone(&self.shared), self.shared.budget_of(&format!("rejections in {queue:?} of {}", self.slot.id)));
         let finding = async move {
             budget.spend(DIAGNOSIS_COST).await;
             diagnosis.run(&shared, budget).await
         };
-        self.is_diagnosing = true;
+        self.is_diagnosing[queue as usize] = true;
         ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
     }
 
@@ -57,7 +64,7 @@ impl DataplaneActor {
                 info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
             }
         }
-        self.is_diagnosing = false;
+        self.is_diagnosing[Queue::of(&rejection.name) as usize] = false;
         self.diagnose_rejections(ctx);
         self.report();
     }
