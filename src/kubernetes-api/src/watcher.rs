@@ -16,7 +16,7 @@ use crate::lenient::Lenient::{self, Read, Unreadable};
 use crate::lenient::parse;
 
 /// A watch that ends earlier without a change did not work.
-const SHORTEST_WATCH: Duration = Duration::from_secs(1);
+const SHORTEST_WATCH: Duration = Duration::from_secs(10);
 
 /// An object that can be followed.
 pub trait Watched: DeserializeOwned + Clone + Send + 'static {
@@ -119,20 +119,15 @@ impl<T: Watched> Watcher<T> {
         let Phase::Following { version, events, began, is_quiet } = &mut self.phase else { return Ok(None) };
         let event = match events.next().await {
             Some(Ok(event)) => event,
-            Some(Err(error)) => {
-                // The same watch would bring the same event again. The text of the error can quote a Secret.
-                tracing::warn!(path = self.collection.path, kind = ?error.classify(), "an event cannot be read, reading all objects");
-                self.phase = Phase::Unknown;
-                return Err(ApiError::NoAnswer("an event cannot be read".to_owned()));
+            // The text of the error can quote a Secret.
+            Some(Err(_)) => return Err(self.start_over("an event cannot be read")),
+            // An API server ends the watch if it cannot encode the next event. Users can store such objects.
+            None if *is_quiet && began.elapsed() < SHORTEST_WATCH => {
+                return Err(self.start_over("the watch ended at once"));
             }
             None => {
-                let is_failure = *is_quiet && began.elapsed() < SHORTEST_WATCH;
                 self.phase = Phase::Known(std::mem::take(version));
-                return if is_failure {
-                    Err(ApiError::NoAnswer("the watch ended at once".to_owned()))
-                } else {
-                    Ok(None)
-                };
+                return Ok(None);
             }
         };
         *is_quiet = false;
@@ -151,6 +146,7 @@ impl<T: Watched> Watcher<T> {
                 self.succeeded();
                 return Ok(None);
             }
+            WatchEvent::Error(status) if status.code == 500 => return Err(self.start_over("the watch failed")),
             WatchEvent::Error(status) => return Err(ApiError::Refused(status)),
         };
         if let Sight::Changed(object) | Sight::Gone(object) = &sight {
@@ -158,6 +154,17 @@ impl<T: Watched> Watcher<T> {
         }
         self.succeeded();
         Ok(Some(sight))
+    }
+
+    /// Goes on with a list, because the same watch would fail at the same event again.
+    fn start_over(&mut self, why: &str) -> ApiError {
+        tracing::warn!(
+            path = self.collection.path,
+            why,
+            "could not follow a collection, reading all its objects again"
+        );
+        self.phase = Phase::Unknown;
+        ApiError::NoAnswer(why.to_owned())
     }
 
     fn succeeded(&mut self) {
@@ -213,5 +220,22 @@ mod tests {
             _ => None,
         });
         assert_eq!(added.collect::<Vec<_>>(), [Some("\u{fffd}".to_owned()), Some("next".to_owned())]);
+    }
+
+    #[tokio::test]
+    async fn no_event_stops_a_collection_from_being_followed() {
+        for failing_watch in ["", "no event\n", "{\"type\": \"ERROR\", \"object\": {\"code\": 500}}\n"] {
+            let server = tower::service_fn(move |request: Request<kube::client::Body>| async move {
+                let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
+                let body = if is_watch { failing_watch } else { r#"{"metadata": {}, "items": ["new"]}"# };
+                Ok::<_, std::convert::Infallible>(http::Response::new(kube::client::Body::from(
+                    body.as_bytes().to_vec(),
+                )))
+            });
+            let api = KubernetesApi::new(kube::Client::new(server, "default"));
+            let mut watcher = Watcher::<String>::after(api, Collection::new("/api/v1/pods"), "1".to_owned());
+            let sight = tokio::time::timeout(Duration::from_secs(30), watcher.next()).await.unwrap();
+            assert!(matches!(sight, Sight::All(list) if list.items == ["new"]));
+        }
     }
 }
