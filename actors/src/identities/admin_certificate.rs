@@ -19,6 +19,11 @@ use crate::proxy_id::ProxyId;
 /// The Secret with the CA for admin listeners.
 const AUTHORITY: &str = "envoy-admin-ca";
 
+/// Whether this is the key of that Secret.
+pub(crate) fn is_admin_authority(key: &Key) -> bool {
+    key.kind == GLOBAL_SECRET && *key.name == *AUTHORITY
+}
+
 /// The inputs of an admin certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AdminCertificateRequest {
@@ -28,10 +33,11 @@ pub(crate) struct AdminCertificateRequest {
 }
 
 /// The admin certificate of a connected proxy. It is issued once per stream, and again when the address
-/// changes.
+/// or the CA changes.
 #[derive(Debug, Default)]
 pub(crate) struct AdminCertificate {
-    made_for: Option<String>,
+    /// The address, and the version of the CA.
+    made_for: Option<(String, u64)>,
     making: bool,
 }
 
@@ -44,13 +50,15 @@ impl AdminCertificate {
     /// The request for a certificate, if one is needed.
     pub(crate) fn step(&mut self, state: &State, id: &ProxyId) -> Option<AdminCertificateRequest> {
         let address = state.get(&id.dataplane())?.spec::<Dataplane>()?.address();
-        if self.making || self.made_for.as_deref() == Some(address) {
+        let secret = state.get(&Key::global(GLOBAL_SECRET, AUTHORITY))?;
+        let wanted = Some((address.to_owned(), secret.meta.version));
+        if self.making || self.made_for == wanted {
             return None;
         }
-        let bundle = state.get(&Key::global(GLOBAL_SECRET, AUTHORITY))?.spec::<Secret>()?.bytes();
+        let bundle = secret.spec::<Secret>()?.bytes();
         let authority = CertificatePair::from_bundle(std::str::from_utf8(bundle).ok()?)?;
         self.making = true;
-        self.made_for = Some(address.to_owned());
+        self.made_for = wanted;
         Some(AdminCertificateRequest { authority, hosts: [address.to_owned(), proxy_host(&id.mesh, &id.name)] })
     }
 

@@ -9,7 +9,7 @@ use store::ChangeBatch;
 use xds::view::{Mode, ViewSettings};
 use xds::{MeshView, Touched};
 
-use crate::identities::mesh_ca;
+use crate::identities::{is_admin_authority, mesh_ca};
 use crate::settings::ActorSettings;
 
 pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
@@ -27,7 +27,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
 
 /// Whether a batch affects the view of `mesh`.
 pub(crate) fn concerns(mesh: &str, batch: &ChangeBatch) -> bool {
-    batch.changes.iter().any(|change| MeshView::holds(mesh, &change.key))
+    batch.changes.iter().any(|change| MeshView::holds(mesh, &change.key) || is_admin_authority(&change.key))
 }
 
 /// Whether a batch can change the certificates that proxies need. Changes of their own Dataplanes do not
@@ -43,7 +43,8 @@ pub(crate) fn fold(view: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     let (view, touched) = view.fold(changes);
     let mut secrets = changes.iter().filter(|change| change.key.kind == SECRET);
     let is_of_authority = secrets.any(|change| view.identities().any(|identity| keeps(identity, &change.key)));
-    let touched = if is_of_authority { Touched::All } else { touched };
+    let is_of_admin = changes.iter().any(|change| is_admin_authority(&change.key));
+    let touched = if is_of_authority || is_of_admin { Touched::All } else { touched };
     (view, touched)
 }
 

@@ -5,13 +5,13 @@ use identity::token::secret_spec;
 use identity::x509::{CertificateSubject, generate_authority};
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::kinds::mesh_trust::MeshTrust;
-use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
-use model::{Key, Timestamp};
+use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH_IDENTITY, MESH_TRUST, SECRET};
+use model::{Key, Labels, Timestamp};
 use serde_json::{Value, json};
-use store::{State, Store};
+use store::{State, Store, Txn};
 use tokio_util::sync::CancellationToken;
 
-use crate::world::World;
+use crate::world::{Proxy, World};
 
 fn identity(source: &Value) -> Value {
     let ca = json!({"certificate": source, "privateKey": source});
@@ -86,4 +86,30 @@ async fn an_identity_cannot_use_secrets_of_the_control_plane() {
     let state = world.store.snapshot();
     assert!(fault(&state, signing_key).unwrap().contains("not found"));
     assert!(state.get(&Key::new(MESH_TRUST, "default", signing_key)).is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connected_proxy_gets_a_replaced_authority_for_its_admin_port() {
+    let world = World::new().await;
+    world.put(DATAPLANE, "web", json!({"networking": {"address": "10.0.0.1", "inbound": [{"port": 8080}]}})).await;
+    let ports = [("dataplane.admin.port", "9901"), ("dataplane.readinessReporter.port", "9902")];
+    let mut proxy = Proxy::open(world.channel().await, "default.web", &ports).await;
+    proxy.begin().await;
+    for _ in 0..2 {
+        let authority = generate_authority(CertificateSubject::ENVOY_ADMIN, Timestamp::now()).unwrap();
+        let spec = (GLOBAL_SECRET.codec.decode)(secret_spec(authority.to_bundle().as_bytes())).unwrap();
+        world
+            .store
+            .commit(Txn::new().put(Key::global(GLOBAL_SECRET, "envoy-admin-ca"), Labels::new(), spec))
+            .await
+            .unwrap();
+        loop {
+            let response = proxy.next().await;
+            proxy.answer(&response, None).await;
+            let mut bodies = response.resources.iter().flat_map(|resource| &resource.resource);
+            if bodies.any(|body| String::from_utf8_lossy(&body.value).contains(&authority.certificate_pem)) {
+                break;
+            }
+        }
+    }
 }

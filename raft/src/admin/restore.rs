@@ -3,7 +3,7 @@
 //! It is an ordinary write: all replicas apply it, revisions grow, watchers miss nothing, and it succeeds
 //! or fails as a whole. If it is too large for one transaction, restore offline.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use model::{Key, Resource, Timestamp, registry};
@@ -27,7 +27,7 @@ pub struct Restored {
     pub updated: usize,
     /// Resources that were deleted. Those deleted together with their owner are not counted.
     pub deleted: usize,
-    /// Secrets that differ from the backup, and were left as they are.
+    /// Secrets and MeshTrusts that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
 }
 
@@ -50,8 +50,8 @@ impl RaftStore {
     /// they are missing, never changed or deleted; it gets the key of a resource and the state of the
     /// backup.
     ///
-    /// Old secrets would make revoked tokens and replaced keys valid again. So unless `with_secrets` is set, a secret only comes
-    /// back, or goes, together with its owner.
+    /// Old secrets and MeshTrusts would make revoked tokens and replaced keys valid again. So unless `with_secrets` is set, none of
+    /// them is created or changed, and they are deleted only together with their owner.
     ///
     /// # Errors
     /// See [`RestoreError`].
@@ -85,22 +85,26 @@ impl RaftStore {
     }
 }
 
-/// The backup with the secrets of today, wherever both states have their owner.
+/// Whether a resource says which tokens or certificates are valid.
+fn is_credential(key: &Key) -> bool {
+    is_secret(key.kind) || key.kind == registry::MESH_TRUST
+}
+
+/// The backup with the secrets of today, as far as it has their owners.
 fn with_current_secrets(backup: &State, current: &State) -> State {
-    let has_owner = |state: &State, secret: &Resource| {
+    let has_owner = |secret: &Resource| {
         let mesh = (!secret.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &secret.key.mesh));
-        secret.meta.owner.clone().or(mesh).is_none_or(|owner| state.get(&owner).is_some())
+        secret.meta.owner.clone().or(mesh).is_none_or(|owner| backup.get(&owner).is_some())
     };
-    let of_backup = backup.iter().filter(|old| !is_secret(old.key.kind) || !has_owner(current, old));
-    let of_today = current.iter().filter(|new| is_secret(new.key.kind) && has_owner(backup, new));
-    let resources: BTreeMap<_, _> = of_backup.chain(of_today).map(|resource| (&resource.key, resource)).collect();
-    State::restore(backup.revision(), resources.into_values().map(|resource| Resource::clone(resource)))
+    let of_backup = backup.iter().filter(|old| !is_credential(&old.key));
+    let of_today = current.iter().filter(|new| is_credential(&new.key) && has_owner(new));
+    State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
 /// The secrets that only one state has, or that have different values.
 fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
     let keys: BTreeSet<_> =
-        a.iter().chain(b.iter()).map(|resource| &resource.key).filter(|key| is_secret(key.kind)).collect();
+        a.iter().chain(b.iter()).map(|resource| &resource.key).filter(|key| is_credential(key)).collect();
     keys.into_iter().filter(|key| a.get(key).map(|old| &old.spec) != b.get(key).map(|new| &new.spec)).cloned().collect()
 }
 
@@ -265,13 +269,13 @@ mod tests {
         let current =
             state(&[global("revocations", "new"), global("same", "old"), mesh("later", "new"), mesh("rotated", "new")]);
         let wanted = with_current_secrets(&backup, &current);
-        let expected =
-            [global("revocations", "new"), global("same", "old"), mesh("lost", "old"), mesh("rotated", "new")];
+        let lost = Txn::new().put(Key::global(registry::MESH, "lost"), Labels::new(), spec(""));
+        let expected = [global("revocations", "new"), global("same", "old"), lost, mesh("rotated", "new")];
         assert_eq!(contents(&wanted), contents(&state(&expected)));
         let kept = differing_secrets(&backup, &wanted);
         assert_eq!(
             kept.iter().map(|key| &*key.name).collect::<BTreeSet<_>>(),
-            ["deleted", "revocations", "rotated"].into()
+            ["deleted", "lost", "revocations", "rotated"].into()
         );
     }
 }

@@ -5,13 +5,12 @@ use std::fmt::Display;
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::message::{Reply, Request};
-use crate::security::trust::{generation_after, tampered};
+use crate::security::trust::generation_after;
 
 impl RaftStore {
     pub(crate) async fn rotate_key_as_leader(&self) -> Reply {
         let mut ring = (*self.keys()).clone();
-        let before = ring.active();
-        let Some(id) = ring.add() else { return Reply::Refused(tampered("the key")) };
+        let (before, id) = (ring.active(), ring.add());
         // All replicas get the key before one uses it, so everybody can open what is sealed.
         for active in [before, id] {
             let keys: Vec<_> = ring.keys().map(|(id, key)| (id, *key)).collect();

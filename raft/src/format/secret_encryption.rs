@@ -47,11 +47,15 @@ impl Keyring {
         Self { keys: BTreeMap::from([(1, rand::random())]), active: 1 }
     }
 
-    /// Adds a random key and returns its id. It is not active yet. `None` if the highest id is taken.
-    pub(crate) fn add(&mut self) -> Option<u32> {
-        let id = self.keys.keys().next_back().unwrap_or(&0).checked_add(1)?;
+    /// Adds a random key and returns its id. It is not active yet.
+    pub(crate) fn add(&mut self) -> u32 {
+        // Not the one after the highest: a thief can have planted the last id.
+        let mut id = 1;
+        while self.keys.contains_key(&id) {
+            id += 1;
+        }
         self.keys.insert(id, rand::random());
-        Some(id)
+        id
     }
 
     /// Adds a key from another replica.
@@ -125,13 +129,13 @@ mod tests {
     fn after_a_key_rotation_old_texts_still_open() {
         let mut ring = Keyring::generate();
         let old = ring.seal(b"hush", "k").unwrap();
-        assert_eq!(ring.add(), Some(2));
+        assert_eq!(ring.add(), 2);
         assert_eq!(ring.seal(b"hush", "k").unwrap().key_id, 1);
         ring.activate(2);
         assert_eq!(ring.seal(b"hush", "k").unwrap().key_id, 2);
         assert_eq!(ring.open(&old, "k").unwrap(), b"hush");
         ring.insert(u32::MAX, [7; KEY_BYTES]);
-        assert_eq!(ring.add(), None, "no key is overwritten");
+        assert_eq!([ring.add(), ring.add()], [3, 4]);
     }
 
     #[test]

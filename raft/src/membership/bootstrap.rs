@@ -10,22 +10,25 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use limits::Gate;
+use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::codegen::{BoxFuture, Service, http};
-use tonic::server::{Grpc, NamedService, UnaryService};
+use tonic::server::{Grpc, UnaryService};
 use tonic::transport::Server;
 use tonic::{Response, Status};
 use tonic_prost::ProstCodec;
 
 use crate::errors::OpenError;
 use crate::format::codec;
+use crate::format::raft_types::ReplicaId;
 use crate::membership::join::JoinClient;
-use crate::rpc::client::{self, CallError, SERVICE};
+use crate::rpc::client::{self, CallError};
 use crate::rpc::message::{Frame, Presence, Reply, Request};
 use crate::rpc::replica_stream::{ReplicaStream, peer};
+use crate::rpc::server::STRANGER_CALLS_MAX;
 use crate::security::trust::Pki;
 use crate::settings::{Peers, RaftSettings};
 
@@ -90,7 +93,7 @@ pub(crate) async fn wait_for_peers(
     let is_first = peers.addresses.first() == Some(&peers.own);
     let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
     let server = match settings.listen {
-        Some(address) => WaitingServer::open(address, pki, settings).await?,
+        Some(address) => WaitingServer::open(address, Waiting(waiting_id(&peers.own)), pki, settings).await?,
         None => return Err(OpenError::Settings("peers need a replica listener".to_owned())),
     };
     let tls = pki.client_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
@@ -136,6 +139,7 @@ enum ProbeError {
 /// to ask.
 async fn presence(connections: &client::Peers, client: &JoinClient, address: &str) -> Result<Presence, ProbeError> {
     let error = match connections.call(None, address, &Request::Presence, ANSWER_MAX).await {
+        Ok(Reply::Presence(Presence::Waiting)) => return confirm_waiting(connections, address).await,
         Ok(Reply::Presence(presence)) => return Ok(presence),
         Ok(_) => return Err(ProbeError::NoAnswer),
         Err(error) => error,
@@ -147,6 +151,20 @@ async fn presence(connections: &client::Peers, client: &JoinClient, address: &st
     client.join(address).await.map(|_| Presence::Member).map_err(|_| ProbeError::OtherCa)
 }
 
+/// Asks once more, in a way that only the peer with this address answers. Somebody in the network could lead the question to
+/// another waiting replica, also to this one, which would then create a second group.
+async fn confirm_waiting(connections: &client::Peers, address: &str) -> Result<Presence, ProbeError> {
+    match connections.call(Some(waiting_id(address)), address, &Request::Presence, ANSWER_MAX).await {
+        Ok(Reply::Presence(presence)) => Ok(presence),
+        Ok(_) | Err(_) => Err(ProbeError::NoAnswer),
+    }
+}
+
+/// The id by which a waiting peer is called.
+fn waiting_id(address: &str) -> ReplicaId {
+    Sha256::digest(address).into_iter().take(8).fold(0, |id, byte| id << 8 | ReplicaId::from(byte))
+}
+
 /// Answers peers while this replica waits.
 struct WaitingServer {
     close: oneshot::Sender<()>,
@@ -154,12 +172,17 @@ struct WaitingServer {
 }
 
 impl WaitingServer {
-    async fn open(address: SocketAddr, pki: &Pki, settings: &RaftSettings) -> Result<Self, OpenError> {
+    async fn open(
+        address: SocketAddr,
+        service: Waiting,
+        pki: &Pki,
+        settings: &RaftSettings,
+    ) -> Result<Self, OpenError> {
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
         let bound = TcpListener::bind(address).await;
         let listener = bound.map_err(|e| OpenError::Settings(format!("replica listener {address}: {e}")))?;
         let tls = pki.server_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
-        let router = Server::builder().tls_config(tls).map_err(|e| start(&e))?.add_service(Waiting);
+        let server = Server::builder().tls_config(tls).map_err(|e| start(&e))?;
         let gate = Gate::new("replicas", settings.limits);
         let incoming = TcpListenerStream::new(listener).filter_map(move |accepted| match accepted {
             Ok(stream) => {
@@ -171,7 +194,7 @@ impl WaitingServer {
         let (close, closed) = oneshot::channel();
         let task = tokio::spawn(async move {
             let signal = async move { drop(closed.await) };
-            let served = router.serve_with_incoming_shutdown(incoming, signal).await;
+            let served = server.serve_with_incoming_shutdown(service, incoming, signal).await;
             if let Err(error) = served {
                 tracing::error!(%error, "replica listener stopped");
             }
@@ -190,12 +213,9 @@ impl WaitingServer {
     }
 }
 
+/// The service of a waiting peer with this [`waiting_id`].
 #[derive(Clone, Copy)]
-struct Waiting;
-
-impl NamedService for Waiting {
-    const NAME: &'static str = SERVICE;
-}
+struct Waiting(ReplicaId);
 
 impl Service<http::Request<tonic::body::Body>> for Waiting {
     type Response = http::Response<tonic::body::Body>;
@@ -207,13 +227,18 @@ impl Service<http::Request<tonic::body::Body>> for Waiting {
     }
 
     fn call(&mut self, request: http::Request<tonic::body::Body>) -> Self::Future {
+        let own = *self;
         Box::pin(async move {
             let (client, certificates) = peer(request.extensions());
             if certificates.is_none() {
+                client.limit_requests(STRANGER_CALLS_MAX);
                 return Ok(Status::permission_denied("not a replica").into_http());
             }
             client.authenticated();
-            Ok(Grpc::new(ProstCodec::<Frame, Frame>::default()).unary(Waiting, request).await)
+            if client::target(request.headers()).is_some_and(|target| target != own.0) {
+                return Ok(Status::permission_denied("another replica is at this address").into_http());
+            }
+            Ok(Grpc::new(ProstCodec::<Frame, Frame>::default()).unary(own, request).await)
         })
     }
 }
@@ -291,5 +316,30 @@ mod tests {
         assert_eq!(newcomer.status().members.len(), 2);
         newcomer.shutdown().await;
         founder.shutdown().await;
+    }
+
+    #[tokio::test]
+    async fn a_waiting_peer_does_not_answer_for_another_one() {
+        let (pki, settings) = (Pki::generate().unwrap(), RaftSettings::new("unused"));
+        let connections = client::Peers::new(pki.client_tls(NOBODY, settings.certificate_renewal).unwrap());
+        let client = JoinClient::with(&pki.token()).unwrap();
+        for (is_asked_one, expected) in [(true, Ok(Presence::Waiting)), (false, Err(ProbeError::NoAnswer))] {
+            let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+            let own = if is_asked_one { address.to_string() } else { "other:5684".to_owned() };
+            let server = WaitingServer::open(address, Waiting(waiting_id(&own)), &pki, &settings).await.unwrap();
+            assert_eq!(presence(&connections, &client, &address.to_string()).await, expected);
+            server.close().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn the_authority_of_a_restored_group_is_known_as_another_one() {
+        let (generated, derived) = (Pki::generate().unwrap(), Pki::of_shared_secret_before("secret").unwrap());
+        let settings = RaftSettings::new("unused");
+        let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+        let _server = WaitingServer::open(address, Waiting(0), &generated, &settings).await.unwrap();
+        let connections = client::Peers::new(derived.client_tls(NOBODY, settings.certificate_renewal).unwrap());
+        let client = JoinClient::with(&derived.token()).unwrap();
+        assert_eq!(presence(&connections, &client, &address.to_string()).await, Err(ProbeError::OtherCa));
     }
 }

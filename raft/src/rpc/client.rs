@@ -15,7 +15,6 @@ use crate::rpc::connections::{Connections, Number};
 use crate::rpc::message::{Frame, Reply, Request};
 
 /// The paths of the gRPC service.
-pub(crate) const SERVICE: &str = "kuma.raft.v1.Replica";
 pub(crate) const CALL: &str = "/kuma.raft.v1.Replica/Call";
 pub(crate) const INSTALL: &str = "/kuma.raft.v1.Replica/Install";
 
@@ -49,7 +48,7 @@ pub(crate) const REMOVED: &str = "kuma-removed";
 pub(crate) const INVALID_TOKEN: &str = "kuma-invalid-token";
 
 /// Metadata of a request: the id of the intended replica. Another one may have its address now.
-pub(crate) const TARGET: &str = "kuma-target";
+const TARGET: &str = "kuma-target";
 
 /// Calls other replicas. Clones share the connections.
 #[derive(Clone, Debug)]
@@ -160,6 +159,11 @@ impl Peers {
             }
         }
     }
+}
+
+/// The replica that a request is meant for, if it names one.
+pub(crate) fn target(headers: &tonic::codegen::http::HeaderMap) -> Option<ReplicaId> {
+    headers.get(TARGET)?.to_str().ok()?.parse().ok()
 }
 
 fn addressed<T>(target: Option<ReplicaId>, message: T) -> tonic::Request<T> {

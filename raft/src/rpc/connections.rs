@@ -122,7 +122,14 @@ fn is_unknown_ca(error: &(dyn Error + 'static)) -> bool {
         let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let tls = wrapped.and_then(|wrapped| wrapped.downcast_ref()).or_else(|| error.downcast_ref());
         if let Some(rustls::Error::InvalidCertificate(fault)) = tls {
-            return matches!(fault, CertificateError::UnknownIssuer | CertificateError::BadSignature);
+            // Two authorities can have one name. The error is then about the signature or its algorithm.
+            return !matches!(
+                fault,
+                CertificateError::Expired
+                    | CertificateError::ExpiredContext { .. }
+                    | CertificateError::NotValidYet
+                    | CertificateError::NotValidYetContext { .. }
+            );
         }
         cause = error.source();
     }

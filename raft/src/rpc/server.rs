@@ -27,7 +27,7 @@ use crate::format::codec;
 use crate::format::raft_types::{ReplicaId, vote, vote_record};
 use crate::format::secret_encryption::Keyring;
 use crate::format::snapshot_file::SnapshotFile;
-use crate::rpc::client::{CALL, INSTALL, MESSAGE_BYTES_MAX, REMOVED, TARGET};
+use crate::rpc::client::{CALL, INSTALL, MESSAGE_BYTES_MAX, REMOVED, target};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
 use crate::rpc::replica_stream::{ReplicaStream, peer};
 use crate::security::ca::{self, Fingerprint};
@@ -206,7 +206,7 @@ const JOIN_BYTES_MAX: usize = 4096;
 /// Open calls on one connection. A follower has one for each write that it forwards.
 pub(super) const STREAMS_MAX: u32 = 1024;
 /// All calls on a connection without a certificate. A replica that joins needs one.
-const STRANGER_CALLS_MAX: usize = 32;
+pub(crate) const STRANGER_CALLS_MAX: usize = 32;
 
 struct CallMethod(ReplicaService);
 struct InstallMethod(ReplicaService);
@@ -266,8 +266,7 @@ fn check(store: &RaftStore, caller: &Caller, headers: &http::HeaderMap) -> Resul
         status.metadata_mut().insert(REMOVED, id.into());
         return Err(status);
     }
-    let target = headers.get(TARGET).and_then(|value| value.to_str().ok()?.parse::<ReplicaId>().ok());
-    match target.filter(|target| *target != store.id()) {
+    match target(headers).filter(|target| *target != store.id()) {
         Some(target) => Err(Status::permission_denied(format!(
             "replica {target} is not at this address, here is replica {}",
             store.id()

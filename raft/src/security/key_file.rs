@@ -85,7 +85,7 @@ mod tests {
         assert!(ClusterKeys::load(&path).unwrap().is_none());
         let keys = ClusterKeys::create(&path, Keyring::generate()).unwrap();
         let mut ring = (*keys.current()).clone();
-        let added = ring.add().unwrap();
+        let added = ring.add();
         ring.activate(added);
         keys.replace(ring.clone()).unwrap();
         assert_eq!(*ClusterKeys::load(&path).unwrap().unwrap().current(), ring);

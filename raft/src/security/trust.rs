@@ -253,15 +253,9 @@ impl Pki {
 /// # Errors
 /// If there is none. Only an attacker chooses the last generation, so that his secret stays.
 pub(crate) fn generation_after(generation: u64) -> Result<u64, String> {
-    generation.checked_add(1).ok_or_else(|| tampered("the join token"))
-}
-
-/// The message for the operator when a counter of the group cannot grow.
-pub(crate) fn tampered(what: &str) -> String {
-    format!(
-        "{what} cannot be replaced: somebody with the keys of a replica has tampered with this group. Move to a new group, as \
-         docs/incidents.md describes for a stolen machine"
-    )
+    const TAMPERED: &str = "the join token cannot be replaced: somebody with the keys of a replica has tampered with this group. \
+                            Move to a new group, as docs/incidents.md describes for a stolen machine";
+    generation.checked_add(1).ok_or_else(|| TAMPERED.to_owned())
 }
 
 #[cfg(test)]

@@ -73,7 +73,7 @@ impl DataplaneActor {
         }
     }
 
-    /// Requests a certificate for the admin listener when the address of the proxy has changed.
+    /// Requests a certificate for the admin listener when the address of the proxy or the CA has changed.
     fn renew_admin_certificate(&mut self, state: &State, ctx: &mut Context<Self>) {
         let Some(wanted) = self.admin.step(state, &self.slot.id) else { return };
         let shared = Arc::clone(&self.shared);

@@ -76,7 +76,7 @@ pub struct RestoreSummary {
     pub updated: usize,
     /// Number of resources that were deleted.
     pub deleted: usize,
-    /// The secrets that differ from the backup, and were left as they are.
+    /// The secrets and MeshTrusts that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<String>,
 }
 

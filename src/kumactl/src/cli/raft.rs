@@ -60,7 +60,7 @@ pub(crate) enum BackupCommand {
     Restore {
         /// path of the backup
         file: PathBuf,
-        /// restore the secrets too. Tokens that were revoked since, and keys that were replaced, become valid again
+        /// restore secrets and MeshTrusts too. Tokens that were revoked since, and keys that were replaced, become valid again
         #[arg(long)]
         with_secrets: bool,
     },
