@@ -7,7 +7,7 @@ use std::sync::Arc;
 use limits::Budget;
 use model::Key;
 use tokio::time::Instant;
-use xds::nack_cause::{RejectedName, causes, causes_of_address, older_cause};
+use xds::nack_cause::{RejectedName, causes, causes_of_address, former_causes, older_cause};
 use xds::session::Rejection;
 use xds::{MeshView, ProxyInputs};
 
@@ -45,6 +45,10 @@ impl NackDiagnosis {
             return causes_of_address(&self.view, &self.inputs, &self.rejection.name);
         }
         let refused = RejectedName { ty: self.rejection.ty, name: &self.rejection.name };
+        let again = former_causes(&self.view, &self.inputs, refused, &self.former);
+        if !again.is_empty() {
+            return again;
+        }
         let mut found = causes(&self.view, &self.inputs, refused, self.changed.as_deref());
         found.extend(older_cause(&self.view, &self.inputs, refused, &found, &self.former));
         found

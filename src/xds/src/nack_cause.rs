@@ -12,7 +12,7 @@ use prost::Message;
 
 use crate::envoy::listener::Listener;
 use crate::excluded_policies::{may_be_left_out, may_control_access};
-use crate::names::TRUST_BUNDLE;
+use crate::names::{TRUST_BUNDLE, controls_access};
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
 use crate::view::MeshView;
@@ -65,6 +65,27 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     found.sort();
     found.dedup();
     found
+}
+
+/// The policies of `former` that affect a rejected resource that controls access. The proxy ran without them until now, so they are the
+/// likely cause, and are found without trying all that others have changed meanwhile.
+pub fn former_causes(
+    view: &MeshView,
+    inputs: &ProxyInputs,
+    refused: RejectedName<'_>,
+    former: &BTreeSet<Key>,
+) -> Vec<Key> {
+    let mut policies = in_force(view, inputs);
+    policies.retain(|policy| policy.producer().is_none() && former.contains(&policy.resource.key));
+    if policies.is_empty() || !controls_access(refused.name) {
+        return Vec::new();
+    }
+    let with = version(view, inputs, refused);
+    let tried = policies.iter().filter(|policy| may_be_left_out(&policy.resource)).take(TRIED_LEN_MAX);
+    tried
+        .map(|policy| policy.resource.key.clone())
+        .filter(|key| differs(view, inputs, refused, with, from_ref(key)))
+        .collect()
 }
 
 /// A further cause, if `found` has a policy that controls access, and none that may be left out.
@@ -279,6 +300,8 @@ mod tests {
             assert_eq!(older(&world.view, changed, from_ref(&log)).as_ref(), Some(&log));
             assert_eq!(older(&world.view.without(&[patch.clone()].into()), changed, &[]).as_ref(), Some(&log));
         }
+        let former = [log.clone(), deny.clone(), deleted.clone()].into();
+        assert_eq!(former_causes(&world.view, world.inputs(web), inbound, &former), [log]);
         // Others can write and delete these.
         for changed in [key(registry::MESH_HTTP_ROUTE, "deleted"), key(registry::MESH_SERVICE, "backend")] {
             assert_eq!(older(&world.view, &changed, &[]), None);
