@@ -57,6 +57,8 @@ fn client(config: &Config) -> Result<Client, kube::Error> {
     let http: HttpClient<_, Body> = HttpClient::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .pool_timer(TokioTimer::new())
+        // A watch that is not read keeps a part of the window. With the default, three of them would stop all answers.
+        .http2_initial_connection_window_size(1 << 30)
         .http2_keep_alive_interval(KEEP_ALIVE)
         .http2_keep_alive_timeout(KEEP_ALIVE)
         .http2_keep_alive_while_idle(true)

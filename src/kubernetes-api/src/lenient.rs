@@ -10,6 +10,9 @@ use serde_json::{Map, Value, json};
 /// Levels of an object that are read. The parser fails at 128, and Kubernetes stores thousands.
 const DEPTH_MAX: usize = 64;
 
+/// The longest object that is read without its deepest levels, in bytes. That takes a hundred times as much memory.
+const DEEP_LEN_MAX: usize = 128 << 10;
+
 /// An object, whether or not it can be read as `T`.
 #[derive(Clone, Debug)]
 pub(crate) enum Lenient<T> {
@@ -28,7 +31,11 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // Kubernetes stores JSON that the parser can skip but not read, such as half a surrogate pair.
         let text = Box::<RawValue>::deserialize(deserializer)?;
-        let object = Levels(DEPTH_MAX).deserialize(&*text).and_then(T::deserialize);
+        let without_depths = |error| match text.get().len() {
+            ..=DEEP_LEN_MAX => Levels(DEPTH_MAX).deserialize(&*text).and_then(T::deserialize),
+            _ => Err(error),
+        };
+        let object = T::deserialize(&*text).or_else(without_depths);
         Ok(object.map(Self::Read).unwrap_or_else(|_| {
             let stub = json!(Stub::deserialize(&*text).unwrap_or_default());
             // The error can quote a Secret.
@@ -101,9 +108,7 @@ impl<'de> Visitor<'de> for Levels {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
         let mut object = Map::new();
         while let Some(name) = fields.next_key::<String>()? {
-            // `metadata.managedFields[].fieldsV1` is often half of an object, and nobody here reads it.
-            let is_skipped = name == "fieldsV1" && self.0 == DEPTH_MAX - 4 && object.contains_key("fieldsType");
-            object.insert(name, fields.next_value_seed(if is_skipped { Self(0) } else { self })?);
+            object.insert(name, fields.next_value_seed(self)?);
         }
         Ok(object.into())
     }

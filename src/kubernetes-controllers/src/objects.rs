@@ -7,12 +7,18 @@ use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView};
 use kubernetes::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
 use kubernetes_api::{Collection, KubernetesApi, Sight, Watched, Watcher};
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 
 /// An object with metadata.
 pub(crate) trait HasMetadata: DeserializeOwned + Clone + Send + 'static {
     fn metadata(&self) -> &ObjectMeta;
+
+    /// Drops what no controller reads.
+    fn without_unused(self) -> Self {
+        self
+    }
 }
 
 macro_rules! has_metadata {
@@ -25,12 +31,40 @@ macro_rules! has_metadata {
     )* };
 }
 
-has_metadata!(EndpointSliceView, HttpRouteView, MetadataView, NodeView, PodView, ReferenceGrantView, ServiceView);
+has_metadata!(EndpointSliceView, HttpRouteView, MetadataView, NodeView, ReferenceGrantView, ServiceView);
+
+impl HasMetadata for PodView {
+    fn metadata(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn without_unused(mut self) -> Self {
+        for container in self.spec.containers.iter_mut().chain(&mut self.spec.init_containers) {
+            container.volume_mounts = Vec::new();
+            (container.liveness_probe, container.readiness_probe, container.startup_probe) = (None, None, None);
+        }
+        self
+    }
+}
+
+/// About the memory that an object may need while it is parsed: that of 25,000 ports, headers or other items. Kubernetes stores ten
+/// times as many.
+const PARSED_LEN_MAX: usize = 16 << 20;
 
 /// An object on its way here.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(transparent)]
+#[derive(Clone, Debug)]
 pub(crate) struct Arriving<T>(pub(crate) T);
+
+impl<'de, T: HasMetadata> Deserialize<'de> for Arriving<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = Box::<RawValue>::deserialize(deserializer)?;
+        if limits::parsed_json_len(text.get().as_bytes()) > PARSED_LEN_MAX {
+            return Err(D::Error::custom("the object has too many fields"));
+        }
+        let object: T = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
+        Ok(Self(object.without_unused()))
+    }
+}
 
 impl<T: HasMetadata> Watched for Arriving<T> {
     fn resource_version(&self) -> &str {
@@ -131,5 +165,23 @@ impl<T: HasMetadata> Known<T> {
             Replaced { id, before, after }
         };
         news.into_iter().map(replace).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_pod_with_many_fields_keeps_little_memory() {
+        let with_headers = |count: usize| {
+            let probe = json!({"httpGet": {"port": 80, "httpHeaders": vec![json!({"name": "a"}); count]}});
+            let pod = json!({"spec": {"containers": [{"name": "a", "readinessProbe": probe}]}});
+            serde_json::from_str::<Arriving<PodView>>(&pod.to_string())
+        };
+        assert!(with_headers(10_000).unwrap().0.spec.containers[0].readiness_probe.is_none());
+        assert!(with_headers(200_000).is_err());
     }
 }
