@@ -139,7 +139,7 @@ fn connect_until(
         global_address: global.to_owned(),
         trust: GlobalTrust::System,
         token_file,
-        instance_id: format!("{name}-{}", uuid::Uuid::new_v4()),
+        instance_id: format!("{name}-1"),
         version: "3.0.0".to_owned(),
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
         skipped_labels: Arc::new([]),

@@ -6,9 +6,8 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use jiff::Timestamp;
 use limits::Client;
-use model::kinds::zone_insight::{KumaCpVersion, ZoneInsight};
+use model::kinds::zone_insight::KumaCpVersion;
 use prost::Message;
-use store::State;
 use tonic::{Request, Response, Status, Streaming};
 use wire::zone_link::zone_link_server::{ZoneLink, ZoneLinkServer};
 use wire::zone_link::{GlobalHello, GlobalMessage, ZoneHello, ZoneMessage, global_message, zone_message};
@@ -20,7 +19,7 @@ use super::outgoing::Outgoing;
 use super::services::caller;
 use super::subscription::{Protocol, Subscription, ZoneIntroduction, check_introduction};
 use super::zone_actor::{OpenedLink, ZoneActor};
-use crate::link::{Inbox, Outbox, Position, Receiver, is_same_store, store_id};
+use crate::link::{Caller, Inbox, Outbox, Position, Receiver, store_id};
 
 /// The longest message. One has about 256 KiB, or one resource, and a store takes no resource that is as long.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
@@ -53,7 +52,8 @@ impl ZoneLink for LinkService {
         };
         check_introduction(hello.encoded_len())?;
         context.throttle(&zone).await;
-        if !is_known(&context.store.snapshot(), &zone, &hello) {
+        // Another replica of the zone may connect before the earlier connection has ended.
+        if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
             context.refuse_second(&zone, insight::of_connection).await?;
         }
         let (slot, questions) =
@@ -76,15 +76,6 @@ impl ZoneLink for LinkService {
         let hello = GlobalMessage { message: Some(global_message::Message::Hello(hello)) };
         Ok(Response::new(stream::iter([Ok(hello)]).chain(later).boxed()))
     }
-}
-
-/// Whether this is the zone that was connected last, perhaps by another replica of it. It may connect again before its
-/// earlier connection has ended.
-fn is_known(state: &State, zone: &str, hello: &ZoneHello) -> bool {
-    let insight: Option<&ZoneInsight> = state.spec(&ZoneInsight::key(zone));
-    let last = insight.and_then(ZoneInsight::last_subscription);
-    last.is_some_and(|last| last.zone_instance_id == hello.instance)
-        || Position::of_zone(state, zone).is_some_and(|position| is_same_store(&position.store, &hello.store))
 }
 
 /// What a connection needs, and what the zone is told first.
@@ -111,7 +102,9 @@ impl LinkService {
         let kept = settings.subscriptions_max;
         insight::connected(&**store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
         let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
-        let inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max, &credential.budget).await;
+        let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max, &credential.budget).await;
+        let caller = Caller::new(&of_zone.store, credential.token.as_deref());
+        inbox.begin_with(caller).await.map_err(|error| error.to_string())?;
         let received = inbox.position().filter(|position| position.store == of_zone.store);
         let hello = GlobalHello {
             store: own_id.clone(),

@@ -11,11 +11,11 @@ use store::{CommitError, Guard, Op, Revision, Snapshot, State, Store, Txn};
 use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
-use super::position::{ExchangeState, Position};
+use super::position::{Caller, ExchangeState, Position};
 use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
 use super::steps::{Steps, Unparsed};
-use super::stored_name::{sent_key, stored_key};
+use super::stored_name::{sent_id, stored_key};
 use crate::flow::{Refused, ResourceCopy};
 
 /// About how many bytes one transaction takes. What belongs together but is larger comes in several.
@@ -174,6 +174,15 @@ impl Inbox {
     /// The answer to all messages up to a revision of the sender's store.
     pub(crate) fn answer(&self, revision: u64) -> proto::Received {
         proto::Received { revision, refused: self.exchange.refused.iter().map(Into::into).collect() }
+    }
+
+    /// Begins to receive from a zone. After another store or another token it must send everything again: a thief may have changed its
+    /// resources here.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub(crate) async fn begin_with(&mut self, caller: Caller) -> Result<(), InboxError> {
+        if self.exchange.caller.replace(caller.clone()) == Some(caller) { Ok(()) } else { self.begin().await }
     }
 
     /// Begins to receive by a protocol without positions. Connections that began earlier store nothing any more.
@@ -365,7 +374,7 @@ impl Inbox {
 
     /// How the sender calls a stored resource.
     fn sent_id(&self, key: &Key) -> proto::ResourceId {
-        message::id(&sent_key(key, self.store.namespace_of_copies()))
+        sent_id(key, self.store.namespace_of_copies())
     }
 
     /// Commits a transaction. What was exchanged is written with each, so that of two connections only one goes on.

@@ -18,7 +18,7 @@ pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};
 pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 pub use outbox::Outbox;
-pub(crate) use position::is_same_store;
+pub(crate) use position::{Caller, is_same_store};
 pub use position::{Position, PositionError, store_id};
 pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;
@@ -28,3 +28,4 @@ pub(crate) use steps::Unparsed;
 
 #[cfg(test)]
 mod tests;
+pub(crate) use stored_name::sent_id;

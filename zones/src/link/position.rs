@@ -5,6 +5,7 @@ use model::kinds::config::Config;
 use model::registry::{CONFIG, ZONE};
 use model::{Key, Labels, Spec};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use store::{CommitError, GuardFailure, Put, State, StatusChange, Store, Txn};
 use uuid::Uuid;
 use wire::zone_link as proto;
@@ -36,6 +37,32 @@ pub(super) struct ExchangeState {
     pub(super) position: Option<Position>,
     /// What was not taken.
     pub(super) refused: Vec<RefusedResource>,
+    /// Who was connected last as this zone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) caller: Option<Caller>,
+}
+
+/// Who sends the resources of a zone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Caller {
+    /// The identifier of its store. Only the replicas of the zone know it.
+    store: String,
+    /// A hash of its token.
+    token: String,
+}
+
+impl Caller {
+    pub(crate) fn new(store: &str, token: Option<&str>) -> Self {
+        let token = Sha256::digest(token.unwrap_or_default()).iter().map(|byte| format!("{byte:02x}")).collect();
+        Self { store: store[..store.floor_char_boundary(STORE_ID_LEN_MAX)].to_owned(), token }
+    }
+
+    /// Whether the zone that was connected last has this store.
+    pub(crate) fn was_last(state: &State, zone: &str, store: &str) -> bool {
+        let ExchangeState { position, caller, .. } = ExchangeState::read(state, Some(zone));
+        let last = caller.map(|caller| caller.store).or(position.map(|position| position.store));
+        last.is_some_and(|last| is_same_store(&last, store))
+    }
 }
 
 /// Why the identifier of the store is not known.
@@ -50,11 +77,6 @@ pub enum PositionError {
 }
 
 impl Position {
-    /// How far the store of a zone has been received.
-    pub(crate) fn of_zone(state: &State, zone: &str) -> Option<Self> {
-        ExchangeState::read(state, Some(zone)).position
-    }
-
     /// The key under which the position in the store of a zone is kept; `None` for that of the global control
     /// plane.
     pub fn key(zone: Option<&str>) -> Key {

@@ -65,7 +65,7 @@ impl RefusedResource {
         }
     }
 
-    pub(super) fn is(&self, id: &proto::ResourceId) -> bool {
+    pub(crate) fn is(&self, id: &proto::ResourceId) -> bool {
         self.kind == shortened(&id.r#type) && self.mesh == shortened(&id.mesh) && self.name == shortened(&id.name)
     }
 

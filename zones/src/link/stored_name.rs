@@ -13,10 +13,15 @@ pub(super) fn stored_key(key: Key, namespace: Option<&str>) -> Key {
 }
 
 /// The key that the sender knows, given the stored one.
-pub(super) fn sent_key(key: &Key, namespace: Option<&str>) -> Key {
+fn sent_key(key: &Key, namespace: Option<&str>) -> Key {
     let own = namespace.filter(|_| crd::is_namespaced(key.kind));
     let name = own.and_then(|namespace| key.name.strip_suffix(namespace)?.strip_suffix('.'));
     name.map_or_else(|| key.clone(), |name| Key { name: name.into(), ..key.clone() })
+}
+
+/// How the sender calls a stored resource.
+pub(crate) fn sent_id(key: &Key, namespace: Option<&str>) -> wire::zone_link::ResourceId {
+    super::message::id(&sent_key(key, namespace))
 }
 
 #[cfg(test)]

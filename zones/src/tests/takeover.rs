@@ -30,6 +30,22 @@ async fn the_next_leader_of_a_zone_takes_over_at_once_from_any_instance() {
     until_status(&mut former, |status| status.error.as_ref().is_some_and(|error| error.contains("took over"))).await;
 }
 
+/// Everybody can read the instance of a zone in its insight. In these tests all zones have the same.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_name_of_an_instance_does_not_displace_a_zone() {
+    let global = store();
+    let mut addresses = Vec::new();
+    for instances in [&["global-1", "global-2"], &["global-2", "global-1"]] {
+        let connected = ConnectedZones::default();
+        addresses.push(serve_as(instances, &global, &connected, Protocol::Link, ZoneAuthentication::None).await);
+    }
+    let mut real = connect("east", &store(), &addresses[0], None);
+    until_status(&mut real, |status| status.connected).await;
+    let mut thief = connect("east", &store(), &addresses[1], None);
+    until_status(&mut thief, |status| status.error.is_some()).await;
+    assert!(real.borrow().connected);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zone_whose_global_instance_died_connects_to_another_one() {
     for protocol in [Protocol::Link, Protocol::Kds] {

@@ -95,3 +95,42 @@ async fn with_a_zone_token_comes_only_the_public_half_of_keys() {
         assert_eq!(RsaPrivateKey::parse(&bytes).is_ok(), authentication == ZoneAuthentication::None);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_thief_has_planted_is_gone_when_the_zone_has_a_new_token() {
+    let (global, zone) = (Global::new().await, store());
+    write(&global.store, model::registry::MESH, "", "default", json!({})).await;
+    let address = serve(&global.store, &ConnectedZones::default(), Protocol::Link, ZoneAuthentication::ZoneToken).await;
+    let [stolen, new] = ["stolen", "new"].map(|name| global.token(name, SignedDuration::from_hours(1)));
+    let stop = CancellationToken::new();
+    connect_until("east", &zone, &address, Some(stolen), stop.clone());
+    let has_position = |state: &State| {
+        state.get(&crate::link::Position::key(Some("east"))).is_some_and(|own| own.spec.json().contains("revision"))
+    };
+    until(&global.store, "the zone has sent everything", has_position).await;
+    stop.cancel();
+    let planted = Key::new(model::registry::MESH_TIMEOUT, "default", "planted");
+    let labels = [("kuma.io/origin", "zone"), ("kuma.io/zone", "east")].map(|(key, value)| (key.into(), value.into()));
+    let spec = (planted.kind.codec.decode)(json!({})).unwrap();
+    global.store.commit(Txn::new().put(planted.clone(), labels.into(), spec)).await.unwrap();
+    let _status = connect("east", &zone, &address, Some(new));
+    until(&global.store, "it is gone", |state| state.get(&planted).is_none()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_list_of_revoked_tokens_arrives_when_that_of_the_zone_is_deleted() {
+    let (global, zone) = (store(), store());
+    let list = Key::new(SECRET, "default", "dataplane-token-revocations-default");
+    for (store, id) in [(&global, b"global"), (&zone, b"of-own")] {
+        write(store, model::registry::MESH, "", "default", json!({})).await;
+        write(store, SECRET, "default", &list.name, secret_spec(id)).await;
+    }
+    let address = serve(&global, &ConnectedZones::default(), Protocol::Link, ZoneAuthentication::None).await;
+    let _status = connect("east", &zone, &address, None);
+    let has_refused = |state: &State| {
+        state.get(&crate::link::Position::key(None)).is_some_and(|own| own.spec.json().contains(&*list.name))
+    };
+    until(&zone, "it was refused", has_refused).await;
+    zone.commit(Txn::new().delete(list.clone())).await.unwrap();
+    until(&zone, "it has arrived", |state| state.get(&list).is_some()).await;
+}

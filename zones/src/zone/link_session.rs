@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
-use store::Store;
+use model::Key;
+use store::{Event, KindFilter, Store};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{ReceiverStream, WatchStream};
 use tonic::metadata::MetadataValue;
@@ -22,8 +23,10 @@ use super::global_connection::GlobalStatus;
 use super::replies;
 use super::reports::{self, Brought};
 use super::settings::ZoneSettings;
-use crate::flow::ZoneIdentity;
-use crate::link::{Inbox, InboxError, Outbox, Position, PositionError, Receiver, RefusedResource, Sender, store_id};
+use crate::flow::{ZoneIdentity, is_governed_by_global};
+use crate::link::{
+    Inbox, InboxError, Outbox, Position, PositionError, Receiver, RefusedResource, Sender, sent_id, store_id,
+};
 
 /// The longest message, see the service.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
@@ -90,11 +93,33 @@ pub(super) async fn run(
     // All at the same time, so that neither side waits for the other to read.
     tokio::select! {
         ended = reader.read(messages) => ended,
+        key = until_name_is_free(&**store, &outgoing.received) => {
+            LinkError::Ended(format!("{key} was deleted, so that of the global control plane can be received"))
+        }
         () = ship(outbox, &outgoing.changes) => LinkError::Ended("the connection was closed".to_owned()),
         () = reports::send(&**answers, &outgoing.report, brought.subscribe()) => {
             LinkError::Ended("the connection was closed".to_owned())
         }
     }
+}
+
+/// Waits until a resource of this zone is deleted that has the name of a refused one.
+async fn until_name_is_free(store: &dyn Store, answer: &watch::Sender<Option<Received>>) -> Key {
+    let mut changes = store.watch(Some(store.snapshot().revision()), KindFilter::All);
+    let is_refused = |key: &Key| {
+        let id = sent_id(key, store.namespace_of_copies());
+        answer.borrow().iter().flat_map(|answer| &answer.refused).any(|refusal| RefusedResource::from(refusal).is(&id))
+    };
+    while let Some(event) = changes.next().await {
+        let Event::Batch(batch) = event else { continue };
+        let mut deleted =
+            batch.changes.iter().filter(|change| change.after.is_none()).flat_map(|change| &change.before);
+        if let Some(own) = deleted.find(|own| !is_governed_by_global(own) && is_refused(&own.key)) {
+            return own.key.clone();
+        }
+    }
+    // The store has stopped, and with it everything else.
+    std::future::pending().await
 }
 
 /// A connection on which both sides said hello.
@@ -125,7 +150,8 @@ async fn open(store: &Arc<dyn Store>, settings: &ZoneSettings, term: u64) -> Res
         version: settings.version.clone(),
         instance: settings.instance_id.clone(),
         config: settings.config.clone(),
-        received: inbox.position().map(Into::into),
+        // What was refused is tried again: it may have had the name of a resource that is gone now.
+        received: inbox.position().filter(|_| inbox.refused().is_empty()).map(Into::into),
     };
     let dialed = dial(settings, PING).await?;
     let (changes, changes_receiver) = mpsc::channel(CHANGES_LEN_MAX);
@@ -154,7 +180,7 @@ async fn open(store: &Arc<dyn Store>, settings: &ZoneSettings, term: u64) -> Res
     let identity =
         ZoneIdentity { skipped_labels: Arc::clone(&settings.skipped_labels), ..ZoneIdentity::new(&settings.name) };
     let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Global(identity), received.map(Position::from));
-    let received = inbox.position().filter(|position| position.store == global_id);
+    let received = inbox.position().filter(|position| position.store == global_id && inbox.refused().is_empty());
     let received = received.map_or(0, |position| position.revision);
     Ok(Session { inbox, outbox, messages, outgoing, received })
 }

@@ -23,7 +23,7 @@ pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     }
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
     let stored = state.get(&key).ok_or_else(|| Problem::not_found(TITLE))?;
-    if let Some(fault) = rules::foreign_stored(kind, &stored.meta.labels, call.settings()) {
+    if let Some(fault) = rules::foreign_stored(&key, &stored.meta.labels, call.settings()) {
         return Err(Problem::invalid_field(TITLE, "[\"kuma.io/origin\"]", fault));
     }
     if !call.settings().unsafe_delete {

@@ -64,7 +64,7 @@ fn check(call: &Call, key: &Key, body: &Submission, stored: Option<&Resource>) -
     let mut faults = rules::check(&rules::Claims { type_name, mesh, name, labels }, key, call.settings());
     if faults.is_empty()
         && let Some(stored) = stored
-        && let Some(fault) = rules::foreign_stored(key.kind, &stored.meta.labels, call.settings())
+        && let Some(fault) = rules::foreign_stored(key, &stored.meta.labels, call.settings())
     {
         faults.add("labels[\"kuma.io/origin\"]", fault);
     }

@@ -1,6 +1,8 @@
 //! Rules for all written resources: the body matches the path, and labels and names are valid on this control
 //! plane.
 
+use model::kinds::references::is_revocation_list;
+use model::labels::Site;
 use model::labels::{self, ORIGIN};
 use model::{Key, Kind, Labels, Scope, Violations, names, registry};
 
@@ -44,11 +46,16 @@ pub(crate) fn check(body: &Claims<'_>, key: &Key, settings: &Settings) -> Violat
 }
 
 /// Why a stored resource cannot be changed here. A resource without an origin was created here.
-pub(crate) fn foreign_stored(kind: Kind, stored: &Labels, settings: &Settings) -> Option<String> {
+pub(crate) fn foreign_stored(key: &Key, stored: &Labels, settings: &Settings) -> Option<String> {
+    let is_copy = matches!(settings.site, Site::Zone { federated: true, .. })
+        && stored.get(ORIGIN).is_some_and(|origin| origin == labels::ORIGIN_GLOBAL);
+    if is_copy && key.kind.admin_only && is_revocation_list(&key.name) {
+        return Some("this list of revoked tokens comes from the global control plane: change it there".to_owned());
+    }
     if settings.disable_origin_label_validation || !stored.contains_key(ORIGIN) {
         return None;
     }
-    let faults = labels::check_writable_origin(kind, stored, &settings.site);
+    let faults = labels::check_writable_origin(key.kind, stored, &settings.site);
     faults.0.into_iter().next().map(|fault| fault.message)
 }
 

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use api::{ApiState, Connection, Settings};
 use axum::body::Body;
+use model::labels::Site;
+use model::{Key, registry};
 use serde_json::json;
 use store::{
     CommitError, Committed, KindFilter, Leadership, MemoryStore, ReadError, Revision, Snapshot, Store, Txn, Watch,
@@ -100,4 +102,19 @@ async fn a_slow_request_does_not_outlive_its_token() {
         .header("authorization", bearer)
         .extension(Connection { peer: ([10, 1, 2, 3], 40000).into(), tls: false });
     assert_eq!(server.raw(request.body(Body::from_stream(body)).unwrap()).await.status, 401);
+}
+
+#[tokio::test]
+async fn a_zone_does_not_replace_the_revocations_of_the_global_control_plane() {
+    let site = Site::Zone { name: "east".to_owned(), federated: true, kubernetes: false };
+    let zone = Server::with(Settings { site, ..Settings::default() });
+    let name = "dataplane-token-revocations-m";
+    let list = json!({ "type": "GlobalSecret", "name": name, "data": "YQ==" });
+    let (key, labels) = (Key::global(registry::GLOBAL_SECRET, name), [("kuma.io/origin".into(), "global".into())]);
+    let spec = (key.kind.codec.decode)(json!({ "data": "Yg==" })).unwrap();
+    zone.store.commit(Txn::new().put(key, labels.into(), spec)).await.unwrap();
+    for (method, body) in [("PUT", Some(list)), ("DELETE", None)] {
+        let refused = zone.local(&format!("{method} /global-secrets/{name}"), body).await;
+        assert!(refused.status == 400 && refused.text.contains("change it there"), "{}", refused.text);
+    }
 }

@@ -118,6 +118,11 @@ pub fn is_for_tokens(name: &str) -> bool {
     OWN_SECRETS.iter().any(|prefix| name.starts_with(prefix))
 }
 
+/// Whether a Secret or GlobalSecret with this name lists revoked dataplane tokens.
+pub fn is_revocation_list(name: &str) -> bool {
+    name.starts_with(REVOCATIONS)
+}
+
 /// Whether a name begins like these, or like that of the public half of a key. All zones get such Secrets, so the control plane makes no others with such a name.
 pub fn is_reserved_for_tokens(name: &str) -> bool {
     name.starts_with("dataplane-token-")
@@ -136,7 +141,7 @@ pub fn is_own_secret<'a>(secret: &Resource, identities: impl IntoIterator<Item =
 /// Whether an administrator has stored a Secret of a mesh, so that nobody else may delete it with its mesh.
 pub fn is_stored_secret(secret: &Resource) -> bool {
     let (name, owner) = (&secret.key.name, secret.meta.owner.as_ref());
-    name.starts_with(REVOCATIONS) || !is_for_tokens(name) && owner.is_none_or(|owner| owner.kind != MESH_IDENTITY)
+    is_revocation_list(name) || !is_for_tokens(name) && owner.is_none_or(|owner| owner.kind != MESH_IDENTITY)
 }
 
 /// The keys of the Secrets that hold the authority that was made for a MeshIdentity: certificate, key.
