@@ -10,12 +10,15 @@ use kube::core::Status;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::collection::{Collection, ObjectList};
+use crate::collection::{Collection, ObjectList, PAGE_SIZE};
 use crate::lenient::{Lenient, parse};
 use crate::outage::Outage;
 
 /// How long an answer may take. The API server itself gives up after a minute.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The longest answer, in bytes. Kubernetes stores objects of 3 MiB at most, which can be six times as long in JSON.
+const ANSWER_LEN_MAX: usize = 32 << 20;
 
 /// Why a request has no result.
 #[derive(Debug, thiserror::Error)]
@@ -160,16 +163,23 @@ impl KubernetesApi {
     /// # Errors
     /// When the collection does not exist, or may not be read.
     pub async fn list<T: DeserializeOwned>(&self, collection: &Collection) -> Result<ObjectList<T>, ApiError> {
-        let mut all = ObjectList::default();
+        let (mut all, mut page_size) = (ObjectList::default(), PAGE_SIZE);
         loop {
-            let page: ObjectList<Lenient<T>> = match self.get(&collection.list_path(&all.metadata.next)).await {
+            let path = collection.list_path(&all.metadata.next, page_size);
+            let page: ObjectList<Lenient<T>> = match self.get(&path).await {
                 // The rest of the list is as old as its beginning, and was forgotten in the meantime.
                 Err(error) if error.is_expired() && !all.metadata.next.is_empty() => {
                     all = ObjectList::default();
                     continue;
                 }
+                // Users can store objects that are too large for a whole page.
+                Err(ApiError::NoAnswer(_)) if page_size > 1 => {
+                    page_size = page_size.div_ceil(16);
+                    continue;
+                }
                 page => page?,
             };
+            page_size = PAGE_SIZE.min(2 * page_size);
             all.items.extend(page.items.into_iter().filter_map(Lenient::read));
             all.metadata = page.metadata;
             if all.metadata.next.is_empty() {
@@ -193,11 +203,14 @@ impl KubernetesApi {
         let request = request.body(body).map_err(|error| ApiError::NotSent(error.to_string()))?;
         let read = async {
             let mut answer = Vec::new();
-            let read = self.open(request).await?.read_to_end(&mut answer).await;
+            let read = self.open(request).await?.take(ANSWER_LEN_MAX as u64).read_to_end(&mut answer).await;
             read.map(|_| answer).map_err(|error| ApiError::NoAnswer(root_cause(&error)))
         };
         let late = |_| Err(ApiError::NoAnswer(format!("none within {} s", REQUEST_TIMEOUT.as_secs())));
         let answer = self.noted(tokio::time::timeout(REQUEST_TIMEOUT, read).await.unwrap_or_else(late))?;
+        if answer.len() == ANSWER_LEN_MAX {
+            return Err(ApiError::NoAnswer(format!("{path}: the answer is too long")));
+        }
         parse(&answer).or_else(|error| {
             let shortened = parse(&answer).ok().and_then(Lenient::read);
             shortened.ok_or_else(|| ApiError::NoAnswer(format!("{path}: {error}")))
@@ -236,4 +249,23 @@ fn classify(error: kube::Error) -> ApiError {
 fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     causes.last().map_or_else(String::new, ToString::to_string)
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::client::Body;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn large_objects_are_listed_in_small_pages() {
+        let server = tower::service_fn(|request: Request<Body>| async move {
+            let is_small = request.uri().query() == Some("limit=2");
+            let padding = if is_small { String::new() } else { " ".repeat(ANSWER_LEN_MAX) };
+            let page = padding + &json!({"metadata": {}, "items": [is_small]}).to_string();
+            Ok::<_, std::convert::Infallible>(http::Response::new(Body::from(page.into_bytes())))
+        });
+        let api = KubernetesApi::new(Client::new(server, "default"));
+        assert_eq!(api.list::<bool>(&Collection::new("/api/v1/pods")).await.unwrap().items, [true]);
+    }
 }

@@ -4,7 +4,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
 /// How many objects an answer has at most.
-const PAGE_SIZE: usize = 500;
+pub(crate) const PAGE_SIZE: usize = 500;
 /// How long a watch lasts. Then it goes on in a new request.
 const WATCH_SECONDS: u32 = 290;
 
@@ -42,8 +42,8 @@ impl Collection {
     }
 
     /// The request of a part of the list; the first one when `next` is empty.
-    pub(crate) fn list_path(&self, next: &str) -> String {
-        let page = format!("limit={PAGE_SIZE}");
+    pub(crate) fn list_path(&self, next: &str, page_size: usize) -> String {
+        let page = format!("limit={page_size}");
         let next = if next.is_empty() { String::new() } else { format!("&continue={}", escaped(next)) };
         format!("{}?{page}{next}{}", self.path, self.selector())
     }
@@ -114,7 +114,7 @@ mod tests {
     fn selectors_and_positions_are_escaped() {
         let secrets = Collection::new("/api/v1/secrets").with_field("type", "system.kuma.io/secret");
         assert_eq!(
-            secrets.list_path("a&b="),
+            secrets.list_path("a&b=", PAGE_SIZE),
             "/api/v1/secrets?limit=500&continue=a%26b%3D&fieldSelector=type%3Dsystem.kuma.io/secret"
         );
         assert_eq!(

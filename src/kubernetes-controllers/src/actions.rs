@@ -88,7 +88,7 @@ impl TaskContext {
 
     /// Changes an object of somebody else.
     async fn mark(&self, path: &str, changes: &Value) -> Result<(), ApiError> {
-        match self.api.merge::<Value>(path, changes).await {
+        match self.api.merge::<serde::de::IgnoredAny>(path, changes).await {
             // It was deleted, or is in a namespace where the control plane may not write (`namespaceAllowList`).
             Err(error) if error.status().is_some_and(|status| [403, 404].contains(&status.code)) => {
                 tracing::debug!(path, %error, "an object is not marked");

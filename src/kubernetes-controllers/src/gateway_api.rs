@@ -117,7 +117,7 @@ async fn keep(
     if let Some((route, parents)) = status {
         let ObjectMeta { namespace, name, .. } = &route.metadata;
         let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
-        api.merge::<Value>(&path, &json!({"status": {"parents": parents}})).await?;
+        api.merge::<serde::de::IgnoredAny>(&path, &json!({"status": {"parents": parents}})).await?;
     }
     Ok(())
 }

@@ -13,6 +13,9 @@ use serde_json::value::RawValue;
 
 /// An object with metadata.
 pub(crate) trait HasMetadata: DeserializeOwned + Clone + Send + 'static {
+    /// Whether it keeps parts of an object as untyped JSON, which needs a hundred times their length.
+    const HAS_UNTYPED_PARTS: bool = false;
+
     fn metadata(&self) -> &ObjectMeta;
 
     /// Drops what no controller reads.
@@ -31,9 +34,19 @@ macro_rules! has_metadata {
     )* };
 }
 
-has_metadata!(EndpointSliceView, HttpRouteView, MetadataView, NodeView, ReferenceGrantView, ServiceView);
+has_metadata!(EndpointSliceView, MetadataView, NodeView, ReferenceGrantView, ServiceView);
+
+impl HasMetadata for HttpRouteView {
+    const HAS_UNTYPED_PARTS: bool = true;
+
+    fn metadata(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+}
 
 impl HasMetadata for PodView {
+    const HAS_UNTYPED_PARTS: bool = true;
+
     fn metadata(&self) -> &ObjectMeta {
         &self.metadata
     }
@@ -47,7 +60,7 @@ impl HasMetadata for PodView {
     }
 }
 
-/// About the memory that an object may need while it is parsed: that of 25,000 ports, headers or other items. Kubernetes stores ten
+/// About the memory that an object with untyped parts may need while it is parsed: that of 25,000 ports, headers or other items. Kubernetes stores ten
 /// times as many.
 const PARSED_LEN_MAX: usize = 16 << 20;
 
@@ -58,7 +71,7 @@ pub(crate) struct Arriving<T>(pub(crate) T);
 impl<'de, T: HasMetadata> Deserialize<'de> for Arriving<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = Box::<RawValue>::deserialize(deserializer)?;
-        if limits::parsed_json_len(text.get().as_bytes()) > PARSED_LEN_MAX {
+        if T::HAS_UNTYPED_PARTS && limits::parsed_json_len(text.get().as_bytes()) > PARSED_LEN_MAX {
             return Err(D::Error::custom("the object has too many fields"));
         }
         let object: T = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
@@ -183,5 +196,13 @@ mod tests {
         };
         assert!(with_headers(10_000).unwrap().0.spec.containers[0].readiness_probe.is_none());
         assert!(with_headers(200_000).is_err());
+    }
+
+    #[test]
+    fn no_namespace_or_service_is_hidden_by_its_size() {
+        let object =
+            json!({"metadata": {"name": "a", "managedFields": vec![json!({"fieldsV1": {}}); 50_000]}}).to_string();
+        assert!(serde_json::from_str::<Arriving<MetadataView>>(&object).is_ok());
+        assert!(serde_json::from_str::<Arriving<ServiceView>>(&object).is_ok());
     }
 }
