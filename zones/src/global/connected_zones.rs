@@ -107,6 +107,11 @@ impl ConnectedZones {
         Some((ZoneSlot { zones: self.clone(), zone, status, sent, closing }, questions_receiver))
     }
 
+    /// Whether a zone is connected here by the link, and so is no zone of Kuma.
+    pub(super) fn is_linked(&self, zone: &str) -> bool {
+        self.lock().get(zone).is_some_and(|entry| entry.store.is_some())
+    }
+
     /// Gives the place of a stream on which a zone of Kuma answers. `None` when there is such a stream.
     pub(super) fn enter_admin(&self, zone: &str, stream: AdminStream) -> Option<mpsc::Receiver<AskedQuestion>> {
         let (questions, questions_receiver) = mpsc::channel(QUESTIONS_MAX);
@@ -155,7 +160,9 @@ impl ConnectedZones {
     }
 
     fn who_answers(&self, zone: &str, question: &Question) -> Option<mpsc::Sender<AskedQuestion>> {
-        if let Question::Admin(AdminQuestion { page: Some(page), .. }) = question {
+        if let Question::Admin(AdminQuestion { page: Some(page), .. }) = question
+            && !self.is_linked(zone)
+        {
             let streams = self.admin_streams.lock().unwrap_or_else(PoisonError::into_inner);
             let stream = streams.get(&(zone.into(), AdminStream::of(page)));
             if let Some(questions) = stream.filter(|questions| !questions.is_closed()) {
@@ -190,7 +197,7 @@ mod tests {
         // The second word differs between the replicas of a zone on Kubernetes.
         let earlier = zones.enter("east", Some("its-store 1")).unwrap().0;
         assert!(zones.enter("east", Some("another-store 1")).is_none() && zones.enter("east", None).is_none());
-        assert!(!earlier.closing.is_cancelled());
+        assert!(!earlier.closing.is_cancelled() && zones.is_linked("east"));
         let later = zones.enter("east", Some("its-store 2")).unwrap().0;
         assert!(earlier.closing.is_cancelled());
         drop(earlier);

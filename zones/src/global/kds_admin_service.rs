@@ -55,8 +55,8 @@ impl AdminService {
         tokio::spawn(async move {
             tokio::select! {
                 () = ask::<Q, R>(questions, request.into_inner(), &requests) => {}
-                // The zone may have gone.
-                why = context.end(&credential) => drop(requests.send(Err(why)).await),
+                // The zone may have gone, or not read.
+                why = context.end(&credential) => drop(requests.try_send(Err(why))),
             }
         });
         Ok(Response::new(ReceiverStream::new(receiver).boxed()))

@@ -51,6 +51,10 @@ pub(super) fn zone_of_kuma<T>(context: &GlobalContext, request: &Request<T>) -> 
     if !has_feature(request.metadata(), HASH_SUFFIX) {
         return Err(context.refuse(ZoneRefused::TooOld { zone: credential.zone }));
     }
+    // Such a zone has one stream for everything.
+    if context.connected.is_linked(&credential.zone) {
+        return Err(context.refuse_name(&credential.zone));
+    }
     Ok(credential)
 }
 
@@ -192,8 +196,8 @@ async fn send_resources(
     };
     zone.disconnect().await;
     if let Some(status) = end {
-        // The zone may have gone.
-        drop(responses.send(Err(status)).await);
+        // The zone may have gone, or not read.
+        drop(responses.try_send(Err(status)));
     }
 }
 
@@ -224,7 +228,7 @@ async fn take_resources(
     };
     if let Some(status) = why {
         tracing::warn!(zone, error = status.message(), "the stream with resources of a zone ends");
-        // The zone may have gone.
-        drop(requests.send(Err(status)).await);
+        // The zone may have gone, or not read.
+        drop(requests.try_send(Err(status)));
     }
 }

@@ -22,7 +22,7 @@ use super::outgoing::Outgoing;
 use super::questions::Questions;
 use super::subscription::Subscription;
 use super::unanswered::{Shipped, Unanswered};
-use crate::link::{Inbox, InboxError, Outbox, RefusedResource};
+use crate::link::{Caller, Inbox, InboxError, Outbox, RefusedResource};
 
 /// A link on which both sides said hello.
 pub(super) struct OpenedLink {
@@ -176,6 +176,9 @@ async fn until_end(
         biased;
         why = context.end(&credential) => why,
         _ = closing.run_until_cancelled(replaced) => Status::unavailable("another connection of this zone took over"),
+        () = Caller::until_none(&*context.store, &credential.zone) => {
+            Status::unavailable("somebody else has sent resources for this zone")
+        }
     }
 }
 

@@ -182,7 +182,7 @@ impl Inbox {
     /// # Errors
     /// When it cannot be written.
     pub(crate) async fn begin_with(&mut self, caller: Caller) -> Result<(), InboxError> {
-        if self.exchange.caller.replace(caller.clone()) == Some(caller) { Ok(()) } else { self.begin().await }
+        if self.exchange.caller.as_ref() == Some(&caller) { Ok(()) } else { self.begin_anew(Some(caller)).await }
     }
 
     /// Begins to receive by a protocol without positions. Connections that began earlier store nothing any more.
@@ -190,7 +190,11 @@ impl Inbox {
     /// # Errors
     /// When it cannot be written.
     pub(crate) async fn begin(&mut self) -> Result<(), InboxError> {
-        self.exchange.position = None;
+        self.begin_anew(None).await
+    }
+
+    async fn begin_anew(&mut self, caller: Option<Caller>) -> Result<(), InboxError> {
+        (self.exchange.position, self.exchange.caller) = (None, caller);
         let txn = self.guarded();
         self.write(txn).await
     }
@@ -293,7 +297,11 @@ impl Inbox {
         if matches!(progress, Progress::Complete(_)) {
             self.delete_absent(&state);
         }
-        let changes = self.validated(&state).await?;
+        let mut changes = self.validated(&state).await?;
+        if self.sender.zone().is_some() {
+            // Deletions make room for the rest.
+            changes.sort_by_key(|(_, copy)| copy.is_some());
+        }
         let mut txn = self.guarded();
         for (key, copy) in changes {
             let stored = state.get(&key).map(Arc::as_ref);

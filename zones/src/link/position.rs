@@ -6,7 +6,7 @@ use model::registry::{CONFIG, ZONE};
 use model::{Key, Labels, Spec};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use store::{CommitError, GuardFailure, Put, State, StatusChange, Store, Txn};
+use store::{CommitError, Event, GuardFailure, KindFilter, Put, State, StatusChange, Store, Txn};
 use uuid::Uuid;
 use wire::zone_link as proto;
 
@@ -55,6 +55,23 @@ impl Caller {
     pub(crate) fn new(store: &str, token: Option<&str>) -> Self {
         let token = Sha256::digest(token.unwrap_or_default()).iter().map(|byte| format!("{byte:02x}")).collect();
         Self { store: store[..store.floor_char_boundary(STORE_ID_LEN_MAX)].to_owned(), token }
+    }
+
+    /// Waits until somebody sends the resources of a zone by Kuma's protocol.
+    pub(crate) async fn until_none(store: &dyn Store, zone: &str) {
+        let key = Position::key(Some(zone));
+        let mut events = store.watch(None, KindFilter::Only(vec![CONFIG]));
+        while let Some(event) = events.next().await {
+            if matches!(&event, Event::Batch(batch) if batch.changes.iter().all(|change| change.key != key)) {
+                continue;
+            }
+            let state = store.snapshot();
+            if state.get(&key).is_some() && ExchangeState::read(&state, Some(zone)).caller.is_none() {
+                return;
+            }
+        }
+        // The store has stopped, and with it everything else.
+        std::future::pending().await
     }
 
     /// Whether the zone that was connected last has this store.

@@ -266,6 +266,9 @@ async fn what_is_stored_of_a_zone_is_limited() {
     let deletes = services(&["a"]).puts.into_iter().filter_map(|put| put.id).collect();
     let received = inbox.receive(proto::Changes { deletes, ..services(&["c"]) }).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 0));
+    // What goes makes room, whatever its name.
+    let received = inbox.receive(proto::Changes { full: true, ..services(&["a", "aa"]) }).await.unwrap().unwrap();
+    assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 0));
 }
 
 #[tokio::test]

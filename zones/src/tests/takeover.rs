@@ -67,3 +67,17 @@ async fn a_zone_whose_global_instance_died_connects_to_another_one() {
         until_status(&mut status, |status| status.connected).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_zone_sends_everything_again_after_somebody_has_sent_for_it() {
+    let global = store();
+    write(&global, MESH, "", "default", json!({})).await;
+    let address = serve(&global, &ConnectedZones::default(), Protocol::Link, ZoneAuthentication::None).await;
+    let _status = connect("east", &store(), &address, None);
+    let exchange = crate::link::Position::key(Some("east"));
+    let has_all = |state: &State| state.get(&exchange).is_some_and(|own| own.spec.json().contains("revision"));
+    until(&global, "the zone has sent everything", has_all).await;
+    let sender = crate::link::Sender::Zone { name: "east".into() };
+    crate::link::Inbox::new(Arc::clone(&global), sender).begin().await.unwrap();
+    until(&global, "it has done so again", has_all).await;
+}
