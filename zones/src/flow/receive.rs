@@ -95,6 +95,10 @@ pub fn from_zone(mut copy: ResourceCopy, zone: &str, stored: Option<&Resource>) 
     if let Some(spec) = with_own_zone(&copy.spec, zone) {
         copy.spec = spec;
     }
+    // The stored status would stay otherwise, also one that a thief of the zone's token has sent.
+    if copy.status.is_none() && stored.is_some_and(|stored| stored.status.is_some()) {
+        copy.status = (kind.codec.decode_status)(serde_json::json!({})).ok();
+    }
     check(&copy)?;
     Ok(copy)
 }

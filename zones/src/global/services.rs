@@ -50,7 +50,7 @@ fn admitted<S>(
     service: S,
 ) -> InterceptedService<CountedAnswers<S>, impl Interceptor + Clone + use<S>> {
     let context = Arc::clone(context);
-    InterceptedService::new(CountedAnswers(service), move |call| context.admit(call))
+    InterceptedService::new(CountedAnswers(service, Arc::clone(&context)), move |call| context.admit(call))
 }
 
 /// The zone that makes a call to such a service.

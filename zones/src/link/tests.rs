@@ -272,7 +272,7 @@ async fn what_is_stored_of_a_zone_is_limited() {
 }
 
 #[tokio::test]
-async fn a_status_that_is_kept_counts_for_the_size_of_a_zone() {
+async fn a_status_that_a_zone_does_not_send_any_more_takes_no_room() {
     let global = World::new().await.global;
     let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(50_000);
     let long = json!({"addresses": [{"hostname": "x".repeat(15_000)}]}).to_string();
@@ -281,7 +281,7 @@ async fn a_status_that_is_kept_counts_for_the_size_of_a_zone() {
         let puts = vec![proto::Resource { status: status.cloned(), ..message::resource(&copy) }];
         inbox.receive(proto::Changes { puts, position: Some(Default::default()), ..Default::default() }).await.unwrap();
     }
-    assert_eq!(names(&global, MESH_SERVICE).len(), 1);
+    assert_eq!(names(&global, MESH_SERVICE).len(), 2);
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt, TryFutureExt};
+use futures::future::{BoxFuture, FutureExt};
 use http_body_util::BodyExt;
 use limits::OpenCall;
 use tonic::body::Body;
@@ -13,10 +13,11 @@ use tonic::server::NamedService;
 use tower::Service;
 
 use super::ZoneCredential;
+use crate::global::context::GlobalContext;
 
-/// A service whose answers keep their call open.
+/// A service whose answers keep their call open. A call that is not answered yet ends with its token.
 #[derive(Clone)]
-pub(crate) struct CountedAnswers<S>(pub(crate) S);
+pub(crate) struct CountedAnswers<S>(pub(crate) S, pub(crate) Arc<GlobalContext>);
 
 impl<S: NamedService> NamedService for CountedAnswers<S> {
     const NAME: &'static str = S::NAME;
@@ -35,8 +36,16 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let call = request.extensions().get::<ZoneCredential>().map(|zone| Arc::clone(&zone.call));
-        self.0.call(request).map_ok(|response| response.map(|body| counted(body, call))).boxed()
+        let (credential, context) = (request.extensions().get::<ZoneCredential>().cloned(), Arc::clone(&self.1));
+        let answer = self.0.call(request);
+        let Some(credential) = credential else { return answer.boxed() };
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                why = context.end(&credential) => Ok(why.into_http()),
+                answer = answer => answer.map(|answer| answer.map(|body| counted(body, Some(credential.call.clone())))),
+            }
+        })
     }
 }
 
