@@ -7,11 +7,12 @@ use futures::{AsyncBufRead, AsyncReadExt};
 use http::{Method, Request};
 use kube::Client;
 use kube::core::Status;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 use crate::collection::{Collection, ObjectList, PAGE_SIZE};
-use crate::lenient::{Lenient, parse};
+use crate::json_parts::{field, parts};
+use crate::lenient::Lenient;
 use crate::outage::Outage;
 
 /// How long an answer may take. The API server itself gives up after a minute.
@@ -163,10 +164,19 @@ impl KubernetesApi {
     /// # Errors
     /// When the collection does not exist, or may not be read.
     pub async fn list<T: DeserializeOwned>(&self, collection: &Collection) -> Result<ObjectList<T>, ApiError> {
+        self.list_admitted(collection, |_| true).await
+    }
+
+    /// The same without the objects whose text `admits` refuses.
+    pub(crate) async fn list_admitted<T: DeserializeOwned>(
+        &self,
+        collection: &Collection,
+        admits: fn(&str) -> bool,
+    ) -> Result<ObjectList<T>, ApiError> {
         let (mut all, mut page_size) = (ObjectList::default(), PAGE_SIZE);
         loop {
             let path = collection.list_path(&all.metadata.next, page_size);
-            let page: ObjectList<Lenient<T>> = match self.get(&path).await {
+            let text = match self.fetch(Method::GET, &path, "", &Value::Null).await {
                 // The rest of the list is as old as its beginning, and was forgotten in the meantime.
                 Err(error) if error.is_expired() && !all.metadata.next.is_empty() => {
                     all = ObjectList::default();
@@ -180,7 +190,9 @@ impl KubernetesApi {
                 page => page?,
             };
             page_size = PAGE_SIZE.min(2 * page_size);
-            all.items.extend(page.items.into_iter().filter_map(Lenient::read));
+            let page: ObjectList<IgnoredAny> =
+                serde_json::from_str(&text).map_err(|error| ApiError::NoAnswer(format!("{path}: {error}")))?;
+            all.items.extend(parts(field(&text, "items")).filter_map(|item| Lenient::of(item, admits).read()));
             all.metadata = page.metadata;
             if all.metadata.next.is_empty() {
                 return Ok(all);
@@ -195,6 +207,20 @@ impl KubernetesApi {
         media_type: &'static str,
         body: &Value,
     ) -> Result<T, ApiError> {
+        let text = self.fetch(method, path, media_type, body).await?;
+        Lenient::of(&text, |_| true)
+            .read()
+            .ok_or_else(|| ApiError::NoAnswer(format!("{path}: the answer cannot be read")))
+    }
+
+    /// The text of an answer. Users can store bytes that are not UTF-8 in some fields; these are replaced.
+    async fn fetch(
+        &self,
+        method: Method,
+        path: &str,
+        media_type: &'static str,
+        body: &Value,
+    ) -> Result<String, ApiError> {
         let mut request = Request::builder().method(method).uri(path);
         if !media_type.is_empty() {
             request = request.header(http::header::CONTENT_TYPE, media_type);
@@ -211,10 +237,7 @@ impl KubernetesApi {
         if answer.len() == ANSWER_LEN_MAX {
             return Err(ApiError::NoAnswer(format!("{path}: the answer is too long")));
         }
-        parse(&answer).or_else(|error| {
-            let shortened = parse(&answer).ok().and_then(Lenient::read);
-            shortened.ok_or_else(|| ApiError::NoAnswer(format!("{path}: {error}")))
-        })
+        Ok(String::from_utf8(answer).unwrap_or_else(|invalid| String::from_utf8_lossy(invalid.as_bytes()).into_owned()))
     }
 
     /// Sends a request, and returns the body of a successful answer.

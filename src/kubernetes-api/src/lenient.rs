@@ -1,17 +1,17 @@
 //! Objects that users have written. One that cannot be read must not keep the others of its list or watch from being read.
 
+use std::cell::Cell;
 use std::fmt;
 
-use serde::de::{DeserializeOwned, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeOwned, DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 /// Levels of an object that are read. The parser fails at 128, and Kubernetes stores thousands.
 const DEPTH_MAX: usize = 64;
 
-/// The longest object that is read without its deepest levels, in bytes. That takes a hundred times as much memory.
-const DEEP_LEN_MAX: usize = 128 << 10;
+/// Values of an object that are read as untyped JSON. Each can need hundreds of bytes.
+const VALUES_MAX: usize = 32_000;
 
 /// An object, whether or not it can be read as `T`.
 #[derive(Clone, Debug)]
@@ -27,21 +27,29 @@ impl<T> Lenient<T> {
     }
 }
 
-impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        // Kubernetes stores JSON that the parser can skip but not read, such as half a surrogate pair.
-        let text = Box::<RawValue>::deserialize(deserializer)?;
-        let without_depths = |error| match text.get().len() {
-            ..=DEEP_LEN_MAX => Levels(DEPTH_MAX).deserialize(&*text).and_then(T::deserialize),
-            _ => Err(error),
-        };
-        let object = T::deserialize(&*text).or_else(without_depths);
-        Ok(object.map(Self::Read).unwrap_or_else(|_| {
-            let stub = json!(Stub::deserialize(&*text).unwrap_or_default());
+impl<T: DeserializeOwned> Lenient<T> {
+    /// Reads an object by itself, unless `admits` refuses its text. Kubernetes stores JSON that the parser can skip but not read, such
+    /// as half a surrogate pair.
+    pub(crate) fn of(text: &str, admits: fn(&str) -> bool) -> Self {
+        let without_depths = || T::deserialize(serde_json::from_str::<SmallObject>(text).ok()?.0).ok();
+        let object = admits(text).then(|| serde_json::from_str(text).ok().or_else(without_depths));
+        object.flatten().map(Self::Read).unwrap_or_else(|| {
+            let stub = json!(serde_json::from_str::<Stub>(text).unwrap_or_default());
             // The error can quote a Secret.
             tracing::warn!(object = %stub, expected = std::any::type_name::<T>(), "an object cannot be read and is ignored");
             Self::Unreadable(stub)
-        }))
+        })
+    }
+}
+
+/// An object as untyped JSON that needs little memory: without `managedFields` and its deepest levels. One with too many values cannot
+/// be read.
+#[derive(Clone, Debug)]
+pub struct SmallObject(pub Value);
+
+impl<'de> Deserialize<'de> for SmallObject {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Levels { depth: DEPTH_MAX, values: &Cell::new(VALUES_MAX) }.deserialize(deserializer).map(Self)
     }
 }
 
@@ -60,21 +68,20 @@ struct StubMetadata {
     resource_version: String,
 }
 
-/// Parses an answer of the API server. Users can store bytes that are not UTF-8 in some fields; these are replaced.
-pub(crate) fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, serde_json::Error> {
-    serde_json::from_str(&String::from_utf8_lossy(answer))
+/// Reads so many levels of a value, and so many values in all. What is deeper becomes `null`.
+#[derive(Clone, Copy)]
+struct Levels<'a> {
+    depth: usize,
+    values: &'a Cell<usize>,
 }
 
-/// Reads so many levels of a value. What is deeper becomes `null`.
-#[derive(Clone, Copy)]
-struct Levels(usize);
-
-impl<'de> DeserializeSeed<'de> for Levels {
+impl<'de> DeserializeSeed<'de> for Levels<'_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        match self.0.checked_sub(1) {
-            Some(below) => deserializer.deserialize_any(Self(below)),
+        self.values.set(self.values.get().checked_sub(1).ok_or_else(|| D::Error::custom("too many values"))?);
+        match self.depth.checked_sub(1) {
+            Some(depth) => deserializer.deserialize_any(Self { depth, ..self }),
             None => IgnoredAny::deserialize(deserializer).map(|_| Value::Null),
         }
     }
@@ -88,7 +95,7 @@ macro_rules! scalars {
     )* };
 }
 
-impl<'de> Visitor<'de> for Levels {
+impl<'de> Visitor<'de> for Levels<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -108,7 +115,11 @@ impl<'de> Visitor<'de> for Levels {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
         let mut object = Map::new();
         while let Some(name) = fields.next_key::<String>()? {
-            object.insert(name, fields.next_value_seed(self)?);
+            if name == "managedFields" && self.depth == DEPTH_MAX - 2 {
+                fields.next_value::<IgnoredAny>()?;
+            } else {
+                object.insert(name, fields.next_value_seed(self)?);
+            }
         }
         Ok(object.into())
     }
@@ -116,9 +127,8 @@ impl<'de> Visitor<'de> for Levels {
 
 #[cfg(test)]
 mod tests {
-    use kube::core::WatchEvent;
-
     use super::*;
+    use crate::json_parts::parts;
 
     #[derive(Deserialize)]
     struct Object {
@@ -127,29 +137,35 @@ mod tests {
         _spec: Value,
     }
 
+    fn ports(list: &str) -> Vec<u16> {
+        parts(list).filter_map(|item| Lenient::<Object>::of(item, |_| true).read()).map(|object| object.port).collect()
+    }
+
     #[test]
     fn an_object_that_cannot_be_read_hides_no_other() {
         let deep = format!(r#"{{"port": 1, "spec": {}{}}}"#, "[".repeat(9000), "]".repeat(9000));
-        let list = format!(r#"[{deep}, {{"port": -1, "spec": 1}}, {{"port": 3, "spec": 1.5}}]"#);
-        let items: Vec<Lenient<Object>> = serde_json::from_str(&list).unwrap();
-        assert_eq!(items.into_iter().filter_map(Lenient::read).map(|object| object.port).collect::<Vec<_>>(), [1, 3]);
-        let event = serde_json::from_str(&format!(r#"{{"type": "ADDED", "object": {deep}}}"#));
-        assert!(matches!(event, Ok(WatchEvent::Added(Lenient::Read(Object { port: 1, .. })))));
+        assert_eq!(ports(&format!(r#"[{deep}, {{"port": -1, "spec": 1}}, {{"port": 3, "spec": 1.5}}]"#)), [1, 3]);
     }
 
     #[test]
     fn no_bytes_in_an_object_hide_another() {
-        for (odd, is_read) in [(&b"\"\xff\""[..], true), (br#""\ud800""#, false), (b"1e999", false)] {
-            let object = [br#"{"metadata": {"name": "a"}, "port": 1, "spec": "#, odd, b"}"].concat();
-            let list = [b"[", &object[..], br#", {"port": 2, "spec": 1}]"#].concat();
-            let items: Vec<Lenient<Object>> = parse(&list).unwrap();
-            assert!(matches!(items[1], Lenient::Read(Object { port: 2, .. })));
-            match parse(&[br#"{"type": "ADDED", "object": "#, &object[..], b"}"].concat()).unwrap() {
-                WatchEvent::Added(Lenient::<Object>::Unreadable(stub)) => {
-                    assert!(!is_read && stub["metadata"]["name"] == "a")
-                }
-                _ => assert!(is_read),
-            }
+        for odd in [r#""\ud800""#, "1e999"] {
+            let object = format!(r#"{{"metadata": {{"name": "a"}}, "port": 1, "spec": {odd}}}"#);
+            assert_eq!(ports(&format!(r#"[{object}, {{"port": 2, "spec": 1}}]"#)), [2]);
+            assert!(
+                matches!(Lenient::<Object>::of(&object, |_| true), Lenient::Unreadable(stub) if stub["metadata"]["name"] == "a")
+            );
         }
+    }
+
+    #[test]
+    fn an_untyped_object_needs_little_memory() {
+        let many = vec![json!({}); VALUES_MAX];
+        let read = |object: Value| serde_json::from_value::<SmallObject>(object).ok().map(|small| small.0);
+        assert_eq!(
+            read(json!({"metadata": {"name": "a", "managedFields": many}})),
+            Some(json!({"metadata": {"name": "a"}}))
+        );
+        assert_eq!(read(json!({"spec": many})), None);
     }
 }

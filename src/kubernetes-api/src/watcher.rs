@@ -7,13 +7,13 @@ use futures::{AsyncBufRead, AsyncBufReadExt, StreamExt};
 use http::Request;
 use http::header::ACCEPT_ENCODING;
 use kube::core::WatchEvent;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::api::{ApiError, KubernetesApi};
 use crate::backoff::Backoff;
 use crate::collection::{Collection, ObjectList};
+use crate::json_parts::field;
 use crate::lenient::Lenient::{self, Read, Unreadable};
-use crate::lenient::parse;
 
 /// A watch that ends earlier without a change did not work.
 const SHORTEST_WATCH: Duration = Duration::from_secs(10);
@@ -22,6 +22,11 @@ const SHORTEST_WATCH: Duration = Duration::from_secs(10);
 pub trait Watched: DeserializeOwned + Clone + Send + 'static {
     /// Its resource version.
     fn resource_version(&self) -> &str;
+
+    /// Whether an object with this JSON is read. Others count as deleted.
+    fn admits(_json: &str) -> bool {
+        true
+    }
 }
 
 /// What became known of a collection.
@@ -62,9 +67,20 @@ fn events<T: Watched>(body: impl AsyncBufRead + Unpin + Send + 'static) -> Event
     let next = async |mut body: Box<dyn AsyncBufRead + Unpin + Send>| {
         let mut line = Vec::new();
         body.read_until(b'\n', &mut line).await.ok()?;
-        line.ends_with(b"\n").then(|| (parse(&line), body))
+        line.ends_with(b"\n").then(|| (event(&String::from_utf8_lossy(&line)), body))
     };
     futures::stream::unfold(Box::new(body) as Box<_>, next).boxed()
+}
+
+fn event<T: Watched>(line: &str) -> Result<WatchEvent<Lenient<T>>, serde_json::Error> {
+    let object = || Lenient::of(field(line, "object"), T::admits);
+    Ok(match serde_json::from_str(line)? {
+        WatchEvent::Added(IgnoredAny) => WatchEvent::Added(object()),
+        WatchEvent::Modified(IgnoredAny) => WatchEvent::Modified(object()),
+        WatchEvent::Deleted(IgnoredAny) => WatchEvent::Deleted(object()),
+        WatchEvent::Bookmark(bookmark) => WatchEvent::Bookmark(bookmark),
+        WatchEvent::Error(status) => WatchEvent::Error(status),
+    })
 }
 
 impl<T: Watched> Watcher<T> {
@@ -98,7 +114,7 @@ impl<T: Watched> Watcher<T> {
     }
 
     async fn list(&mut self) -> Result<Sight<T>, ApiError> {
-        let list = self.api.list(&self.collection).await?;
+        let list = self.api.list_admitted(&self.collection, T::admits).await?;
         self.succeeded();
         self.phase = Phase::Known(list.metadata.resource_version.clone());
         Ok(Sight::All(list))

@@ -7,9 +7,8 @@ use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView};
 use kubernetes::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
 use kubernetes_api::{Collection, KubernetesApi, Sight, Watched, Watcher};
-use serde::de::{DeserializeOwned, Error};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
 
 /// An object with metadata.
 pub(crate) trait HasMetadata: DeserializeOwned + Clone + Send + 'static {
@@ -70,18 +69,17 @@ pub(crate) struct Arriving<T>(pub(crate) T);
 
 impl<'de, T: HasMetadata> Deserialize<'de> for Arriving<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = Box::<RawValue>::deserialize(deserializer)?;
-        if T::HAS_UNTYPED_PARTS && limits::parsed_json_len(text.get().as_bytes()) > PARSED_LEN_MAX {
-            return Err(D::Error::custom("the object has too many fields"));
-        }
-        let object: T = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
-        Ok(Self(object.without_unused()))
+        T::deserialize(deserializer).map(|object| Self(object.without_unused()))
     }
 }
 
 impl<T: HasMetadata> Watched for Arriving<T> {
     fn resource_version(&self) -> &str {
         &self.0.metadata().resource_version
+    }
+
+    fn admits(json: &str) -> bool {
+        !T::HAS_UNTYPED_PARTS || limits::parsed_json_len(json.as_bytes()) <= PARSED_LEN_MAX
     }
 }
 
@@ -192,17 +190,18 @@ mod tests {
         let with_headers = |count: usize| {
             let probe = json!({"httpGet": {"port": 80, "httpHeaders": vec![json!({"name": "a"}); count]}});
             let pod = json!({"spec": {"containers": [{"name": "a", "readinessProbe": probe}]}});
-            serde_json::from_str::<Arriving<PodView>>(&pod.to_string())
+            Some(pod.to_string()).filter(|json| Arriving::<PodView>::admits(json))
         };
-        assert!(with_headers(10_000).unwrap().0.spec.containers[0].readiness_probe.is_none());
-        assert!(with_headers(200_000).is_err());
+        let Arriving::<PodView>(pod) = serde_json::from_str(&with_headers(10_000).unwrap()).unwrap();
+        assert!(pod.spec.containers[0].readiness_probe.is_none());
+        assert!(with_headers(200_000).is_none());
     }
 
     #[test]
     fn no_namespace_or_service_is_hidden_by_its_size() {
         let object =
             json!({"metadata": {"name": "a", "managedFields": vec![json!({"fieldsV1": {}}); 50_000]}}).to_string();
-        assert!(serde_json::from_str::<Arriving<MetadataView>>(&object).is_ok());
-        assert!(serde_json::from_str::<Arriving<ServiceView>>(&object).is_ok());
+        assert!(Arriving::<MetadataView>::admits(&object));
+        assert!(Arriving::<ServiceView>::admits(&object));
     }
 }

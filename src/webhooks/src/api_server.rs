@@ -1,7 +1,7 @@
 //! The API server as what webhooks read from: always fresh, at the price of a few requests for each review.
 
 use async_trait::async_trait;
-use kubernetes_api::{Collection, KubernetesApi, is_object_name};
+use kubernetes_api::{Collection, KubernetesApi, SmallObject, is_object_name};
 use serde_json::Value;
 
 use crate::cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, ObjectType, PlacedDataplane, types};
@@ -14,7 +14,8 @@ impl ClusterReader for KubernetesApi {
             return Ok(None);
         }
         let path = format!("{}/{name}", of.path(namespace));
-        self.find(&path).await.map_err(|error| ClusterReadError { of, source: error.into() })
+        let found = self.find(&path).await.map_err(|error| ClusterReadError { of, source: error.into() })?;
+        Ok(found.map(|SmallObject(object)| object))
     }
 
     async fn list(&self, of: ObjectType, namespace: &str) -> Result<Vec<Value>, ClusterReadError> {
@@ -22,7 +23,8 @@ impl ClusterReader for KubernetesApi {
             return Ok(Vec::new());
         }
         let objects = KubernetesApi::list(self, &Collection::new(of.path(namespace))).await;
-        objects.map(|list| list.items).map_err(|error| ClusterReadError { of, source: error.into() })
+        let objects = objects.map_err(|error| ClusterReadError { of, source: error.into() })?;
+        Ok(objects.items.into_iter().map(|SmallObject(object)| object).collect())
     }
 
     async fn dataplane_meshes(&self, namespace: &str) -> Result<DataplaneMeshes, ClusterReadError> {
