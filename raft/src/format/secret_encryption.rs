@@ -44,7 +44,9 @@ impl std::fmt::Debug for Keyring {
 impl Keyring {
     /// Creates a keyring with one random key.
     pub(crate) fn generate() -> Self {
-        Self { keys: BTreeMap::from([(1, rand::random())]), active: 1 }
+        let mut ring = Self::default();
+        ring.active = ring.add();
+        ring
     }
 
     /// Adds a random key and returns its id. It is not active yet.

@@ -228,6 +228,24 @@ mod tests {
     }
 
     #[test]
+    fn an_event_with_a_deep_object_is_read() {
+        #[derive(Clone, serde::Deserialize)]
+        struct Object {
+            port: u16,
+            #[serde(rename = "spec")]
+            _spec: serde_json::Value,
+        }
+        impl Watched for Object {
+            fn resource_version(&self) -> &str {
+                ""
+            }
+        }
+        let deep = format!(r#"{{"port": 1, "spec": {}{}}}"#, "[".repeat(9000), "]".repeat(9000));
+        let event = event(&format!(r#"{{"type": "ADDED", "object": {deep}}}"#));
+        assert!(matches!(event, Ok(WatchEvent::Added(Lenient::Read(Object { port: 1, .. })))));
+    }
+
+    #[test]
     fn bytes_that_are_not_utf_8_stop_no_watch() {
         let event = |object: &[u8]| [br#"{"type": "ADDED", "object": ""#, object, b"\"}\n"].concat();
         let body = futures::io::Cursor::new([event(b"\xff"), event(b"next"), b"{\"type".to_vec()].concat());

@@ -75,9 +75,12 @@ pub fn former_causes(
     refused: RejectedName<'_>,
     former: &BTreeSet<Key>,
 ) -> Vec<Key> {
+    if former.is_empty() || !controls_access(refused.name) {
+        return Vec::new();
+    }
     let mut policies = in_force(view, inputs);
     policies.retain(|policy| policy.producer().is_none() && former.contains(&policy.resource.key));
-    if policies.is_empty() || !controls_access(refused.name) {
+    if policies.is_empty() {
         return Vec::new();
     }
     let with = version(view, inputs, refused);

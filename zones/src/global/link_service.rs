@@ -105,9 +105,7 @@ impl LinkService {
         let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max, &credential.budget).await;
         let caller = Caller::new(&of_zone.store, credential.token.as_deref());
         inbox.begin_with(caller).await.map_err(|error| error.to_string())?;
-        // What was refused is tried again: there may be room for it now.
-        let received =
-            inbox.position().filter(|position| position.store == of_zone.store && inbox.refused().is_empty());
+        let received = inbox.resumes_at().filter(|position| position.store == of_zone.store);
         let hello = GlobalHello {
             store: own_id.clone(),
             version: settings.version.clone(),

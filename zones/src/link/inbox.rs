@@ -141,6 +141,12 @@ impl Inbox {
         self.exchange.position.clone()
     }
 
+    /// Where a new connection goes on. `None` while something is refused, so that it is tried again: its name may be free now, or
+    /// there may be room for it.
+    pub(crate) fn resumes_at(&self) -> Option<Position> {
+        self.position().filter(|_| self.refused().is_empty())
+    }
+
     /// Resources that are not taken.
     pub fn refused(&self) -> &[RefusedResource] {
         &self.exchange.refused

@@ -25,7 +25,7 @@ pub use refused_resource::RefusedResource;
 pub use sender::Sender;
 pub(crate) use sent_revisions::{Concern, SentRevisions};
 pub(crate) use steps::Unparsed;
+pub(crate) use stored_name::sent_id;
 
 #[cfg(test)]
 mod tests;
-pub(crate) use stored_name::sent_id;

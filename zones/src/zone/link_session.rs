@@ -150,8 +150,7 @@ async fn open(store: &Arc<dyn Store>, settings: &ZoneSettings, term: u64) -> Res
         version: settings.version.clone(),
         instance: settings.instance_id.clone(),
         config: settings.config.clone(),
-        // What was refused is tried again: it may have had the name of a resource that is gone now.
-        received: inbox.position().filter(|_| inbox.refused().is_empty()).map(Into::into),
+        received: inbox.resumes_at().map(Into::into),
     };
     let dialed = dial(settings, PING).await?;
     let (changes, changes_receiver) = mpsc::channel(CHANGES_LEN_MAX);
@@ -180,7 +179,7 @@ async fn open(store: &Arc<dyn Store>, settings: &ZoneSettings, term: u64) -> Res
     let identity =
         ZoneIdentity { skipped_labels: Arc::clone(&settings.skipped_labels), ..ZoneIdentity::new(&settings.name) };
     let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Global(identity), received.map(Position::from));
-    let received = inbox.position().filter(|position| position.store == global_id && inbox.refused().is_empty());
+    let received = inbox.resumes_at().filter(|position| position.store == global_id);
     let received = received.map_or(0, |position| position.revision);
     Ok(Session { inbox, outbox, messages, outgoing, received })
 }

@@ -56,7 +56,7 @@ fn a_newer_join_secret_replaces_the_older_one() {
     let (dir, pki) = founded();
     let file = dir.path().join("cluster.pki");
     let former = JoinToken::parse(&pki.token()).unwrap();
-    let (generation, secret) = (generation_after(pki.generation()).unwrap(), [7; 32]);
+    let (generation, secret) = (generation_after(pki.generation()).unwrap(), rand::random());
     assert!(pki.take_secret(generation, secret, &file).unwrap());
     assert!(!pki.take_secret(generation, [7; 32], &file).unwrap() && !pki.take_secret(0, [7; 32], &file).unwrap());
     assert!(pki.admits(&secret) && !pki.admits(&former.secret));

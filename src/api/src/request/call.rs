@@ -44,7 +44,7 @@ impl Call {
     /// The newest state that this replica has applied. With `consistent=true` it includes every acknowledged
     /// write.
     pub(crate) async fn state(&self) -> Result<Snapshot, Problem> {
-        if self.query.get("consistent") == Some("true") {
+        if self.is_consistent() {
             let state = self.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
             return self.check_token(&state).map(|()| state);
         }
@@ -54,10 +54,15 @@ impl Call {
     /// The same for a response with resources of this kind, which can be secrets.
     pub(crate) async fn state_for(&self, kind: Kind) -> Result<Snapshot, Problem> {
         let state = self.state().await?;
-        if kind.admin_only {
+        // A consistent read has checked the token already.
+        if kind.admin_only && !self.is_consistent() {
             self.confirm_token().await?;
         }
         Ok(state)
+    }
+
+    fn is_consistent(&self) -> bool {
+        self.query.get("consistent") == Some("true")
     }
 
     /// The expected revision of the resource: `If-Match` with a value of the header `kuma-revision`.

@@ -2,8 +2,7 @@
 //! plane.
 
 use model::kinds::references::is_revocation_list;
-use model::labels::Site;
-use model::labels::{self, ORIGIN};
+use model::labels::{self, ORIGIN, Site};
 use model::{Key, Kind, Labels, Scope, Violations, names, registry};
 
 use crate::settings::Settings;

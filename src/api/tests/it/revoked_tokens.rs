@@ -75,6 +75,7 @@ async fn a_replica_that_is_behind_gives_a_revoked_token_no_secret_and_no_write()
         ("GET /global-secrets", None),
         ("GET /global-secrets/user-token-signing-key-1", None),
         ("GET /meshes/m/secrets", None),
+        ("GET /global-secrets?consistent=true", None),
         ("GET /meshes?consistent=true", None),
         ("GET /raft/join-token", None),
         ("GET /raft/backup", None),
