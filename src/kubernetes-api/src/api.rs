@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::collection::{Collection, ObjectList, PAGE_SIZE};
 use crate::json_parts::{field, parts};
-use crate::lenient::Lenient;
+use crate::lenient::{Lenient, text_of};
 use crate::outage::Outage;
 
 /// How long an answer may take. The API server itself gives up after a minute.
@@ -189,7 +189,10 @@ impl KubernetesApi {
                 }
                 page => page?,
             };
-            page_size = PAGE_SIZE.min(2 * page_size);
+            // Few requests fail if the next objects are as large as these.
+            if text.len() < ANSWER_LEN_MAX / 4 {
+                page_size = PAGE_SIZE.min(2 * page_size);
+            }
             let page: ObjectList<IgnoredAny> =
                 serde_json::from_str(&text).map_err(|error| ApiError::NoAnswer(format!("{path}: {error}")))?;
             all.items.extend(parts(field(&text, "items")).filter_map(|item| Lenient::of(item, admits).read()));
@@ -213,7 +216,7 @@ impl KubernetesApi {
             .ok_or_else(|| ApiError::NoAnswer(format!("{path}: the answer cannot be read")))
     }
 
-    /// The text of an answer. Users can store bytes that are not UTF-8 in some fields; these are replaced.
+    /// The text of an answer.
     async fn fetch(
         &self,
         method: Method,
@@ -237,7 +240,7 @@ impl KubernetesApi {
         if answer.len() == ANSWER_LEN_MAX {
             return Err(ApiError::NoAnswer(format!("{path}: the answer is too long")));
         }
-        Ok(String::from_utf8(answer).unwrap_or_else(|invalid| String::from_utf8_lossy(invalid.as_bytes()).into_owned()))
+        Ok(text_of(answer))
     }
 
     /// Sends a request, and returns the body of a successful answer.
@@ -290,5 +293,25 @@ mod tests {
         });
         let api = KubernetesApi::new(Client::new(server, "default"));
         assert_eq!(api.list::<bool>(&Collection::new("/api/v1/pods")).await.unwrap().items, [true]);
+    }
+
+    #[tokio::test]
+    async fn pages_of_large_objects_do_not_grow_until_they_fail() {
+        let (sender, limits) = std::sync::mpsc::channel();
+        let server = tower::service_fn(move |request: Request<Body>| {
+            let query = request.uri().query().unwrap().to_owned();
+            let (limit, number) =
+                query["limit=".len()..].split_once("&continue=").unwrap_or((&query["limit=".len()..], ""));
+            sender.send(limit.parse::<usize>().unwrap()).unwrap();
+            let len = if limit == "2" { ANSWER_LEN_MAX / 3 } else { ANSWER_LEN_MAX };
+            let next = if number.len() < 2 { format!("{number}1") } else { String::new() };
+            let page = " ".repeat(len) + &json!({"metadata": {"continue": next}}).to_string();
+            async { Ok::<_, std::convert::Infallible>(http::Response::new(Body::from(page.into_bytes()))) }
+        });
+        KubernetesApi::new(Client::new(server, "default"))
+            .list::<bool>(&Collection::new("/api/v1/pods"))
+            .await
+            .unwrap();
+        assert_eq!(limits.try_iter().collect::<Vec<_>>(), [500, 32, 2, 2, 2]);
     }
 }

@@ -42,6 +42,18 @@ impl<T: DeserializeOwned> Lenient<T> {
     }
 }
 
+/// Users can store bytes that are not UTF-8 in some fields. These become `?`, because the replacement character would triple the length.
+pub(crate) fn text_of(bytes: Vec<u8>) -> String {
+    String::from_utf8(bytes).unwrap_or_else(|invalid| {
+        let mut text = String::with_capacity(invalid.as_bytes().len());
+        for chunk in invalid.as_bytes().utf8_chunks() {
+            text.push_str(chunk.valid());
+            text.extend(chunk.invalid().iter().map(|_| '?'));
+        }
+        text
+    })
+}
+
 /// An object as untyped JSON that needs little memory: without `managedFields` and its deepest levels. One with too many values cannot
 /// be read.
 #[derive(Clone, Debug)]

@@ -14,6 +14,7 @@ use crate::backoff::Backoff;
 use crate::collection::{Collection, ObjectList};
 use crate::json_parts::field;
 use crate::lenient::Lenient::{self, Read, Unreadable};
+use crate::lenient::text_of;
 
 /// A watch that ends earlier without a change did not work.
 const SHORTEST_WATCH: Duration = Duration::from_secs(10);
@@ -67,7 +68,7 @@ fn events<T: Watched>(body: impl AsyncBufRead + Unpin + Send + 'static) -> Event
     let next = async |mut body: Box<dyn AsyncBufRead + Unpin + Send>| {
         let mut line = Vec::new();
         body.read_until(b'\n', &mut line).await.ok()?;
-        line.ends_with(b"\n").then(|| (event(&String::from_utf8_lossy(&line)), body))
+        line.ends_with(b"\n").then(|| (event(&text_of(line)), body))
     };
     futures::stream::unfold(Box::new(body) as Box<_>, next).boxed()
 }
@@ -253,7 +254,7 @@ mod tests {
             Ok(WatchEvent::Added(object)) => object.read(),
             _ => None,
         });
-        assert_eq!(added.collect::<Vec<_>>(), [Some("\u{fffd}".to_owned()), Some("next".to_owned())]);
+        assert_eq!(added.collect::<Vec<_>>(), [Some("?".to_owned()), Some("next".to_owned())]);
     }
 
     #[tokio::test]

@@ -1,5 +1,7 @@
 //! The objects that are watched.
 
+mod shortened;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,51 +15,38 @@ use serde::{Deserialize, Deserializer};
 /// An object with metadata.
 pub(crate) trait HasMetadata: DeserializeOwned + Clone + Send + 'static {
     /// Whether it keeps parts of an object as untyped JSON, which needs a hundred times their length.
-    const HAS_UNTYPED_PARTS: bool = false;
+    const HAS_UNTYPED_PARTS: bool;
 
     fn metadata(&self) -> &ObjectMeta;
 
-    /// Drops what no controller reads.
-    fn without_unused(self) -> Self {
-        self
-    }
+    /// Drops what no controller needs.
+    fn shorten(&mut self);
 }
 
 macro_rules! has_metadata {
-    ($($view:ty),*) => { $(
+    ($view:ty, untyped: $untyped:expr $(, $shorten:path)?) => {
         impl HasMetadata for $view {
+            const HAS_UNTYPED_PARTS: bool = $untyped;
+
             fn metadata(&self) -> &ObjectMeta {
                 &self.metadata
             }
+
+            fn shorten(&mut self) {
+                shortened::metadata(&mut self.metadata);
+                $($shorten(self);)?
+            }
         }
-    )* };
+    };
 }
 
-has_metadata!(EndpointSliceView, MetadataView, NodeView, ReferenceGrantView, ServiceView);
-
-impl HasMetadata for HttpRouteView {
-    const HAS_UNTYPED_PARTS: bool = true;
-
-    fn metadata(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-}
-
-impl HasMetadata for PodView {
-    const HAS_UNTYPED_PARTS: bool = true;
-
-    fn metadata(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-
-    fn without_unused(mut self) -> Self {
-        for container in self.spec.containers.iter_mut().chain(&mut self.spec.init_containers) {
-            container.volume_mounts = Vec::new();
-            (container.liveness_probe, container.readiness_probe, container.startup_probe) = (None, None, None);
-        }
-        self
-    }
-}
+has_metadata!(EndpointSliceView, untyped: false, shortened::endpoint_slice);
+has_metadata!(HttpRouteView, untyped: true);
+has_metadata!(MetadataView, untyped: false);
+has_metadata!(NodeView, untyped: false);
+has_metadata!(PodView, untyped: true, shortened::pod);
+has_metadata!(ReferenceGrantView, untyped: false);
+has_metadata!(ServiceView, untyped: false, shortened::service);
 
 /// About the memory that an object with untyped parts may need while it is parsed: that of 25,000 ports, headers or other items. Kubernetes stores ten
 /// times as many.
@@ -69,7 +58,9 @@ pub(crate) struct Arriving<T>(pub(crate) T);
 
 impl<'de, T: HasMetadata> Deserialize<'de> for Arriving<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::deserialize(deserializer).map(|object| Self(object.without_unused()))
+        let mut object = T::deserialize(deserializer)?;
+        object.shorten();
+        Ok(Self(object))
     }
 }
 

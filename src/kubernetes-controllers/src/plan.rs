@@ -165,12 +165,13 @@ impl Planner<'_> {
     }
 
     fn pod(&self, namespace: &str, name: &str) -> Plan {
-        let Some(space) = self.view.namespaces.get(namespace) else { return Plan::default() };
-        let Some(metadata) = &space.metadata else { return Plan::default() };
         let full_name = format!("{name}.{namespace}");
         let stored: Vec<_> = self.named(DATAPLANE, &full_name).collect();
-        let Some(pod) = space.pods.iter().find(|pod| pod.metadata.name == name) else {
-            // Kubernetes would delete it later, and its address may belong to somebody else by then.
+        let found = self.view.namespace(namespace).and_then(|(space, metadata)| {
+            Some((space, metadata, space.pods.iter().find(|pod| pod.metadata.name == name)?))
+        });
+        let Some((space, metadata, pod)) = found else {
+            // Kubernetes would delete it later or never, and its address may belong to somebody else by then.
             return self.exactly(Vec::new(), &stored);
         };
         let is_outdated =
@@ -236,8 +237,6 @@ impl Planner<'_> {
     }
 
     fn service(&self, namespace: &str, name: &str) -> Plan {
-        let Some(space) = self.view.namespaces.get(namespace) else { return Plan::default() };
-        let Some(metadata) = &space.metadata else { return Plan::default() };
         let is_of_service = |resource: &&Arc<Resource>| {
             resource.label(SERVICE_NAME) == Some(name)
                 && is_managed(resource)
@@ -246,7 +245,10 @@ impl Planner<'_> {
         let services: Vec<_> = self.state.of_kind(MESH_SERVICE).filter(is_of_service).collect();
         let addresses: Vec<_> =
             self.named(MESH_ZONE_ADDRESS, &format!("{name}.{namespace}")).filter(|r| is_managed(r)).collect();
-        let Some(service) = space.services.iter().find(|service| service.metadata.name == name) else {
+        let found = self.view.namespace(namespace).and_then(|(space, metadata)| {
+            Some((space, metadata, space.services.iter().find(|service| service.metadata.name == name)?))
+        });
+        let Some((space, metadata, service)) = found else {
             let mut plan = self.exactly(Vec::new(), &services);
             plan.changes.extend(self.exactly(Vec::new(), &addresses).changes);
             return plan;

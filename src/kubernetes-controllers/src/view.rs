@@ -15,7 +15,7 @@ use crate::work::{self, Unsearched, Work};
 /// The objects of a namespace.
 #[derive(Debug, Default)]
 pub(crate) struct NamespaceView {
-    /// `None` when it does not exist, or not any more.
+    /// `None` when it does not exist. Its objects can outlast it, if somebody removes its finalizers.
     pub(crate) metadata: Option<ObjectMeta>,
     pub(crate) pods: Vec<PodView>,
     pub(crate) services: Vec<ServiceView>,
@@ -31,6 +31,10 @@ impl NamespaceView {
     pub(crate) fn everything<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = Work> + 'a {
         let pods = self.pods.iter().map(|pod| Work::pod(namespace, &pod.metadata.name));
         pods.chain(self.services.iter().map(|service| Work::service(namespace, &service.metadata.name)))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.metadata.is_none() && self.pods.is_empty() && self.services.is_empty() && self.slices.is_empty()
     }
 }
 
@@ -107,12 +111,7 @@ impl ClusterView {
                     };
                 self.take_objects(sight, |space| &mut space.slices, concerns, work);
             }
-            ClusterNews::Namespaces(sight) => {
-                for gone in self.take_namespaces(sight, work) {
-                    gone.pods.iter().for_each(|pod| addresses.take_pod(Some(pod), None));
-                    gone.services.iter().for_each(|service| addresses.take_service(Some(service), None));
-                }
-            }
+            ClusterNews::Namespaces(sight) => self.take_namespaces(sight, work),
             ClusterNews::Nodes(sight) => self.take_nodes(sight, work),
         }
         self.addresses = addresses;
@@ -142,6 +141,7 @@ impl ClusterView {
                 let metadata = object.metadata();
                 let space = self.namespaces.entry(metadata.namespace.clone()).or_default();
                 replace(space, &metadata.name, None);
+                self.forget_if_empty(&metadata.namespace);
             }
             Sight::All(all) => {
                 let mut listed: BTreeMap<String, Vec<T>> = BTreeMap::new();
@@ -156,38 +156,42 @@ impl ClusterView {
                     old.into_values().for_each(|old| concerns(space, Some(old), None, work));
                     *list(space) = new;
                 }
+                self.namespaces.retain(|_, space| !space.is_empty());
             }
         }
     }
 
-    /// Returns those that are gone.
-    fn take_namespaces(
-        &mut self,
-        sight: Sight<Arriving<MetadataView>>,
-        work: &mut BTreeSet<Work>,
-    ) -> Vec<NamespaceView> {
-        let mut gone = Vec::new();
-        match sight {
-            Sight::Changed(Arriving(object)) => self.take_namespace(object.metadata, work),
-            Sight::Gone(Arriving(object)) => gone.extend(self.namespaces.remove(&object.metadata.name)),
+    fn take_namespaces(&mut self, sight: Sight<Arriving<MetadataView>>, work: &mut BTreeSet<Work>) {
+        let present = |Arriving(object): Arriving<MetadataView>| (object.metadata.name.clone(), Some(object.metadata));
+        let news: BTreeMap<_, _> = match sight {
+            Sight::Changed(object) => [present(object)].into(),
+            Sight::Gone(Arriving(object)) => [(object.metadata.name, None)].into(),
             Sight::All(all) => {
-                let names: BTreeSet<_> = all.items.iter().map(|Arriving(object)| &object.metadata.name).collect();
-                let unlisted =
-                    self.namespaces.extract_if(.., |name, space| space.metadata.is_some() && !names.contains(name));
-                gone.extend(unlisted.map(|(_, space)| space));
-                all.items.into_iter().for_each(|Arriving(object)| self.take_namespace(object.metadata, work));
+                let known = self.namespaces.keys().map(|name| (name.clone(), None));
+                known.chain(all.items.into_iter().map(present)).collect()
             }
+        };
+        let matters = |metadata: &ObjectMeta| (metadata.labels.clone(), metadata.deletion_timestamp.is_some());
+        for (name, metadata) in news {
+            let space = self.namespaces.entry(name.clone()).or_default();
+            if space.metadata.as_ref().map(matters) != metadata.as_ref().map(matters) {
+                work.extend(space.everything(&name));
+            }
+            space.metadata = metadata;
+            self.forget_if_empty(&name);
         }
-        gone
     }
 
-    fn take_namespace(&mut self, metadata: ObjectMeta, work: &mut BTreeSet<Work>) {
-        let space = self.namespaces.entry(metadata.name.clone()).or_default();
-        let matters = |metadata: &ObjectMeta| (metadata.labels.clone(), metadata.deletion_timestamp.is_some());
-        if space.metadata.as_ref().map(matters) != Some(matters(&metadata)) {
-            work.extend(space.everything(&metadata.name));
+    fn forget_if_empty(&mut self, namespace: &str) {
+        if self.namespaces.get(namespace).is_some_and(NamespaceView::is_empty) {
+            self.namespaces.remove(namespace);
         }
-        space.metadata = Some(metadata);
+    }
+
+    /// A namespace with its metadata, if it exists.
+    pub(crate) fn namespace(&self, name: &str) -> Option<(&NamespaceView, &ObjectMeta)> {
+        let space = self.namespaces.get(name)?;
+        Some((space, space.metadata.as_ref()?))
     }
 
     fn take_nodes(&mut self, sight: Sight<Arriving<NodeView>>, work: &mut BTreeSet<Work>) {
@@ -268,5 +272,27 @@ mod tests {
         }
         assert_eq!(view.namespaces["shop"].slices.len(), 2);
         assert_eq!(work, [Work::Search { namespace: "shop".into() }].into());
+    }
+
+    #[test]
+    fn objects_outlast_their_namespace_and_nothing_outlasts_them() {
+        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        let named = |namespace: &str, name: &str| ObjectMeta {
+            namespace: namespace.into(),
+            name: name.into(),
+            ..ObjectMeta::default()
+        };
+        let shop = || Arriving(MetadataView { metadata: named("", "shop") });
+        let pod = || Arriving(PodView { metadata: named("shop", "web"), ..PodView::default() });
+        view.take(ClusterNews::Pods(Sight::Changed(pod())), &mut work);
+        for sight in
+            [Sight::Changed(shop()), Sight::Gone(shop()), Sight::Changed(shop()), Sight::All(Default::default())]
+        {
+            work.clear();
+            view.take(ClusterNews::Namespaces(sight), &mut work);
+            assert_eq!(work, [Work::pod("shop", "web")].into());
+        }
+        view.take(ClusterNews::Pods(Sight::Gone(pod())), &mut work);
+        assert!(view.namespaces.is_empty());
     }
 }

@@ -33,6 +33,8 @@ pub(crate) struct KnownObjects {
     writing: BTreeSet<ObjectId>,
     /// What watches told of those in the meantime.
     waiting: Vec<(Kind, Sight<StoredObject>)>,
+    /// Those that a list did not have in the meantime, with the version of that list.
+    unlisted: BTreeMap<ObjectId, u64>,
 }
 
 impl KnownObjects {
@@ -43,6 +45,7 @@ impl KnownObjects {
             deleted: BTreeMap::new(),
             writing: BTreeSet::new(),
             waiting: Vec::new(),
+            unlisted: BTreeMap::new(),
         }
     }
 
@@ -87,7 +90,9 @@ impl KnownObjects {
         let gone: Vec<_> = gone.map(|(id, _)| id.clone()).collect();
         self.deleted.retain(|uid, of| *of != kind || listed.contains(uid));
         let mut news: Vec<_> = gone.iter().flat_map(|id| self.forget(id)).collect();
+        self.unlisted.extend(self.writing.iter().filter(|id| id.kind == kind).map(|id| (id.clone(), listed_at)));
         for object in list.items {
+            self.unlisted.remove(&self.id(kind, &object));
             news.extend(self.see(state, kind, Sight::Changed(object)));
         }
         news
@@ -102,6 +107,13 @@ impl KnownObjects {
     pub(crate) fn end_writing(&mut self) -> Vec<(Kind, Sight<StoredObject>)> {
         self.writing.clear();
         std::mem::take(&mut self.waiting)
+    }
+
+    /// Forgets the objects that were being written when a list told their end. No watch will tell it again.
+    pub(crate) fn forget_unlisted(&mut self) -> Vec<Observation> {
+        let mut gone = std::mem::take(&mut self.unlisted);
+        gone.retain(|id, listed_at| self.objects.get(id).is_some_and(|known| known.version <= *listed_at));
+        gone.keys().flat_map(|id| self.forget(id)).collect()
     }
 
     /// Takes the answer to a request of this process, which is always news.
@@ -168,4 +180,28 @@ fn version(object: &StoredObject) -> u64 {
 /// Whether two states of a resource differ in nothing but their versions and times.
 fn is_same(a: &Resource, b: &Resource) -> bool {
     a.spec == b.spec && a.status == b.status && a.meta.labels == b.meta.labels && a.meta.owner == b.meta.owner
+}
+
+#[cfg(test)]
+mod tests {
+    use model::registry::MESH;
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn an_object_that_is_deleted_while_it_is_written_does_not_stay() {
+        let mesh = |version: u64| json!({"metadata": {"name": "a", "uid": "1", "resourceVersion": version.to_string()}, "spec": {}});
+        let id = ObjectId { kind: MESH, name: "a".into() };
+        let none: Vec<Value> = Vec::new();
+        for (written_at, listed, stays) in [(4, none.clone(), false), (4, vec![mesh(4)], true), (6, none, true)] {
+            let mut known = KnownObjects::new(Locations { system_namespace: "kuma-system".into() });
+            known.begin_writing([id.clone()]);
+            let list = from_value(json!({"metadata": {"resourceVersion": "5"}, "items": listed})).unwrap();
+            assert!(known.see(&State::new(), MESH, Sight::All(list)).is_empty());
+            known.answered(id.clone(), from_value(mesh(written_at)).unwrap());
+            known.end_writing();
+            assert_eq!((known.forget_unlisted().is_empty(), known.get(&id).is_some()), (stays, stays));
+        }
+    }
 }

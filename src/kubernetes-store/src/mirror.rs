@@ -37,8 +37,12 @@ impl Mirror {
     /// Takes what a list or a watch tells.
     pub(crate) fn see(&self, kind: Kind, sight: Sight<StoredObject>) {
         let mut known = self.known();
+        self.publish_news(|state| known.see(state, kind, sight));
+    }
+
+    fn publish_news(&self, find: impl FnOnce(&State) -> Vec<Observation>) {
         let state = self.feed.snapshot();
-        let news = known.see(&state, kind, sight);
+        let news = find(&state);
         if !news.is_empty() {
             self.publish(&state, news, Timestamp::now());
         }
@@ -66,12 +70,9 @@ impl Mirror {
         let mut known = self.known();
         let batch = written.map(|written| self.publish(&self.feed.snapshot(), written, at));
         for (kind, sight) in known.end_writing() {
-            let state = self.feed.snapshot();
-            let news = known.see(&state, kind, sight);
-            if !news.is_empty() {
-                self.publish(&state, news, Timestamp::now());
-            }
+            self.publish_news(|state| known.see(state, kind, sight));
         }
+        self.publish_news(|_| known.forget_unlisted());
         batch
     }
 

@@ -212,3 +212,30 @@ async fn a_sidecar_that_never_answers_does_not_keep_the_address_of_its_pod() {
     request(&cluster, Method::DELETE, &format!("{pods}/silent?gracePeriodSeconds=0"), Value::Null).await;
     until(&cluster, &format!("{KUMA}/dataplanes/silent"), "/metadata", Value::Null).await;
 }
+
+#[tokio::test]
+async fn no_address_outlasts_a_namespace_that_is_deleted_without_its_objects() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let (store, _) = start(&cluster).await;
+    pod(&cluster, "web-1", "10.0.0.1").await;
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+    let generated = [("dataplanes", "web-1"), ("meshservices", "web"), ("workloads", "default")];
+    for (kind, name) in generated {
+        until(&cluster, &format!("{KUMA}/{kind}/{name}"), "/metadata/name", json!(name)).await;
+    }
+    let (shop, without_finalizers) =
+        ("/api/v1/namespaces/shop", json!({"metadata": {"name": "shop"}, "spec": {"finalizers": []}}));
+    request(&cluster, Method::PUT, &format!("{shop}/finalize"), without_finalizers).await;
+    // The first request marks it, and the second one removes it.
+    for _ in 0..2 {
+        drop(cluster.request(Method::DELETE, shop, &Value::Null).await);
+    }
+    until(&cluster, shop, "/metadata", Value::Null).await;
+    for (kind, name) in generated {
+        until(&cluster, &format!("{KUMA}/{kind}/{name}"), "/metadata", Value::Null).await;
+    }
+    until(&cluster, &format!("{shop}/pods/web-1"), "/metadata/name", json!("web-1")).await;
+    store.close().await;
+}

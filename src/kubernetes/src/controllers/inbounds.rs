@@ -36,7 +36,7 @@ impl<'a> PodPorts<'a> {
         let (mut by_name, mut by_number, unready) = (BTreeMap::new(), BTreeMap::new(), unready_containers(pod));
         for container in &pod.spec.containers {
             let is_ready = is_ready && !unready.contains(&*container.name);
-            for own in container.ports.iter().filter(|own| own.protocol.is_empty() || own.protocol == "TCP") {
+            for own in container.ports.iter().filter(|own| own.is_tcp()) {
                 let found = FoundPort { number: own.container_port, name: &own.name, is_ready };
                 by_name.entry(found.name).or_insert(found);
                 by_number.entry(found.number).or_insert(found);

@@ -85,6 +85,13 @@ pub struct ContainerPort {
     pub protocol: String,
 }
 
+impl ContainerPort {
+    /// Whether it takes connections of TCP.
+    pub fn is_tcp(&self) -> bool {
+        self.protocol.is_empty() || self.protocol == "TCP"
+    }
+}
+
 /// A volume.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
