@@ -95,6 +95,15 @@ async fn serve_as(
     protocol: Protocol,
     authentication: ZoneAuthentication,
 ) -> String {
+    listen(&context(instances, store, connected, authentication), protocol).await
+}
+
+fn context(
+    instances: &'static [&'static str],
+    store: &Arc<dyn Store>,
+    connected: &ConnectedZones,
+    authentication: ZoneAuthentication,
+) -> Arc<GlobalContext> {
     let settings = GlobalSettings {
         instance_id: instances[0].to_owned(),
         version: "3.0.0".to_owned(),
@@ -108,11 +117,13 @@ async fn serve_as(
         subscriptions_max: 10,
     };
     let (store, connected, arbiters) = (Arc::clone(store), connected.clone(), Arbiters::start(None).unwrap());
-    let live = Arc::new(Instances(instances));
-    let stop = CancellationToken::new();
+    GlobalContext::new(store, settings, connected, Arc::new(Instances(instances)), arbiters, CancellationToken::new())
+}
+
+async fn listen(context: &Arc<GlobalContext>, protocol: Protocol) -> String {
     let services: Routes = match protocol {
-        Protocol::Link => global::services(store, settings, connected, live, arbiters, stop),
-        Protocol::Kds => global::kds_services(&GlobalContext::new(store, settings, connected, live, arbiters, stop)),
+        Protocol::Link => global::all_services(context),
+        Protocol::Kds => global::kds_services(context),
     };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("grpc://{}", listener.local_addr().unwrap());

@@ -32,6 +32,11 @@ pub enum AdmissionError {
     /// The Dataplane has changed, and does not belong to the connected proxy any more.
     #[error("the Dataplane {0} has changed, and the credential of this stream is not valid for it: {1}")]
     Changed(ProxyId, String),
+    /// A token without a name reports on a proxy that may have another one.
+    #[error(
+        "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
+    )]
+    OtherToken(ProxyId),
     /// A later request names another proxy.
     #[error(
         "stream was authenticated for ID {authenticated}. Received request is for node with ID {received}. \

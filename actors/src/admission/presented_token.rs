@@ -54,7 +54,7 @@ impl PresentedToken {
     }
 
     /// Its id (`jti`); empty unless it was verified as a dataplane token.
-    pub(super) fn id(&self) -> String {
+    pub(crate) fn id(&self) -> String {
         let is_verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_some();
         if is_verified { token_id(&self.text) } else { String::new() }
     }

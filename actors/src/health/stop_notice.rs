@@ -1,6 +1,8 @@
 //! A proxy reports that it is about to stop. Without the report, callers would notice only when it no longer answers:
 //! its Dataplane stays for a while after its stream has ended.
 
+use std::sync::Arc;
+
 use http::HeaderMap;
 use model::Timestamp;
 use xds::health::stopping;
@@ -17,7 +19,14 @@ pub(crate) async fn take_from_service(
     headers: &HeaderMap,
     id: &ProxyId,
 ) -> Result<(), AdmissionError> {
-    let (_, grants) = admit_reporter(shared, PresentedToken::of(headers, Timestamp::now())?, id)?;
-    update(shared, &Reporter { id, grants }, stopping).await;
+    let token = PresentedToken::of(headers, Timestamp::now())?;
+    let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
+    let reporter = Reporter::new(id, &token, grants);
+    // Nothing may undo the notice, not even the revocation of the token.
+    let is_own = |stored: &Arc<_>| reporter.has_registered(stored) == Some(true);
+    if reporter.shared_token.is_some() && !shared.store.snapshot().get(&id.dataplane()).is_none_or(is_own) {
+        return Err(AdmissionError::OtherToken(id.clone()));
+    }
+    update(shared, &reporter, stopping).await;
     Ok(())
 }

@@ -1,10 +1,10 @@
 //! Writes the health of workloads into their Dataplanes.
 
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, Registration};
 use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
-use crate::admission::{AdmissionError, Grants};
+use crate::admission::{AdmissionError, Grants, PresentedToken};
 use crate::context::{CHANGE_COST, SharedContext, endpoints_cost};
 use crate::proxy_id::ProxyId;
 
@@ -15,15 +15,33 @@ const ATTEMPTS_MAX: usize = 5;
 pub(super) struct Reporter<'a> {
     pub(super) id: &'a ProxyId,
     pub(super) grants: Grants,
+    /// The id of its token, if that is valid for other proxies too.
+    pub(super) shared_token: Option<String>,
 }
 
-impl Reporter<'_> {
+impl<'a> Reporter<'a> {
+    pub(super) fn new(id: &'a ProxyId, token: &PresentedToken, grants: Grants) -> Self {
+        Self { id, shared_token: grants.is_for_any_name().then(|| token.id()), grants }
+    }
+
+    /// Whether the Dataplane was registered with the shared token of this proxy. `None` if its token is its own, or no token has
+    /// registered the Dataplane.
+    pub(super) fn has_registered(&self, stored: &Resource) -> Option<bool> {
+        let registered = stored.status::<Registration>().map(|registration| &registration.token_id);
+        Some(self.shared_token.as_ref()? == registered.filter(|id| !id.is_empty())?)
+    }
+
     /// Checks that the Dataplane still is that of the proxy.
     ///
     /// # Errors
     /// Another proxy may have its name now.
     pub(super) fn check(&self, shared: &SharedContext, state: &State, stored: &Resource) -> Result<(), AdmissionError> {
-        self.grants.check_stored(state, &shared.settings, self.id, stored)
+        self.grants.check_stored(state, &shared.settings, self.id, stored)?;
+        if self.has_registered(stored) == Some(false) {
+            Err(AdmissionError::OtherToken(self.id.clone()))
+        } else {
+            Ok(())
+        }
     }
 }
 

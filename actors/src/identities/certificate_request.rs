@@ -1,5 +1,6 @@
 //! Determines from the store which certificate a proxy needs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use identity::CertificatePair;
@@ -13,7 +14,7 @@ use model::registry::{MESH_IDENTITY, MESH_TLS, MESH_TRUST};
 use model::spiffe::SpiffeId;
 use model::{Kri, Resource};
 use store::State;
-use xds::{ContentHash, IdentitySource, WorkloadIdentity};
+use xds::{ContentHash, IdentitySource, MeshView, WorkloadIdentity};
 
 use crate::admission::{Claimant, Grants};
 use crate::identities::mesh_ca;
@@ -61,7 +62,9 @@ impl IdentityNeed {
         };
         if !is_ready(identity) {
             let why = || format!("{} is not ready", identity.key);
-            return if may_have_had_mtls(state, identity) { Self::Unavailable(why()) } else { Self::Nothing };
+            let has_trust = state.in_mesh(MESH_TRUST, &id.mesh).next().is_some();
+            let waits = may_have_had_mtls(identity, state.in_mesh(MESH_IDENTITY, &id.mesh), has_trust);
+            return if waits { Self::Unavailable(why()) } else { Self::Nothing };
         }
         // Templates and selectors may have changed since the proxy was admitted.
         let claimant = Claimant::stored(id, dataplane);
@@ -81,14 +84,27 @@ impl IdentityNeed {
     }
 }
 
+/// Whether a view gives a proxy an identity. [`IdentityNeed`] follows the newest state, which can be ahead of the view: without the
+/// Dataplane, for example. A configuration of that view without an identity would open the inbounds to everybody.
+pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
+    let Some(identity) = view.dataplane(proxy).and_then(|entry| view.identity_of(entry)) else { return false };
+    if is_ready(identity) {
+        return has_provider(identity);
+    }
+    may_have_had_mtls(identity, view.identities(), view.of_kind(MESH_TRUST).next().is_some())
+}
+
 /// Whether the proxies of an identity must wait until it is ready. Only the first one of a mesh leaves them in plain text.
-fn may_have_had_mtls(state: &State, identity: &Resource) -> bool {
-    let has_provider =
-        |identity: &Resource| identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some());
-    let mesh = &identity.key.mesh;
-    let mut others = state.in_mesh(MESH_IDENTITY, mesh).filter(|other| other.key != identity.key);
-    has_provider(identity)
-        && (state.in_mesh(MESH_TRUST, mesh).next().is_some() || others.any(|other| has_provider(other)))
+fn may_have_had_mtls<'a>(
+    identity: &Resource,
+    mut all: impl Iterator<Item = &'a Arc<Resource>>,
+    has_trust: bool,
+) -> bool {
+    has_provider(identity) && (has_trust || all.any(|other| other.key != identity.key && has_provider(other)))
+}
+
+fn has_provider(identity: &Resource) -> bool {
+    identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some())
 }
 
 fn is_ready(identity: &Resource) -> bool {
@@ -230,6 +246,28 @@ mod tests {
         for need in [need(&state), IdentityNeed::Unavailable(String::new())] {
             proxy.step(need, Timestamp::UNIX_EPOCH);
             assert!(proxy.may_generate() && proxy.workload().is_some());
+        }
+    }
+
+    #[test]
+    fn a_view_and_its_state_agree_on_plain_text() {
+        let ready = json!({"conditions": [{"type": "Ready", "status": "True", "reason": "Ready", "message": ""}]});
+        let spire = json!({"selector": {"dataplane": {}}, "provider": {"type": "Spire", "spire": {}}});
+        let trust = json!({"trustDomain": "a", "caBundles": [{"type": "Pem", "pem": {"value": "x"}}]});
+        let without_provider = json!({"selector": {"dataplane": {}}, "spiffeID": {"path": "/web"}});
+        for (kind, name, spec, status, expected) in [
+            (MESH_IDENTITY, "all", spire.clone(), None, false),
+            (MESH_IDENTITY, "all", without_provider, Some(ready.clone()), false),
+            (MESH_IDENTITY, "all", spire.clone(), Some(ready), true),
+            (MESH_IDENTITY, "other", spire, None, true),
+            (MESH_TRUST, "all", trust, None, true),
+        ] {
+            let mut state = state();
+            put(&mut state, kind, name, spec, status);
+            let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.of_kind(kind));
+            let view = MeshView::build("default", resources, &Arc::default());
+            let has_need = !matches!(need(&state), IdentityNeed::Nothing);
+            assert_eq!((has_identity(&view, "web"), has_need), (expected, expected), "{kind} {name}");
         }
     }
 }

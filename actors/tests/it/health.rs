@@ -18,9 +18,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Streaming};
 
-use crate::admission::world_with_tokens;
+use crate::admission::{RESOURCE, world_with_tokens};
 use crate::grants::revoke;
-use crate::world::{PATIENCE, World, settings};
+use crate::world::{PATIENCE, Proxy, World, dataplane_document, settings};
 
 struct Reporter {
     requests: mpsc::Sender<HealthCheckRequestOrEndpointHealthResponse>,
@@ -133,6 +133,30 @@ async fn a_proxy_that_stops_takes_no_new_requests_and_nobody_else_says_so() {
     stops(issue(token("other"))).await.unwrap_err();
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
     stops(issue(token("web"))).await.unwrap();
+    assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::NotReady));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_without_a_name_reports_only_on_what_it_has_registered() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let [own, other] = [(); 2].map(|()| issue(DataplaneClaims { mesh: "default".into(), ..Default::default() }));
+    let stops = async |node: &str, token: &str| {
+        let headers = [(http::header::AUTHORIZATION, token.parse().unwrap())].into_iter().collect();
+        world.control_plane.stops(&headers, &ProxyId::parse(node).unwrap()).await
+    };
+    let document = dataplane_document("web", &[]);
+    let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&own]).await;
+    proxy.begin().await;
+    proxy.next_clusters().await;
+    world.dataplane("stored").await;
+    for node in ["default.web", "default.stored"] {
+        assert!(stops(node, &other).await.unwrap_err().to_string().contains("was not registered with this token"));
+    }
+    let mut reporter = Reporter::open(&world, "default.web", &other).await;
+    let end = tokio::time::timeout(PATIENCE, reporter.specifiers.message()).await.expect("an end in time");
+    assert!(end.unwrap_err().message().contains("was not registered with this token"));
+    assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
+    stops("default.web", &own).await.unwrap();
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::NotReady));
 }
 

@@ -1,7 +1,6 @@
 //! What the connections of all zones share.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use actors::Arbiters;
 use limits::{Budgets, Client, OpenCall, OpenCalls};
@@ -64,7 +63,7 @@ impl GlobalContext {
     }
 
     /// Finds out who makes a call, before any message of it is read, and adds the [`ZoneCredential`] to it.
-    pub(super) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
+    pub(crate) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
         let admitted =
             self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls, &self.budgets);
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
@@ -76,10 +75,12 @@ impl GlobalContext {
         Ok(call)
     }
 
-    /// Waits while a zone has opened too many calls lately. Each of them writes its ZoneInsight.
-    pub(super) async fn throttle(&self, zone: &str) {
-        const CALL_COST: Duration = Duration::from_millis(200);
-        self.budgets.of(zone).spend(CALL_COST).await;
+    /// Gives the call that holds the place of a zone a budget of its own. Otherwise others with its token could slow it down until it
+    /// breaks, and take its place.
+    pub(super) fn of_link(&self, credential: ZoneCredential, client: &Client) -> ZoneCredential {
+        let budget = self.budgets.of(&format!("link of {}", credential.call.caller()));
+        let stream = Arc::new(client.authenticated_stream(budget.clone()));
+        ZoneCredential { budget, _stream: Some(stream), ..credential }
     }
 
     /// Lets a zone of Kuma send its resources. Another zone of the same name would delete those of the first one.

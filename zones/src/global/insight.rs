@@ -2,41 +2,54 @@
 
 mod gone_instances;
 mod holder;
+mod open_entry;
+
+use std::sync::Arc;
 
 use model::kinds::zone::Zone;
 use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
 use model::registry::{ZONE, ZONE_INSIGHT};
-use model::{Key, Labels, Spec};
+use model::{Key, Labels, Spec, Timestamp};
 use store::{CommitError, KindFilter, State, Store, Txn};
 
 use super::subscription::Subscription;
 pub use gone_instances::{GlobalInstances, GoneInstances, LiveInstances};
 pub(super) use holder::{Holder, is_held_elsewhere, of_connection, of_resources};
+pub(super) use open_entry::OpenEntry;
 
 /// How often a write is tried again when somebody else wrote the insight meanwhile.
 const TRIES_MAX: usize = 10;
 
 /// Why an insight could not be written.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum InsightError {
+pub(crate) enum InsightError {
     /// The store did not take it.
     #[error(transparent)]
     Commit(#[from] CommitError),
     /// It could not be encoded.
     #[error(transparent)]
     Encoding(#[from] serde_json::Error),
+    /// The control plane stops.
+    #[error(transparent)]
+    Ended(#[from] tokio::task::JoinError),
 }
 
-/// Writes a new connection, and creates the Zone if it does not exist.
+/// Writes a new connection, and creates the Zone if it does not exist. The caller keeps the entry when nothing can cancel it any more.
 pub(super) async fn connected(
-    store: &dyn Store,
+    store: &Arc<dyn Store>,
     zone: &str,
     subscription: &mut Subscription,
     kept: usize,
-) -> Result<(), InsightError> {
-    edit(store, zone, Missing::Create, |insight| subscription.show(insight, kept)).await?;
+) -> Result<OpenEntry, InsightError> {
+    let (opened, id) = (subscription.clone(), subscription.id().to_owned());
+    let close = move |insight: &mut ZoneInsight| {
+        for own in insight.subscriptions.iter_mut().filter(|own| own.id == id && own.is_online()) {
+            own.disconnect_time = Some(Timestamp::now().into());
+        }
+    };
+    let entry = OpenEntry::write(store, zone, move |insight| opened.show(insight, kept), close).await?;
     subscription.written();
-    Ok(())
+    Ok(entry)
 }
 
 /// Writes what changed of a connection. Nothing happens when the Zone was deleted.

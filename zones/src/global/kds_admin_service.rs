@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
-use model::kinds::zone_insight::{HealthCheck, KdsStream, KdsStreams, ZoneInsight};
+use model::kinds::zone_insight::{HealthCheck, ZoneInsight};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
@@ -18,11 +18,10 @@ use wire::kds::{
 use wire::zone_link::request::Question;
 use wire::zone_link::{Answer, answer};
 
-use super::admission::ZoneCredential;
 use super::connected_zones::AskedQuestion;
 use super::context::GlobalContext;
 use super::insight::{self, Missing};
-use super::kds_sync_service::{note_stream, zone_of_kuma};
+use super::kds_sync_service::{StreamField, note_stream, zone_of_kuma};
 use super::questions::Questions;
 use crate::kds::{self, AdminRequest, AdminResponse, QUEUE_LEN_MAX, StreamEnd};
 
@@ -44,12 +43,12 @@ impl AdminService {
     async fn open<Q: AdminRequest, R: AdminResponse>(
         &self,
         request: Request<Streaming<R>>,
-        set: impl Fn(&mut KdsStreams, Option<KdsStream>),
+        field: StreamField,
     ) -> Result<Response<Requests<Q>>, Status> {
         let credential = zone_of_kuma(&self.context, &request)?;
         let questions = self.context.connected.enter_admin(&credential.zone, Q::STREAM);
         let questions = questions.ok_or_else(|| self.context.refuse_name(&credential.zone))?;
-        note_stream(&self.context, &credential.zone, set, Timestamp::now()).await?;
+        note_stream(&self.context, &credential, field).await?.keep();
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         let context = Arc::clone(&self.context);
         tokio::spawn(async move {
@@ -115,29 +114,30 @@ impl GlobalKdsService for AdminService {
         &self,
         request: Request<Streaming<XdsConfigResponse>>,
     ) -> Result<Response<Self::StreamXDSConfigsStream>, Status> {
-        self.open(request, |streams, place| streams.config_dump = place).await
+        self.open(request, |streams| &mut streams.config_dump).await
     }
 
     async fn stream_stats(
         &self,
         request: Request<Streaming<StatsResponse>>,
     ) -> Result<Response<Self::StreamStatsStream>, Status> {
-        self.open(request, |streams, place| streams.stats = place).await
+        self.open(request, |streams| &mut streams.stats).await
     }
 
     async fn stream_clusters(
         &self,
         request: Request<Streaming<ClustersResponse>>,
     ) -> Result<Response<Self::StreamClustersStream>, Status> {
-        self.open(request, |streams, place| streams.clusters = place).await
+        self.open(request, |streams| &mut streams.clusters).await
     }
 
     async fn health_check(
         &self,
         request: Request<ZoneHealthCheckRequest>,
     ) -> Result<Response<ZoneHealthCheckResponse>, Status> {
-        let ZoneCredential { zone, .. } = zone_of_kuma(&self.context, &request)?;
-        self.context.throttle(&zone).await;
+        let credential = zone_of_kuma(&self.context, &request)?;
+        credential.throttle().await;
+        let zone = credential.zone;
         let time = Some(Timestamp::now().into());
         let change = |insight: &mut ZoneInsight| {
             insight.health_check = Some(HealthCheck { time });

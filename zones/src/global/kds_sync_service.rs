@@ -19,7 +19,7 @@ use wire::kds::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 
 use super::admission::{ZoneAuthentication, ZoneCredential, ZoneRefused};
 use super::context::GlobalContext;
-use super::insight::{self, Missing};
+use super::insight::{self, OpenEntry};
 use super::kds_zone::{KdsZone, replace_refused};
 use super::services::caller;
 use super::subscription::{check_introduction, stream_place};
@@ -115,15 +115,12 @@ impl KdsSyncService for SyncService {
         let credential = zone_of_kuma(&self.context, &request)?;
         let sender = self.context.let_send(&credential.zone)?;
         self.context.refuse_second(&credential.zone, insight::of_resources).await?;
-        let since = Timestamp::now();
-        note_stream(&self.context, &credential.zone, |streams, place| streams.zone_to_global = place, since).await?;
+        let entry = note_stream(&self.context, &credential, |streams| &mut streams.zone_to_global).await?;
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
-        let (context, zone) = (Arc::clone(&self.context), credential.zone.clone());
         let taken = take_resources(Arc::clone(&self.context), credential, request.into_inner(), requests);
         tokio::spawn(async move {
             taken.await;
-            drop(sender);
-            note_end(&context, &zone, since).await;
+            drop((sender, entry));
         });
         Ok(Response::new(ReceiverStream::new(receiver).boxed()))
     }
@@ -145,33 +142,29 @@ impl SyncService {
     }
 }
 
+/// One of the streams in a ZoneInsight.
+pub(super) type StreamField = fn(&mut KdsStreams) -> &mut Option<KdsStream>;
+
 /// Notes in the ZoneInsight that a stream ends here, and creates the Zone if it does not exist.
 pub(super) async fn note_stream(
     context: &GlobalContext,
-    zone: &str,
-    set: impl Fn(&mut KdsStreams, Option<KdsStream>),
-    since: Timestamp,
-) -> Result<(), Status> {
-    context.throttle(zone).await;
-    let place = stream_place(&context.settings.instance_id, Some(since.into()));
-    let change = |insight: &mut ZoneInsight| set(insight.kds_streams.get_or_insert_default(), place.clone());
-    insight::edit(&*context.store, zone, Missing::Create, change).await.map_err(|error| {
+    credential: &ZoneCredential,
+    field: StreamField,
+) -> Result<OpenEntry, Status> {
+    credential.throttle().await;
+    let place = stream_place(&context.settings.instance_id, Some(Timestamp::now().into()));
+    let (zone, own) = (credential.zone.as_str(), place.clone());
+    let open = move |insight: &mut ZoneInsight| field(insight.kds_streams.get_or_insert_default()).clone_from(&place);
+    let close = move |insight: &mut ZoneInsight| {
+        // Another instance may have taken over.
+        if let Some(stream) = insight.kds_streams.as_mut().map(field).filter(|stream| **stream == own) {
+            *stream = None;
+        }
+    };
+    OpenEntry::write(&context.store, zone, open, close).await.map_err(|error| {
         tracing::warn!(zone, %error, "could not write that a zone connected");
         Status::unavailable(error.to_string())
     })
-}
-
-/// Notes that a zone does not send its resources here any more. Another instance may have taken over.
-async fn note_end(context: &GlobalContext, zone: &str, since: Timestamp) {
-    let place = stream_place(&context.settings.instance_id, Some(since.into()));
-    let change = |insight: &mut ZoneInsight| {
-        if let Some(streams) = insight.kds_streams.as_mut().filter(|streams| streams.zone_to_global == place) {
-            streams.zone_to_global = None;
-        }
-    };
-    if let Err(error) = insight::edit(&*context.store, zone, Missing::Skip, change).await {
-        tracing::warn!(zone, %error, "could not write that a stream of a zone ended");
-    }
 }
 
 /// Sends resources to a zone until its stream ends.

@@ -36,7 +36,7 @@ impl KdsZone {
         about: NodeMetadata,
     ) -> Result<Self, Status> {
         let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
-        context.throttle(zone).await;
+        credential.throttle().await;
         context.refuse_second(zone, insight::of_connection).await?;
         let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;
         slot.status.send_modify(|status| status.version.clone_from(&about.version.version));
@@ -44,10 +44,11 @@ impl KdsZone {
         let introduction = ZoneIntroduction { instance, version, config, has_token, protocol: Protocol::Kds };
         let mut subscription = Subscription::open(&context.settings, zone, introduction, Timestamp::now());
         let kept = context.settings.subscriptions_max;
-        insight::connected(&*context.store, zone, &mut subscription, kept).await.map_err(|error| {
+        let entry = insight::connected(&context.store, zone, &mut subscription, kept).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not write that a zone connected");
             Status::unavailable(error.to_string())
         })?;
+        entry.keep();
         tracing::info!(zone, "zone connected by KDS");
         metrics::gauge!("kds_zone_active_connections", "zone_name" => zone.to_owned()).increment(1.0);
         Ok(Self { context: Arc::clone(context), slot, questions, subscription })

@@ -51,13 +51,14 @@ impl ZoneLink for LinkService {
             return Err(Status::invalid_argument("expected a hello as the first message"));
         };
         check_introduction(hello.encoded_len())?;
-        context.throttle(&zone).await;
+        credential.throttle().await;
         // Another replica of the zone may connect before the earlier connection has ended.
         if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
             context.refuse_second(&zone, insight::of_connection).await?;
         }
         let (slot, questions) =
             context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
+        let credential = context.of_link(credential, &client);
         slot.status.send_modify(|status| status.version.clone_from(&hello.version));
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
@@ -100,7 +101,8 @@ impl LinkService {
         };
         let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
         let kept = settings.subscriptions_max;
-        insight::connected(&**store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
+        let entry =
+            insight::connected(store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
         let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
         let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max, &credential.budget).await;
         let caller = Caller::new(&of_zone.store, credential.token.as_deref());
@@ -115,6 +117,7 @@ impl LinkService {
         let zone_has = of_zone.received.map(Position::from);
         let outbox = || Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has);
         let outbox = credential.budget.run(outbox).await.charged_to(credential.budget.clone());
+        entry.keep();
         Ok(Opened { hello, inbox, outbox, subscription })
     }
 }

@@ -24,4 +24,7 @@ pub use questions::QuestionError;
 pub use services::services;
 pub use settings::GlobalSettings;
 #[cfg(test)]
-pub(crate) use {context::GlobalContext, services::kds_services};
+pub(crate) use {
+    context::GlobalContext,
+    services::{all_services, caller, kds_services},
+};

@@ -26,9 +26,11 @@ pub fn services(
     arbiters: Arbiters,
     draining: CancellationToken,
 ) -> Routes {
-    let context = GlobalContext::new(store, settings, connected, instances, arbiters, draining);
-    let link = admitted(&context, link_service::service(Arc::clone(&context)));
-    kds_services(&context).add_service(link)
+    all_services(&GlobalContext::new(store, settings, connected, instances, arbiters, draining))
+}
+
+pub(crate) fn all_services(context: &Arc<GlobalContext>) -> Routes {
+    kds_services(context).add_service(admitted(context, link_service::service(Arc::clone(context))))
 }
 
 /// Those for zones of Kuma.
@@ -54,6 +56,6 @@ fn admitted<S>(
 }
 
 /// The zone that makes a call to such a service.
-pub(super) fn caller<T>(call: &Request<T>) -> Result<ZoneCredential, Status> {
+pub(crate) fn caller<T>(call: &Request<T>) -> Result<ZoneCredential, Status> {
     call.extensions().get::<ZoneCredential>().cloned().ok_or_else(|| Status::internal("nobody was admitted"))
 }

@@ -10,7 +10,7 @@ use xds::view::DataplaneEntry;
 
 use super::DataplaneActor;
 use crate::admission::AdmissionError;
-use crate::identities::{CertificateAction, IdentityNeed};
+use crate::identities::{CertificateAction, IdentityNeed, has_identity};
 use crate::insights::mtls;
 use crate::mesh::publisher::PublishedView;
 
@@ -35,10 +35,14 @@ impl DataplaneActor {
         self.grants.check_stored(state, &self.shared.settings, id, dataplane)
     }
 
-    /// Whether the Dataplane in a view is that of this proxy, or there is none. If not, a newer view is on its way.
+    /// Whether the Dataplane in a view is that of this proxy, or there is none, and the proxy has an identity if the view gives it one.
+    /// If not, a newer view is on its way.
     pub(super) fn may_use(&mut self, view: &MeshView) -> bool {
         let id = &self.slot.id;
         let Some(entry) = view.dataplane(&id.name) else { return true };
+        if self.identity.workload().is_none() && has_identity(view, &id.name) {
+            return false;
+        }
         if self.own_dataplane.as_ref().is_some_and(|own| Arc::ptr_eq(own, entry)) {
             return true;
         }

@@ -37,7 +37,14 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     named.into_result().map_err(|faults| Problem::invalid(title, faults))?;
     let spec = prepare(&key, body.spec, stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
-    let warnings = (kind.codec.warn)(&document);
+    let mut warnings = (kind.codec.warn)(&document);
+    warnings.extend(replaced_authority(stored, &spec).map(|identity| {
+        format!(
+            "This Secret was generated for the MeshIdentity {:?}, which now issues certificates with your value. If that is not what you \
+             want, delete the Secret and choose another name.",
+            identity.name
+        )
+    }));
     sources::check(&call, &key, &labels, &spec, &state)?;
     let status = status(stored).map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(&key), times: None };
@@ -120,6 +127,12 @@ fn owner(key: &Key) -> Option<Key> {
     owned.then(|| Key::global(registry::MESH, &key.mesh))
 }
 
+/// The MeshIdentity whose generated Secret gets another value. Its author may be somebody who may not refer to Secrets.
+fn replaced_authority<'a>(stored: Option<&'a Resource>, spec: &Spec) -> Option<&'a Key> {
+    let secret = stored.filter(|stored| stored.key.kind == registry::SECRET && stored.spec != *spec)?;
+    secret.meta.owner.as_ref().filter(|owner| owner.kind == registry::MESH_IDENTITY)
+}
+
 /// The transaction of a write. A new mesh is created together with its default resources.
 async fn transaction(put: Put, stored: Option<&Resource>, expected: Option<u64>, site: &Site) -> Result<Txn, String> {
     let key = put.key.clone();
@@ -132,6 +145,10 @@ async fn transaction(put: Put, stored: Option<&Resource>, expected: Option<u64>,
     }
     let creates_mesh = stored.is_none() && expected.is_none() && key.kind == registry::MESH;
     let spec = put.spec.clone();
+    // It belongs to its writer now, and only a new resource gets an owner. On Kubernetes only the operator writes identities.
+    if replaced_authority(stored, &spec).is_some() && !matches!(site, Site::Zone { kubernetes: true, .. }) {
+        txn = txn.delete(key.clone());
+    }
     txn = txn.put_with(put);
     if creates_mesh {
         for put in mesh_defaults::of(&key, &spec, site).await? {

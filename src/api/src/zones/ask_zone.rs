@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use limits::SharesByKey;
 use model::kinds::zone_insight::ZoneInsight;
 use store::State;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -78,10 +79,8 @@ async fn ask_wherever_it_is(
     if let Some(answer) = outcome(here) {
         return answer;
     }
-    // Both replicas hold several copies of a page that is forwarded.
-    static FORWARDED_PAGES: Semaphore = Semaphore::const_new(4);
     let is_page = matches!(question, ZoneQuestion::Admin { .. } | ZoneQuestion::Config { .. });
-    let turn = timeout(patience, FORWARDED_PAGES.acquire_many(is_page.into())).await;
+    let turn = timeout(patience, turn_to_forward(zone, is_page.into())).await;
     let _turn = turn.map_err(|_| NoAnswer::Refused("too many pages are asked for at the same time".to_owned()))?;
     let forwarded = ReplicaQuestion::Named(NamedQuestion::Zone { zone: zone.to_owned(), question });
     let mut replies: FuturesUnordered<_> = forwarded.ask::<ZoneReply>(api, patience).into_iter().collect();
@@ -101,6 +100,13 @@ async fn ask_wherever_it_is(
         why = format!("{why}; {}", silent.join("; "));
     }
     Err(NoAnswer::Offline(why))
+}
+
+/// Both replicas hold several copies of a page that is forwarded. A zone that does not answer keeps its turns, so it gets only one.
+async fn turn_to_forward(zone: &str, pages: u32) -> impl Sized + use<> {
+    static ALL: Semaphore = Semaphore::const_new(4);
+    static BY_ZONE: SharesByKey<String, 1> = SharesByKey::new();
+    (BY_ZONE.of(&zone.to_owned()).acquire_many_owned(pages).await, ALL.acquire_many(pages).await)
 }
 
 /// What a reply means; `None` if the zone is not connected there.
@@ -123,5 +129,18 @@ fn absence(state: &State, zone: &str) -> String {
             Some(time) => format!("it has not been connected since {time:.0}", time = time.0),
             None => "it is not connected".to_owned(),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_zone_keeps_no_pages_of_another_back() {
+        let mut waiting: Vec<_> = (0..8).map(|_| Box::pin(turn_to_forward("silent", 1))).collect();
+        let turns: Vec<_> = waiting.iter_mut().filter_map(futures::FutureExt::now_or_never).collect();
+        assert_eq!(turns.len(), 1);
+        timeout(Duration::from_secs(60), turn_to_forward("west", 1)).await.unwrap();
     }
 }

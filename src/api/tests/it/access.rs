@@ -246,6 +246,34 @@ async fn only_administrators_have_the_control_plane_read_files_and_secrets() {
 }
 
 #[tokio::test]
+async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
+    use model::registry::{MESH_IDENTITY, SECRET};
+    use store::{Store, Txn};
+
+    let server = Server::new();
+    server.mesh("m").await;
+    let bearer = bearer_of_john(&server).await;
+    let john = [("authorization", &*bearer)];
+    let identity = json!({"type": "MeshIdentity", "mesh": "m", "name": "corp", "spec": {
+        "provider": {"type": "Bundled", "bundled": {"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}}}}});
+    let write_identity =
+        async || server.remote("PUT /meshes/m/meshidentities/corp", Some(identity.clone()), &john).await.status;
+    assert_eq!(write_identity().await, 201);
+    let (key, spec) =
+        (model::Key::new(SECRET, "m", "corp-private-key"), SECRET.codec.admit(json!({"data": "YQ=="})).unwrap());
+    let generated = Txn::new().put_owned(key, model::Labels::new(), spec, model::Key::new(MESH_IDENTITY, "m", "corp"));
+    server.store.commit(generated).await.unwrap();
+    for (data, is_warned, status) in [("YQ==", false, 200), ("Yg==", true, 403)] {
+        let secret = json!({"type": "Secret", "mesh": "m", "name": "corp-private-key", "data": data});
+        let written = server.local("PUT /meshes/m/secrets/corp-private-key", Some(secret)).await;
+        assert_eq!((written.status, written.text.contains("was generated for the MeshIdentity")), (200, is_warned));
+        assert_eq!(write_identity().await, status);
+    }
+    assert_eq!(server.remote("DELETE /meshes/m/meshidentities/corp", None, &john).await.status, 200);
+    assert_eq!(server.local("GET /meshes/m/secrets/corp-private-key", None).await.status, 200);
+}
+
+#[tokio::test]
 async fn secrets_are_not_deleted_through_their_mesh() {
     let server = Server::new();
     let bearer = bearer_of_john(&server).await;

@@ -38,6 +38,9 @@ impl ZoneConnections for Zones {
 fn reply(question: &ZoneQuestion) -> ZoneReply {
     let answer = match question {
         ZoneQuestion::Admin { dataplane, .. } if dataplane == "large" => "x".repeat(41 << 20),
+        ZoneQuestion::Admin { dataplane, .. } if dataplane == "guesses" => {
+            json!({"a": {"inline_bytes": "MTIzNA=="}}).to_string()
+        }
         ZoneQuestion::Propagation { revision: 3, .. } => format!(r#"{{"x":[{}0]}}"#, "[[[[]]]],".repeat(200_000)),
         ZoneQuestion::Admin { mesh, dataplane, request } => format!("{mesh}/{dataplane}{}", request.path()),
         ZoneQuestion::Config { mesh, dataplane, shadow, diff } => json!([mesh, dataplane, shadow, diff]).to_string(),
@@ -154,5 +157,24 @@ async fn answers_of_a_zone_get_limited_memory() {
     let server = Server::of(store, state);
     for path in ["/meshes/default/dataplanes/large/stats", "/propagation?revision=3"] {
         assert!(server.local(&format!("GET {path}"), None).await.text.contains("too many"), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_zone_confirms_no_guess_of_a_secret_that_it_is_not_sent() {
+    use model::registry::{MESH_EXTERNAL_SERVICE, SECRET};
+
+    let server = global().await;
+    let (labels, dataplane) =
+        ([(DISPLAY_NAME, "guesses"), (ZONE_LABEL, "east")], json!({"networking": {"address": "10.0.0.1"}}));
+    put(&server.store, Key::new(DATAPLANE, "default", "guesses-1"), &labels, dataplane).await;
+    put(&server.store, Key::new(SECRET, "default", "pin"), &[], json!({"data": "MTIzNA=="})).await;
+    let pin = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": "pin"}});
+    let service = json!({"match": {"port": 443}, "tls": {"enabled": true, "verification": {"caCert": pin}}});
+    for (origin, is_shown) in [("zone", true), ("global", false)] {
+        let key = Key::new(MESH_EXTERNAL_SERVICE, "default", "bank");
+        put(&server.store, key, &[(model::labels::ORIGIN, origin)], service.clone()).await;
+        let dump = server.local("GET /meshes/default/dataplanes/guesses-1/xds", None).await;
+        assert_eq!((dump.status, dump.text.contains("MTIzNA==")), (200, is_shown), "{}", dump.text);
     }
 }

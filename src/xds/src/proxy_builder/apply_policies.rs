@@ -17,6 +17,7 @@ impl ProxyContext<'_> {
         faults.extend(found.0);
         if self.view.settings().hardens_listeners {
             guards::wait_for_handshakes(set);
+            guards::refuse_resumption(set);
             guards::protect_ingress(set);
             guards::limit_open_ports(set);
             guards::pace_accepts(set);

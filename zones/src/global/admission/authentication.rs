@@ -126,10 +126,10 @@ impl ZoneAuthentication {
             return Err(ZoneRefused::WithoutToken { zone });
         }
         check(&zone, token.as_deref(), state, Timestamp::now())?;
-        // By token: the unread answers of a thief must not keep the zone out.
+        // By token: the unread answers and the work of a thief must not keep the zone out.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
         let call = calls.open(&holder).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { budget: budgets.of(&zone), zone, token, call: Arc::new(call), _stream: None })
+        Ok(ZoneCredential { budget: budgets.of(&holder), zone, token, call: Arc::new(call), _stream: None })
     }
 }
 

@@ -29,6 +29,12 @@ pub(crate) struct ZoneCredential {
 }
 
 impl ZoneCredential {
+    /// Waits while the zone has opened too many calls lately. Each of them writes its ZoneInsight.
+    pub(crate) async fn throttle(&self) {
+        const CALL_COST: Duration = Duration::from_millis(200);
+        self.budget.spend(CALL_COST).await;
+    }
+
     /// Waits until the token is no longer valid, and says why: it expired, it was revoked, or its key was deleted.
     /// Without a token this never ends.
     pub(crate) async fn end(&self, store: &dyn Store) -> ZoneRefused {

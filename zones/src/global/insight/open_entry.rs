@@ -1,0 +1,82 @@
+//! An entry of a ZoneInsight that says that a connection is open. Other instances refuse the zone while it is there, so it must not
+//! outlast its call, which the zone can cancel at any moment.
+
+use std::sync::Arc;
+
+use model::kinds::zone_insight::ZoneInsight;
+use store::Store;
+use tokio::runtime::Handle;
+
+use super::{InsightError, Missing, edit};
+
+type Close = Box<dyn Fn(&mut ZoneInsight) + Send + Sync>;
+
+/// Closes the entry when it is dropped.
+pub(crate) struct OpenEntry {
+    store: Arc<dyn Store>,
+    zone: String,
+    close: Option<Close>,
+    runtime: Handle,
+}
+
+impl OpenEntry {
+    /// Writes the entry, and creates the Zone if it does not exist. If this is cancelled, the entry is written and closed.
+    pub(crate) async fn write(
+        store: &Arc<dyn Store>,
+        zone: &str,
+        open: impl Fn(&mut ZoneInsight) + Send + Sync + 'static,
+        close: impl Fn(&mut ZoneInsight) + Send + Sync + 'static,
+    ) -> Result<Self, InsightError> {
+        let (store, zone) = (Arc::clone(store), zone.to_owned());
+        tokio::spawn(async move {
+            edit(&*store, &zone, Missing::Create, open).await?;
+            Ok(Self { store, zone, close: Some(Box::new(close)), runtime: Handle::current() })
+        })
+        .await?
+    }
+
+    /// Leaves the entry open.
+    pub(crate) fn keep(mut self) {
+        self.close = None;
+    }
+}
+
+impl Drop for OpenEntry {
+    fn drop(&mut self) {
+        let Some(close) = self.close.take() else { return };
+        let (store, zone) = (Arc::clone(&self.store), std::mem::take(&mut self.zone));
+        self.runtime.spawn(async move {
+            if let Err(error) = edit(&*store, &zone, Missing::Skip, close).await {
+                tracing::warn!(zone, %error, "could not write that a call of a zone ended");
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use futures::FutureExt;
+    use store::{KindFilter, MemoryStore};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cancelled_call_leaves_no_open_entry() {
+        let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
+        let mut changes = store.watch(None, KindFilter::All);
+        let open = |insight: &mut ZoneInsight| insight.subscriptions.push(Default::default());
+        assert!(
+            OpenEntry::write(&store, "east", open, |insight| insight.subscriptions.clear()).now_or_never().is_none()
+        );
+        let is_closed = || {
+            store
+                .snapshot()
+                .spec(&ZoneInsight::key("east"))
+                .is_some_and(|insight: &ZoneInsight| insight.subscriptions.is_empty())
+        };
+        let closed = async { while !is_closed() && changes.next().await.is_some() {} };
+        tokio::time::timeout(Duration::from_secs(60), closed).await.unwrap();
+    }
+}
