@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
 use model::Key;
-use store::{Event, KindFilter, Store};
+use store::{Event, KindFilter, Store, Watch};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{ReceiverStream, WatchStream};
 use tonic::metadata::MetadataValue;
@@ -79,6 +79,7 @@ pub(super) async fn run(
     status: &watch::Sender<GlobalStatus>,
     term: u64,
 ) -> LinkError {
+    let changes = store.watch(Some(store.snapshot().revision()), KindFilter::All);
     let session = match open(store, settings, term).await {
         Ok(session) => session,
         Err(error) => return error,
@@ -92,10 +93,7 @@ pub(super) async fn run(
     let reader = Reader { inbox, answers, outgoing: &outgoing, brought: &brought, refused: Vec::new() };
     // All at the same time, so that neither side waits for the other to read.
     tokio::select! {
-        ended = reader.read(messages) => ended,
-        key = until_name_is_free(&**store, &outgoing.received) => {
-            LinkError::Ended(format!("{key} was deleted, so that of the global control plane can be received"))
-        }
+        ended = reader.read(messages, &**store, changes) => ended,
         () = ship(outbox, &outgoing.changes) => LinkError::Ended("the connection was closed".to_owned()),
         () = reports::send(&**answers, &outgoing.report, brought.subscribe()) => {
             LinkError::Ended("the connection was closed".to_owned())
@@ -104,11 +102,10 @@ pub(super) async fn run(
 }
 
 /// Waits until a resource of this zone is deleted that has the name of a refused one.
-async fn until_name_is_free(store: &dyn Store, answer: &watch::Sender<Option<Received>>) -> Key {
-    let mut changes = store.watch(Some(store.snapshot().revision()), KindFilter::All);
+async fn until_name_is_free(store: &dyn Store, changes: &mut Watch, refused: &[RefusedResource]) -> Key {
     let is_refused = |key: &Key| {
         let id = sent_id(key, store.namespace_of_copies());
-        answer.borrow().iter().flat_map(|answer| &answer.refused).any(|refusal| RefusedResource::from(refusal).is(&id))
+        refused.iter().any(|refusal| refusal.is(&id))
     };
     while let Some(event) = changes.next().await {
         let Event::Batch(batch) = event else { continue };
@@ -231,9 +228,21 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    async fn read(mut self, mut messages: Streaming<GlobalMessage>) -> LinkError {
+    async fn read(
+        mut self,
+        mut messages: Streaming<GlobalMessage>,
+        store: &dyn Store,
+        mut changes: Watch,
+    ) -> LinkError {
         loop {
-            match messages.message().await {
+            // Only between messages: a resource can be deleted while one is taken, before its refusal is known.
+            let next = tokio::select! {
+                next = messages.message() => next,
+                key = until_name_is_free(store, &mut changes, self.inbox.refused()) => {
+                    return LinkError::Ended(format!("{key} was deleted, so that of the global control plane can be received"));
+                }
+            };
+            match next {
                 Ok(Some(GlobalMessage { message: Some(message) })) => {
                     if let Err(error) = self.take(message).await {
                         return error.into();
