@@ -81,7 +81,8 @@ controlPlane:
   terminationGracePeriodSeconds: 30
   resources:
     requests: {cpu: 500m, memory: 256Mi}
-    limits: {memory: 256Mi}
+    # Kuma has 256Mi. What clients may keep in memory is limited to fit 1Gi.
+    limits: {memory: 1Gi}
   podSecurityContext:
     runAsNonRoot: true
     runAsUser: 65532

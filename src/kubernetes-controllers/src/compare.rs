@@ -57,17 +57,14 @@ impl Wanted {
         Ok(Self { key, object })
     }
 
-    /// Whether a stored resource is as it should be. Others may add labels and fields.
+    /// Whether a stored resource is as it should be. Others may add fields.
     pub(crate) fn is_met_by(&self, stored: &Resource) -> bool {
         let has = |text: &str, wanted: &Value| {
             let fields: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
             wanted.as_object().into_iter().flatten().all(|(field, value)| fields.get(field) == Some(value))
         };
-        let is_extra = |key: &String| !self.object.labels.contains_key(key) && !labels::is_reserved(key);
-        let has_labels = self.object.labels.iter().all(|(key, value)| stored.meta.labels.get(key) == Some(value));
         let status = stored.status.as_ref().map_or("{}", |status| status.json());
-        has_labels
-            && !stored.meta.labels.keys().any(is_extra)
+        stored.meta.labels == self.object.labels
             && has(stored.spec.json(), &self.object.spec)
             && self.object.status.as_ref().is_none_or(|wanted| has(status, wanted))
     }
@@ -87,17 +84,16 @@ impl Wanted {
         if !self.is_ours(object, &owners) {
             return Err(NotOwned { kind: wanted.kind.name, owner: self.owner_kind() });
         }
-        let stored: Labels = read(&object["metadata"]["labels"]).unwrap_or_default();
-        if wanted.kind == model::registry::MESH_SERVICE && !stored.contains_key(labels::MANAGED_BY) {
-            // A user has made it. With his finalizers it could be too large to be deleted.
-            object["metadata"]["finalizers"] = Value::Null;
+        if wanted.kind == model::registry::MESH_SERVICE && !is_managed(object) {
+            self.replace_all_of(object);
+            return Ok(());
         }
-        let (annotations, mut labels): (Labels, Labels) =
+        let (annotations, labels): (Labels, Labels) =
             wanted.labels.clone().into_iter().partition(|(key, _)| KEPT_AS_ANNOTATIONS.contains(&key.as_str()));
-        for (key, value) in stored.into_iter().filter(|(key, _)| labels::is_reserved(key)) {
-            labels.entry(key).or_insert(value);
-        }
         object["metadata"]["labels"] = json!(labels);
+        if let Some(stored) = object["metadata"].get_mut("annotations").and_then(Value::as_object_mut) {
+            stored.retain(|key, _| !KEPT_AS_ANNOTATIONS.contains(&key.as_str()));
+        }
         for (key, value) in annotations {
             object["metadata"]["annotations"][key] = value.into();
         }
@@ -117,6 +113,16 @@ impl Wanted {
         Ok(())
     }
 
+    /// Keeps nothing of an object that a user has made. With his finalizers, and large enough, it could not be deleted any more.
+    fn replace_all_of(&self, object: &mut Value) {
+        let mut stored = std::mem::replace(object, self.document());
+        for field in ["uid", "resourceVersion"] {
+            object["metadata"][field] = stored["metadata"][field].take();
+        }
+        // Without this the API server keeps the stored ones.
+        object["metadata"]["managedFields"] = json!([{}]);
+    }
+
     /// Whether a controller made an object. Dataplanes of Pods are nobody else's, and what stands for an HTTPRoute has a
     /// label that names it.
     fn is_ours(&self, object: &Value, owners: &[OwnerReference]) -> bool {
@@ -124,10 +130,9 @@ impl Wanted {
             let owner = self.object.labels.get(labels::HTTP_ROUTE_OWNER);
             return owner.is_some_and(|owner| object["metadata"]["labels"][labels::HTTP_ROUTE_OWNER] == owner.as_str());
         }
-        let is_managed = object["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller";
         let has_owner =
             |owner: &OwnerReference| owners.iter().any(|o| (&o.kind, &o.name) == (&owner.kind, &owner.name));
-        is_managed
+        is_managed(object)
             || self.object.kind == model::registry::DATAPLANE
             || self.object.owner.as_ref().is_some_and(has_owner)
     }
@@ -135,6 +140,10 @@ impl Wanted {
     fn owner_kind(&self) -> String {
         self.object.owner.as_ref().map_or_else(|| "a controller".to_owned(), |owner| owner.kind.clone())
     }
+}
+
+fn is_managed(object: &Value) -> bool {
+    object["metadata"]["labels"][labels::MANAGED_BY] == "k8s-controller"
 }
 
 /// An object of the wanted name that somebody else made.
@@ -183,7 +192,10 @@ mod tests {
             name: "web".to_owned(),
             namespace: "shop".to_owned(),
             mesh: "default".to_owned(),
-            labels: Labels::from([("team".to_owned(), "a".to_owned())]),
+            labels: Labels::from([
+                ("team".to_owned(), "a".to_owned()),
+                (labels::MANAGED_BY.to_owned(), "k8s-controller".to_owned()),
+            ]),
             owner: read(&owner).ok(),
             spec: json!({"ports": [{"port": port, "appProtocol": "http"}], "selector": {}}),
             status: Some(json!({"vips": [{"ip": "10.0.0.1"}]})),
@@ -217,11 +229,17 @@ mod tests {
             (&object["spec"]["state"], &object["status"]["addresses"][0]["hostname"]),
             (&json!("Available"), &json!("web.mesh"))
         );
-        // A label that the Service has no more.
-        object["metadata"]["labels"]["old"] = "x".into();
-        assert!(!wanted(81).is_met_by(&stored(&object)));
-        wanted(81).apply(&mut object).unwrap();
-        assert_eq!(object["metadata"]["labels"]["old"], Value::Null);
+    }
+
+    #[test]
+    fn labels_that_a_service_has_no_more_are_removed() {
+        for (place, key) in [("labels", "old"), ("labels", "kuma.io/old"), ("annotations", labels::WORKLOAD)] {
+            let mut object = wanted(80).document();
+            object["metadata"][place][key] = "x".into();
+            assert!(!wanted(80).is_met_by(&stored(&object)));
+            wanted(80).apply(&mut object).unwrap();
+            assert_eq!(object, wanted(80).document());
+        }
     }
 
     #[test]
@@ -234,6 +252,7 @@ mod tests {
         ] {
             let mut object = own.clone();
             object["metadata"]["ownerReferences"] = owners;
+            object["metadata"]["labels"][labels::MANAGED_BY] = Value::Null;
             assert_eq!(wanted(80).apply(&mut object).is_ok(), expected);
             if expected {
                 assert_eq!(object["metadata"]["ownerReferences"], own["metadata"]["ownerReferences"]);

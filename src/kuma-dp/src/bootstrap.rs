@@ -219,7 +219,7 @@ fn reconnect_soon(bootstrap: &mut Value) {
 pub(crate) fn resources(settings: &Settings) -> (Value, Value, Value) {
     let runtime = &settings.dataplane_runtime;
     let heap = match runtime.max_memory_bytes {
-        0 => crate::machine::memory_limit_bytes(),
+        0 => limits::container_memory().unwrap_or(0),
         configured => configured,
     };
     (

@@ -162,7 +162,7 @@ impl Settings {
     /// The memory of the proxy: as configured, or less if its machine or its control group has less.
     pub(crate) fn memory_bytes(&self) -> Option<u64> {
         let configured = Some(self.dataplane_runtime.max_memory_bytes).filter(|bytes| *bytes > 0);
-        configured.into_iter().chain(crate::machine::memory_bytes()).min()
+        configured.into_iter().chain(limits::process_memory()).min()
     }
 
     /// How many connections Envoy accepts at the same time, if there is a limit.

@@ -10,7 +10,7 @@ use metrics::{Counter, Gauge, counter, gauge};
 
 pub use self::client::{AuthenticatedStream, Client, Requester};
 use crate::log_limit::LogLimit;
-use crate::memory::MemoryPool;
+use crate::memory::{MemoryPool, fitted};
 use crate::stream::LimitedStream;
 use crate::turn::TurnQueue;
 use crate::waiting::{Source, Waiting};
@@ -149,7 +149,9 @@ impl Gate {
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
         let (connections, messages) = (Mutex::default(), Mutex::default());
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
+        let memory = crate::process_memory();
         let [strangers, users] = [STRANGER_BYTES, limits.user_bytes]
+            .map(|len| fitted(len, memory))
             .map(|len| Tier { turns: TurnQueue::default(), memory: MemoryPool::new(len, metrics.displaced.clone()) });
         Self(Arc::new(Inner { server, limits, connections, messages, strangers, users, metrics, warnings }))
     }

@@ -10,6 +10,14 @@ use tokio_util::sync::CancellationToken;
 use crate::gate::lock;
 use crate::turn::Owner;
 
+/// The size of a pool in a process with so many bytes of memory. Sizes are chosen for 1 GiB. With less they shrink in proportion, down
+/// to a quarter, which still holds the longest request.
+pub(crate) fn fitted(len: usize, memory: Option<u64>) -> usize {
+    const FULL_MIB: usize = 1024;
+    let mib = memory.and_then(|bytes| usize::try_from(bytes >> 20).ok()).unwrap_or(FULL_MIB);
+    len.saturating_mul(mib.clamp(FULL_MIB / 4, FULL_MIB)) / FULL_MIB
+}
+
 /// A limit for this memory. Beyond it, the oldest connections of the owner who keeps most are closed. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct MemoryPool(Arc<Mutex<Reserved>>);
@@ -143,5 +151,11 @@ mod tests {
         drop(reservations);
         let left = lock(&pool.0);
         assert_eq!((left.len, left.owners.len()), (0, 0));
+    }
+
+    #[test]
+    fn a_small_container_has_small_pools() {
+        let memories = [None, Some(u64::MAX), Some(1 << 30), Some(512 << 20), Some(1 << 20)];
+        assert_eq!(memories.map(|memory| fitted(256 << 20, memory) >> 20), [256, 256, 256, 128, 64]);
     }
 }

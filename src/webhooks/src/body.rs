@@ -27,6 +27,9 @@ const PARSED_LEN_MAX: u32 = 16 << 20;
 /// What each review counts at least. That limits the questions to the API server to 32 at a time for an address.
 const PARSED_LEN_MIN: u32 = 512 << 10;
 
+/// How often the texts of a review are copied while it is answered.
+const COPIES: usize = 3;
+
 /// All real reviews come from the few addresses of API servers. So one namespace has only a part of the memory of an address, or
 /// one review, and its further ones wait behind its own.
 static PARSED_OF_NAMESPACES: SharesByKey<String, { NAMESPACE_LEN_MAX as usize }> = SharesByKey::new();
@@ -84,8 +87,9 @@ async fn collect(body: Body, len_max: usize) -> Result<Bytes, BodyError> {
 }
 
 async fn reserve(client: &Client, body: &[u8]) -> Result<Reserved, BodyError> {
-    let len = u32::try_from(parsed_json_len(body)).ok().filter(|len| *len <= PARSED_LEN_MAX);
-    let len = len.ok_or(BodyError::TooManyValues)?.max(PARSED_LEN_MIN);
+    let parsed_len = Some(parsed_json_len(body)).filter(|len| *len <= PARSED_LEN_MAX as usize);
+    let len = parsed_len.ok_or(BodyError::TooManyValues)? + COPIES * body.len();
+    let len = u32::try_from(len).unwrap_or(u32::MAX).clamp(PARSED_LEN_MIN, PARSED_LEN_MAX);
     let sender = format!("{} {:.63}", client.address(), namespace_of(body));
     let open = if body.len() <= SMALL_LEN_MAX { &OPEN_SMALL } else { &OPEN_LARGE };
     let open = open.open(&sender).ok_or(BodyError::Busy)?;

@@ -239,3 +239,24 @@ async fn no_address_outlasts_a_namespace_that_is_deleted_without_its_objects() {
     until(&cluster, &format!("{shop}/pods/web-1"), "/metadata/name", json!("web-1")).await;
     store.close().await;
 }
+
+#[tokio::test]
+async fn nothing_of_a_user_stays_in_a_generated_service() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let (store, _) = start(&cluster).await;
+    let owners =
+        ["Service", "Padding"].map(|kind| json!({"apiVersion": "v1", "kind": kind, "name": "web", "uid": kind}));
+    let metadata = json!({"name": "web", "labels": {"kuma.io/managed-by": "padding"}, "annotations": {"padding": ""},
+        "finalizers": ["example.com/padding"], "ownerReferences": owners});
+    let own = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshService", "metadata": metadata,
+        "spec": {"ports": [{"port": 80, "name": "padding"}]}});
+    request(&cluster, Method::POST, &format!("{KUMA}/meshservices"), own).await;
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+    let path = format!("{KUMA}/meshservices/web");
+    until(&cluster, &path, "/metadata/labels/kuma.io~1managed-by", json!("k8s-controller")).await;
+    let generated = request(&cluster, Method::GET, &path, Value::Null).await.to_string();
+    assert!(!generated.to_lowercase().contains("padding"), "{generated}");
+    store.close().await;
+}

@@ -2,6 +2,7 @@
 
 use transparent_proxy::{BadFamilyMode, BadPort, BadTproxySettings};
 
+use super::probes::PROBES_LEN_MAX;
 use crate::annotations::AnnotationError;
 use crate::objects::BadObject;
 
@@ -71,6 +72,9 @@ pub enum InjectionError {
         "cannot override Pod's probes. Port for probe cannot be set to {0}. It is reserved for the dataplane that will serve pods without mTLS."
     )]
     ProbePort(u16),
+    /// The probes do not fit into a variable of the sidecar.
+    #[error("the paths and headers of the Pod's probes must have at most {PROBES_LEN_MAX} bytes together")]
+    LongProbes,
 }
 
 /// Texts as Go lists them.

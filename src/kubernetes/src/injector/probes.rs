@@ -7,9 +7,12 @@ use serde_json::{Value, json};
 
 use super::decision::SIDECAR;
 use super::error::InjectionError;
-use crate::objects::{ContainerPort, ContainerView, PodView, ProbeView, check_object, read};
+use crate::objects::{ContainerPort, ContainerView, PodView, ProbeView, check_object, read, stored_len};
 
 const PROBES: [&str; 3] = ["livenessProbe", "readinessProbe", "startupProbe"];
+
+/// The paths and headers of all probes of a Pod, in bytes. The sidecar gets them in one variable, and Linux takes none above 128 KiB.
+pub(super) const PROBES_LEN_MAX: usize = 64 << 10;
 
 /// Whether the kubelet probes a container while the proxy runs: native sidecars of the Pod start after it.
 fn is_probed_init_container(container: &ContainerView) -> bool {
@@ -41,7 +44,7 @@ pub(super) fn redirect(
     proxy_port: u16,
     has_native_sidecars: bool,
 ) -> Result<BTreeSet<String>, InjectionError> {
-    let mut paths = BTreeSet::new();
+    let (mut paths, mut len) = (BTreeSet::new(), 0);
     for (list, is_init) in [("initContainers", true), ("containers", false)] {
         for container in pod["spec"][list].as_array_mut().into_iter().flatten() {
             let view: ContainerView = read(container)?;
@@ -50,6 +53,14 @@ pub(super) fn redirect(
             for field in PROBES.into_iter().filter(|_| is_probed) {
                 if container.get(field).is_some_and(|probe| !probe.is_null()) {
                     check_object(&container[field])?;
+                    len += ["httpGet", "grpc"]
+                        .iter()
+                        .filter_map(|kind| container[field].get(kind))
+                        .map(stored_len)
+                        .sum::<usize>();
+                    if len > PROBES_LEN_MAX {
+                        return Err(InjectionError::LongProbes);
+                    }
                     let probe = read(&container[field])?;
                     if let Some(request) = request(&probe, &view.ports, proxy_port)? {
                         paths.insert(line(&request));
@@ -114,4 +125,25 @@ fn request(probe: &ProbeView, ports: &[ContainerPort], proxy_port: u16) -> Resul
         request["httpHeaders"] = headers.into();
     }
     Ok(Some(request))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_probes_are_not_copied() {
+        let long = "$".repeat(PROBES_LEN_MAX / 3);
+        let header = json!({"port": 80, "httpHeaders": [{"name": "a", "value": long}]});
+        for probe in [
+            json!({"httpGet": {"port": 80, "path": long}}),
+            json!({"httpGet": header}),
+            json!({"grpc": {"port": 80, "service": long}}),
+        ] {
+            let pod =
+                |count| json!({"spec": {"containers": vec![json!({"name": "a", "livenessProbe": probe}); count]}});
+            assert!(redirect(&mut pod(2), 9001, false).is_ok());
+            assert!(matches!(redirect(&mut pod(3), 9001, false), Err(InjectionError::LongProbes)));
+        }
+    }
 }

@@ -12,27 +12,12 @@ const SYSTEM_CA_PATHS: &[&str] = &[
     "/etc/ssl/cert.pem",
 ];
 
-/// Where control groups say how much memory there is: version 1, then hybrid and version 2.
-const MEMORY_LIMIT_PATHS: &[&str] = &["/sys/fs/cgroup/memory.limit_in_bytes", "/sys/fs/cgroup/memory.max"];
-
 /// The first CA bundle that exists, or nothing.
 pub(crate) fn system_ca_path() -> String {
     SYSTEM_CA_PATHS
         .iter()
         .find(|path| std::path::Path::new(path).exists())
         .map_or_else(String::new, |p| (*p).to_owned())
-}
-
-/// The memory limit of the control group in bytes; 0 when there is none.
-pub(crate) fn memory_limit_bytes() -> u64 {
-    let limit = MEMORY_LIMIT_PATHS.iter().find_map(|path| std::fs::read_to_string(path).ok());
-    limit.and_then(|text| text.trim().parse().ok()).unwrap_or(0)
-}
-
-/// The memory that this process can have, in bytes: that of the machine, or less in a control group.
-pub(crate) fn memory_bytes() -> Option<u64> {
-    let of_machine = nix::sys::sysinfo::sysinfo().ok().map(|facts| facts.ram_total());
-    of_machine.into_iter().chain(Some(memory_limit_bytes()).filter(|limit| *limit > 0)).min()
 }
 
 /// Whether any interface but loopback has an IPv6 address.

@@ -4,5 +4,5 @@ mod facts;
 pub(crate) mod private_files;
 mod work_dir;
 
-pub(crate) use facts::{has_ipv6, is_ipv6, memory_bytes, memory_limit_bytes, socket_path, system_ca_path};
+pub(crate) use facts::{has_ipv6, is_ipv6, socket_path, system_ca_path};
 pub(crate) use work_dir::WorkDir;
