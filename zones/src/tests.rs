@@ -67,13 +67,13 @@ impl ZoneAnswers for Answers {
     }
 }
 
-/// The instances of a global control plane that answer.
+/// The instances of a global control plane. All answer, except one with the name `silent`.
 struct Instances(&'static [&'static str]);
 
 impl GlobalInstances for Instances {
     fn live(&self) -> BoxFuture<'_, LiveInstances> {
-        let ids = self.0.iter().map(|id| (*id).to_owned()).collect();
-        async { LiveInstances { ids, is_complete: true } }.boxed()
+        let ids = self.0.iter().filter(|id| **id != "silent").map(|id| (*id).to_owned()).collect();
+        async { LiveInstances { ids, is_complete: !self.0.contains(&"silent") } }.boxed()
     }
 }
 

@@ -18,7 +18,7 @@ use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
 use xds::session::RequestKind;
 use xds::view::DataplaneEntry;
-use xds::{ContentHash, ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, Session};
+use xds::{ContentHash, ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, Session};
 
 use certificates::Readiness;
 
@@ -69,6 +69,8 @@ pub(crate) struct DataplaneActor {
     newest: Option<Arc<PublishedView>>,
     /// The last configuration, and the number of its view.
     offered: Option<(u64, Arc<ProxyConfig>)>,
+    /// The faults that were reported last.
+    faults: Option<Box<[PolicyFault]>>,
     readiness: Readiness,
     identity: CertificateState,
     admin: AdminCertificate,
@@ -130,6 +132,7 @@ impl DataplaneActor {
                 admin: AdminCertificate::default(),
                 newest: None,
                 offered: None,
+                faults: None,
                 readiness: Readiness::Uncertified,
                 identity: CertificateState::default(),
                 log: ExchangeLog::default(),
@@ -170,9 +173,7 @@ impl DataplaneActor {
                     let is_same_proxy = former_identity == self.inputs.identity;
                     self.verify(&published, rebuilt, &config, is_same_proxy);
                 }
-                if self.offered.as_ref().is_none_or(|(_, former)| former.faults != config.faults) {
-                    self.slot.publisher().faults(&self.slot, &config.faults);
-                }
+                self.report_faults(&config.faults);
                 self.propagation_timer.made(&published, started);
                 self.offered = Some((published.number, Arc::clone(&config)));
                 self.session.offer(published.revision.0, config);
@@ -182,6 +183,13 @@ impl DataplaneActor {
                 // The proxy keeps its configuration.
                 self.session.pass(published.revision.0);
             }
+        }
+    }
+
+    fn report_faults(&mut self, faults: &[PolicyFault]) {
+        if self.faults.as_deref() != Some(faults) {
+            self.slot.publisher().faults(&self.slot, faults);
+            self.faults = Some(faults.into());
         }
     }
 

@@ -154,6 +154,9 @@ async fn serve(
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
     let (stream_token, grants) = admit_reporter(shared, Arc::clone(&token), &id)?;
+    let reporter = Reporter::new(&id, &token, grants);
+    // Before it takes anything from that proxy.
+    reporter.check_now(shared)?;
     // The streams of a token with a name are counted already.
     let count = || shared.streams_by_name.open(&format!("health of {id}")).ok_or(AdmissionError::Duplicate);
     let _call = call.map_or_else(count, Ok)?;
@@ -161,7 +164,6 @@ async fn serve(
     let _authenticated = client.authenticated_stream(budget.clone());
     metrics::gauge!("hds_streams_active").increment(1.0);
     let _active = Active;
-    let reporter = Reporter::new(&id, &token, grants);
     tokio::select! {
         end = budget.measure(exchange(shared, &reporter, &metadata, &watcher, requests, out)) => end,
         error = stream_token.end(shared) => Err(error.into()),

@@ -31,6 +31,12 @@ impl<'a> Reporter<'a> {
         Some(self.shared_token.as_ref()? == registered.filter(|id| !id.is_empty())?)
     }
 
+    /// [`Self::check`] with the newest state.
+    pub(super) fn check_now(&self, shared: &SharedContext) -> Result<(), AdmissionError> {
+        let state = shared.store.snapshot();
+        state.get(&self.id.dataplane()).map_or(Ok(()), |stored| self.check(shared, &state, stored))
+    }
+
     /// Checks that the Dataplane still is that of the proxy.
     ///
     /// # Errors

@@ -43,7 +43,7 @@ pub(crate) struct CertificateRequest {
 /// The identity that a proxy needs.
 #[derive(Clone, Debug)]
 pub(crate) enum IdentityNeed {
-    /// None: no MeshIdentity selects it, or the mesh has never had mTLS.
+    /// None: no MeshIdentity with a provider selects it. See [`must_wait`] for an exception.
     Nothing,
     /// An identity from its SPIRE agent.
     Spire(WorkloadIdentity),
@@ -63,7 +63,8 @@ impl IdentityNeed {
         if !is_ready(identity) {
             let why = || format!("{} is not ready", identity.key);
             let has_trust = state.in_mesh(MESH_TRUST, &id.mesh).next().is_some();
-            let waits = may_have_had_mtls(identity, state.in_mesh(MESH_IDENTITY, &id.mesh), has_trust);
+            let waits =
+                must_wait(identity, state.in_mesh(MESH_IDENTITY, &id.mesh), settings.hardens_listeners || has_trust);
             return if waits { Self::Unavailable(why()) } else { Self::Nothing };
         }
         // Templates and selectors may have changed since the proxy was admitted.
@@ -91,16 +92,14 @@ pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
     if is_ready(identity) {
         return has_provider(identity);
     }
-    may_have_had_mtls(identity, view.identities(), view.of_kind(MESH_TRUST).next().is_some())
+    let has_trust = view.of_kind(MESH_TRUST).next().is_some();
+    must_wait(identity, view.identities(), view.settings().hardens_listeners || has_trust)
 }
 
-/// Whether the proxies of an identity must wait until it is ready. Only the first one of a mesh leaves them in plain text.
-fn may_have_had_mtls<'a>(
-    identity: &Resource,
-    mut all: impl Iterator<Item = &'a Arc<Resource>>,
-    has_trust: bool,
-) -> bool {
-    has_provider(identity) && (has_trust || all.any(|other| other.key != identity.key && has_provider(other)))
+/// Whether the proxies of an identity must wait until it is ready. Unless it is `strict`, the only one of a mesh leaves them in plain
+/// text, as with Kuma. But that can also be one that has replaced another.
+fn must_wait<'a>(identity: &Resource, mut all: impl Iterator<Item = &'a Arc<Resource>>, strict: bool) -> bool {
+    has_provider(identity) && (strict || all.any(|other| other.key != identity.key && has_provider(other)))
 }
 
 fn has_provider(identity: &Resource) -> bool {
@@ -190,13 +189,19 @@ mod tests {
         state
     }
 
+    /// With Kuma's behaviour, which allows plain text in more cases.
     fn need(state: &State) -> IdentityNeed {
+        need_with(state, &ActorSettings { hardens_listeners: false, ..ActorSettings::default() })
+    }
+
+    fn need_with(state: &State, settings: &ActorSettings) -> IdentityNeed {
         let id = ProxyId { mesh: "default".into(), name: "web".into() };
-        IdentityNeed::of(state, &id, &ActorSettings::default(), &Grants::everything())
+        IdentityNeed::of(state, &id, settings, &Grants::everything())
     }
 
     #[test]
-    fn an_identity_that_was_never_ready_asks_for_nothing() {
+    fn the_only_identity_means_plain_text_only_with_kumas_behaviour() {
+        assert!(matches!(need_with(&state(), &ActorSettings::default()), IdentityNeed::Unavailable(_)));
         assert!(matches!(need(&state()), IdentityNeed::Nothing));
     }
 
@@ -264,10 +269,14 @@ mod tests {
         ] {
             let mut state = state();
             put(&mut state, kind, name, spec, status);
-            let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.of_kind(kind));
-            let view = MeshView::build("default", resources, &Arc::default());
-            let has_need = !matches!(need(&state), IdentityNeed::Nothing);
-            assert_eq!((has_identity(&view, "web"), has_need), (expected, expected), "{kind} {name}");
+            for hardens_listeners in [false, true] {
+                let settings = ActorSettings { hardens_listeners, ..ActorSettings::default() };
+                let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.of_kind(kind));
+                let view = MeshView::build("default", resources, &crate::mesh::view::settings(&settings));
+                let has_need = !matches!(need_with(&state, &settings), IdentityNeed::Nothing);
+                assert_eq!(has_identity(&view, "web"), has_need, "{kind} {name}");
+                assert!(hardens_listeners || has_need == expected, "{kind} {name}");
+            }
         }
     }
 }

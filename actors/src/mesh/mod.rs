@@ -5,6 +5,6 @@ mod addresses;
 mod lookups;
 pub(crate) mod publisher;
 mod supervisor;
-mod view;
+pub(crate) mod view;
 
 pub(crate) use supervisor::supervise;

@@ -13,9 +13,14 @@ use store::{Store, Txn};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::admission::{RESOURCE, world_with_tokens};
-use crate::world::{Proxy, World, dataplane_document, dataplane_spec, settings};
+use crate::world::{Proxy, World, dataplane_document, dataplane_spec};
 
 const PAYMENTS: &[(&str, &str)] = &[("kuma.io/workload", "payments"), ("app", "payments")];
+
+/// Most of these tests run no controller, so their identities are never ready. Admitted proxies are served all the same.
+fn settings() -> ActorSettings {
+    ActorSettings { hardens_listeners: false, ..crate::world::settings() }
+}
 
 fn identity(selector: Value, spiffe_id: Value) -> Value {
     let bundled = json!({"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}});

@@ -123,9 +123,12 @@ async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plainte
     let revision = world.service("api", 80).await;
     world.until(|control_plane| control_plane.propagation(revision).folded).await;
     assert_eq!(world.control_plane.proxies()[0].answered, None);
+    let says_why = |fault: &xds::PolicyFault| fault.message.contains("until it has a certificate");
+    world.until(|control_plane| control_plane.proxies()[0].faults.iter().any(says_why)).await;
     store_authority(&world, &authority).await;
     // Whatever is sent first is sent with the certificate in force.
     assert!(next_certificate(&mut proxy).await.contains("BEGIN CERTIFICATE"));
+    assert!(world.control_plane.proxies()[0].faults.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -36,4 +36,4 @@ pub use key::Key;
 pub use meta::{Labels, Meta};
 pub use resource::{Change, Resource, Spec};
 pub use templates::{go_template, mustache};
-pub use violation::{Violation, Violations};
+pub use violation::{VIOLATIONS_MAX, Violation, Violations, shortened};

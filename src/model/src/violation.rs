@@ -17,6 +17,19 @@ pub const VIOLATIONS_MAX: usize = 100;
 /// What stands behind the last fault that is told.
 const MORE: &str = "there are more faults, only the first 100 are listed";
 
+/// A text that can quote an input, without the middle if it is long. Its end often says what was expected.
+pub fn shortened(text: String) -> String {
+    const PART_LEN: usize = 2048;
+    if text.len() <= 2 * PART_LEN + '…'.len_utf8() {
+        return text;
+    }
+    format!(
+        "{}…{}",
+        &text[..text.floor_char_boundary(PART_LEN)],
+        &text[text.ceil_char_boundary(text.len() - PART_LEN)..]
+    )
+}
+
 /// The faults of an input, in the order in which they were found; of many the first [`VIOLATIONS_MAX`], and a
 /// last entry without a field that says so.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,7 +44,7 @@ impl Violations {
     /// Adds a fault.
     pub fn add(&mut self, field: impl Into<String>, message: impl Into<String>) {
         if self.0.len() < VIOLATIONS_MAX {
-            self.0.push(Violation { field: field.into(), message: message.into() });
+            self.0.push(Violation { field: shortened(field.into()), message: shortened(message.into()) });
         } else if self.0.len() == VIOLATIONS_MAX {
             self.0.push(Violation { field: String::new(), message: MORE.to_owned() });
         }
@@ -44,6 +57,10 @@ impl Violations {
 
     /// Adds the faults of a nested value under `path`: `a` + `b` is `a.b`, `a` + `[0]` is `a[0]`.
     pub fn nest(&mut self, path: &str, inner: Violations) {
+        if inner.is_empty() {
+            return;
+        }
+        let path = &*shortened(path.to_owned());
         for v in inner.0 {
             let field = if path.is_empty() {
                 v.field
@@ -114,6 +131,17 @@ mod tests {
             assert_eq!(found.0.len(), VIOLATIONS_MAX + 1);
             let last = &found.0[VIOLATIONS_MAX];
             assert_eq!((last.field.as_str(), last.message.as_str()), ("", MORE));
+        }
+    }
+
+    #[test]
+    fn a_fault_quotes_little_of_a_long_input() {
+        let long = format!("begin {} end", "ä".repeat(1 << 20));
+        let mut found = Violations::new();
+        found.add(&*long, &*long);
+        found.nest(&long, many(1));
+        for text in found.0.iter().map(|fault| &fault.field).chain([&found.0[0].message]) {
+            assert!(text.len() < 5000 && text.starts_with("begin") && text.contains(" end"), "{text}");
         }
     }
 }

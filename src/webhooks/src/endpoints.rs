@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use http_server::Json;
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
-use limits::{Client, LogLimit, ParsingRoom};
+use limits::{Client, LogLimit, ParsingRoom, short_reason};
 use model::registry::MESH_PROXY_PATCH;
 use serde_json::Value;
 
@@ -64,6 +64,7 @@ async fn receive(webhooks: Arc<Webhooks>, webhook: Webhook, request: Request) ->
 }
 
 fn refuse(webhook: Webhook, status: StatusCode, reason: String) -> Response {
+    let reason = short_reason(&reason);
     if REFUSALS.allows() {
         tracing::warn!(path = webhook.path(), reason, "received a request that is not an admission review");
     }

@@ -11,8 +11,9 @@ use tonic::{Request, Status};
 
 use super::admission::{Refusals, ZoneCredential, ZoneRefused};
 use super::connected_zones::ConnectedZones;
-use super::insight::{GlobalInstances, Holder, is_held_elsewhere};
+use super::insight::{GlobalInstances, Holder, disconnected, is_held_elsewhere};
 use super::settings::GlobalSettings;
+use super::subscription::Subscription;
 
 /// Zones of Kuma have six open calls. Those of a former leader may still be open when it has another one.
 const CALLS_MAX: usize = 32;
@@ -26,7 +27,7 @@ pub(crate) struct GlobalContext {
     pub(super) instances: Arc<dyn GlobalInstances>,
     pub(super) arbiters: Arbiters,
     /// The runtime of tasks that are not actors.
-    pub(super) runtime: Handle,
+    runtime: Handle,
     /// Cancelled when this control plane shuts down.
     draining: CancellationToken,
     refusals: Refusals,
@@ -81,6 +82,12 @@ impl GlobalContext {
         let budget = self.budgets.of(&format!("link of {}", credential.call.caller()));
         let stream = Arc::new(client.authenticated_stream(budget.clone()));
         ZoneCredential { budget, _stream: Some(stream), ..credential }
+    }
+
+    /// Writes that a connection has ended, in a task of its own.
+    pub(super) fn note_disconnect(&self, zone: &Arc<str>, subscription: Subscription) {
+        let kept = self.settings.subscriptions_max;
+        self.runtime.spawn(disconnected(Arc::clone(&self.store), Arc::clone(zone), subscription, kept));
     }
 
     /// Lets a zone of Kuma send its resources. Another zone of the same name would delete those of the first one.

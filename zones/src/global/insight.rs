@@ -5,6 +5,7 @@ mod holder;
 mod open_entry;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::kinds::zone::Zone;
 use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
@@ -62,6 +63,31 @@ pub(super) async fn update(
     edit(store, zone, Missing::Skip, |insight| subscription.show(insight, kept)).await?;
     subscription.written();
     Ok(())
+}
+
+/// Writes that a connection has ended, if the insight still has it.
+pub(super) async fn disconnected(store: Arc<dyn Store>, zone: Arc<str>, mut subscription: Subscription, kept: usize) {
+    subscription.close(Timestamp::now());
+    let change = |insight: &mut ZoneInsight| {
+        if insight.subscriptions.iter().any(|shown| shown.id == subscription.id()) {
+            subscription.show(insight, kept);
+        }
+    };
+    close(&*store, &zone, change).await;
+}
+
+/// Writes the end of a call, and tries that for some minutes. Until then other instances refuse the zone, and its further calls
+/// can make the write fail.
+async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight)) {
+    const PAUSE: Duration = Duration::from_millis(500);
+    const ROUNDS_MAX: usize = 1200;
+    for round in 0..ROUNDS_MAX {
+        let Err(error) = edit(store, zone, Missing::Skip, &change).await else { return };
+        if round == 0 {
+            tracing::warn!(zone, %error, "could not write that a call of a zone ended, will retry");
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
 }
 
 /// Waits until another connection of the zone has taken over, at this instance or another one.
@@ -132,4 +158,29 @@ fn transaction(
     let mut insight = stored.and_then(|stored| stored.spec::<ZoneInsight>()).cloned().unwrap_or_default();
     change(&mut insight);
     Ok(Some(txn.put_owned(key, Labels::new(), Spec::of(insight)?, owner)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use futures::FutureExt;
+    use store::MemoryStore;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_of_a_call_is_written_although_others_keep_writing() {
+        let (store, conflicts) = (MemoryStore::new(), AtomicUsize::new(0));
+        let add = |insight: &mut ZoneInsight| insight.subscriptions.push(KdsSubscription::default());
+        edit(&store, "east", Missing::Create, add).await.unwrap();
+        let clear = |insight: &mut ZoneInsight| {
+            if conflicts.fetch_add(1, Ordering::Relaxed) < 3 * TRIES_MAX {
+                edit(&store, "east", Missing::Skip, add).now_or_never().unwrap().unwrap();
+            }
+            insight.subscriptions.clear();
+        };
+        close(&store, "east", clear).await;
+        assert!(store.snapshot().spec::<ZoneInsight>(&ZoneInsight::key("east")).unwrap().subscriptions.is_empty());
+    }
 }

@@ -187,7 +187,7 @@ async fn send_resources(
         why = zone.keep(notes) => Some(why),
         end = kds::publish(&*context.store, publisher, &credential.budget, requests, send, note) => status(&end),
     };
-    zone.disconnect().await;
+    zone.disconnect();
     if let Some(status) = end {
         // The zone may have gone, or not read.
         drop(responses.try_send(Err(status)));

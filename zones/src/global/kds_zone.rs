@@ -119,11 +119,10 @@ impl KdsZone {
     }
 
     /// Writes that the zone is gone.
-    pub(super) async fn disconnect(mut self) {
+    pub(super) fn disconnect(self) {
         tracing::info!(zone = %self.slot.zone, "zone disconnected");
         metrics::gauge!("kds_zone_active_connections", "zone_name" => self.slot.zone.to_string()).decrement(1.0);
-        self.subscription.close(Timestamp::now());
-        self.write().await;
+        self.context.note_disconnect(&self.slot.zone, self.subscription);
     }
 }
 

@@ -239,16 +239,7 @@ impl Actor for ZoneActor {
     fn stopped(&mut self, _: &mut Self::Context) {
         tracing::info!(zone = %self.slot.zone, "zone disconnected");
         metrics::gauge!("kds_zone_active_connections", "zone_name" => self.slot.zone.to_string()).decrement(1.0);
-        self.subscription.close(Timestamp::now());
-        let (context, zone) = (Arc::clone(&self.context), Arc::clone(&self.slot.zone));
-        let mut subscription = self.subscription.clone();
-        let runtime = context.runtime.clone();
-        runtime.spawn(async move {
-            let kept = context.settings.subscriptions_max;
-            if let Err(error) = insight::update(&*context.store, &zone, &mut subscription, kept).await {
-                tracing::warn!(%zone, %error, "could not write that a zone disconnected");
-            }
-        });
+        self.context.note_disconnect(&self.slot.zone, self.subscription.clone());
     }
 }
 

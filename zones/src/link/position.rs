@@ -74,6 +74,11 @@ impl Caller {
         std::future::pending().await
     }
 
+    /// Whether the zone that was connected last has named its store.
+    pub(crate) fn is_known(state: &State, zone: &str) -> bool {
+        ExchangeState::read(state, Some(zone)).caller.is_some()
+    }
+
     /// Whether the zone that was connected last has this store.
     pub(crate) fn was_last(state: &State, zone: &str, store: &str) -> bool {
         let ExchangeState { position, caller, .. } = ExchangeState::read(state, Some(zone));

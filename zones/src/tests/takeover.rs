@@ -95,3 +95,18 @@ async fn other_calls_with_its_token_do_not_slow_down_a_connected_zone() {
     write(&zone, DATAPLANE, "default", "web", json!({"networking": {"address": "10.0.0.1"}})).await;
     until(&global, "its Dataplane arrives", |state| state.count(DATAPLANE) == 1).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_that_is_slow_to_answer_loses_its_zone_only_to_that_zone() {
+    let (global, zone) = (store(), store());
+    let mut addresses = Vec::new();
+    for instances in [&["silent", "global-2"], &["global-2", "silent"]] {
+        let connected = ConnectedZones::default();
+        addresses.push(serve_as(instances, &global, &connected, Protocol::Link, ZoneAuthentication::None).await);
+    }
+    until_status(&mut connect("east", &zone, &addresses[0], None), |status| status.connected).await;
+    let mut thief = connect("east", &store(), &addresses[1], None);
+    until_status(&mut thief, |status| status.connected || status.error.is_some()).await;
+    assert!(thief.borrow().error.as_ref().is_some_and(|error| error.contains("there is another zone")));
+    until_status(&mut connect("east", &zone, &addresses[1], None), |status| status.connected).await;
+}

@@ -7,6 +7,7 @@ use futures::stream::{self, StreamExt};
 use model::Key;
 use store::{Event, KindFilter, Store, Watch};
 use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::{ReceiverStream, WatchStream};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status, Streaming};
@@ -90,7 +91,8 @@ pub(super) async fn run(
     // Says what was refused before, which may be long ago.
     outgoing.received.send_replace(Some(inbox.answer(received)));
     let brought = watch::Sender::new(Brought::after(received));
-    let reader = Reader { inbox, answers, outgoing: &outgoing, brought: &brought, refused: Vec::new() };
+    let reader =
+        Reader { inbox, answers, outgoing: &outgoing, brought: &brought, refused: Vec::new(), synced_at: None };
     // All at the same time, so that neither side waits for the other to read.
     tokio::select! {
         ended = reader.read(messages, &**store, changes) => ended,
@@ -217,6 +219,10 @@ async fn ship(mut outbox: Outbox, changes: &mpsc::Sender<ZoneMessage>) {
     }
 }
 
+/// How long a connection is used after everything has arrived, before it is ended to get a refused resource. Otherwise a user who creates
+/// and deletes a resource of its name could keep all changes out of the zone.
+const SHORTEST_LINK: Duration = Duration::from_secs(10);
+
 /// Reads what the global control plane sends.
 struct Reader<'a> {
     inbox: Inbox,
@@ -225,6 +231,8 @@ struct Reader<'a> {
     brought: &'a watch::Sender<Brought>,
     /// What the global control plane did not take.
     refused: Vec<RefusedResource>,
+    /// When all that the global control plane had at the start was stored.
+    synced_at: Option<Instant>,
 }
 
 impl Reader<'_> {
@@ -234,11 +242,17 @@ impl Reader<'_> {
         store: &dyn Store,
         mut changes: Watch,
     ) -> LinkError {
+        let mut freed = None;
         loop {
-            // Only between messages: a resource can be deleted while one is taken, before its refusal is known.
+            let stays_until = self.synced_at.map(|synced| synced + SHORTEST_LINK);
             let next = tokio::select! {
                 next = messages.message() => next,
+                // Only between messages: a resource can be deleted while one is taken, before its refusal is known.
                 key = until_name_is_free(store, &mut changes, self.inbox.refused()) => {
+                    freed = Some(key);
+                    continue;
+                }
+                Some(key) = async { sleep_until(stays_until?).await; freed.clone() }, if freed.is_some() => {
                     return LinkError::Ended(format!("{key} was deleted, so that of the global control plane can be received"));
                 }
             };
@@ -260,6 +274,7 @@ impl Reader<'_> {
         match received {
             global_message::Message::Changes(changes) => {
                 if let Some(received) = self.inbox.receive(changes).await? {
+                    self.synced_at.get_or_insert_with(Instant::now);
                     let own = self.inbox.revision().unwrap_or_default();
                     self.brought.send_modify(|brought| brought.note(received.revision, own));
                     self.outgoing.received.send_replace(Some(received));

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use actix::prelude::*;
 use model::Timestamp;
 use store::State;
-use xds::MeshView;
 use xds::view::DataplaneEntry;
+use xds::{MeshView, PolicyFault};
 
 use super::DataplaneActor;
 use crate::admission::AdmissionError;
@@ -55,7 +55,14 @@ impl DataplaneActor {
     /// Checks whether the proxy has the right certificate, and requests one if not.
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
         let need = IdentityNeed::of(state, &self.slot.id, &self.shared.settings, &self.grants);
-        match self.identity.step(need, Timestamp::now()) {
+        let obstacle = if let IdentityNeed::Unavailable(why) = &need { Some(why.clone()) } else { None };
+        let action = self.identity.step(need, Timestamp::now());
+        if let Some(why) = obstacle.filter(|_| !self.identity.may_generate()) {
+            let message =
+                format!("the proxy gets no configuration and no changed permissions until it has a certificate: {why}");
+            self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message }]);
+        }
+        match action {
             CertificateAction::Ready => {
                 if let Some(due) = self.identity.due_in(Timestamp::now()) {
                     let timer = ctx.run_later(due, |actor, ctx| actor.update_certificates(ctx));

@@ -6,7 +6,6 @@ use http::{HeaderValue, header};
 use identity::Action;
 use limits::ParsingRoom;
 use model::go::boolean;
-use model::labels::{ORIGIN, ORIGIN_ZONE};
 use model::{Key, registry};
 use store::State;
 use xds::Redactor;
@@ -89,10 +88,8 @@ pub(crate) async fn page(
     if !matches!(request, AdminRequest::ConfigDump { .. }) {
         return Ok(answer);
     }
-    // What is hidden confirms a guess. A zone writes the dump, and its copies can name Secrets that it is not sent.
-    let is_global = api.envoy_admin.is_none();
-    let services = state.in_mesh(registry::MESH_EXTERNAL_SERVICE, &key.mesh);
-    let services = services.filter(|service| !is_global || service.label(ORIGIN) != Some(ORIGIN_ZONE));
+    // What is hidden confirms a guess. So a global control plane hides no values of its Secrets in what a zone has written.
+    let services = state.in_mesh(registry::MESH_EXTERNAL_SERVICE, &key.mesh).filter(|_| api.envoy_admin.is_some());
     let secrets = Redactor::of(services, |name| state.get(&Key::new(registry::SECRET, &key.mesh, name)));
     let masked = MASKING.run(answer.as_ref().len(), move || {
         let masked = redacted(answer.as_ref(), &secrets)?;

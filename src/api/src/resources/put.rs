@@ -4,9 +4,10 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Registration};
+use model::kinds::references::{authority_secrets, has_own_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
-use store::{Put, Revision, StatusChange, Txn};
+use store::{Put, Revision, State, StatusChange, Txn};
 
 use super::{admission, mesh_defaults, rules, sources};
 use crate::meta;
@@ -38,13 +39,7 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     let spec = prepare(&key, body.spec, stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     let mut warnings = (kind.codec.warn)(&document);
-    warnings.extend(replaced_authority(stored, &spec).map(|identity| {
-        format!(
-            "This Secret was generated for the MeshIdentity {:?}, which now issues certificates with your value. If that is not what you \
-             want, delete the Secret and choose another name.",
-            identity.name
-        )
-    }));
+    warnings.extend(authority_warning(&state, &key, &spec));
     sources::check(&call, &key, &labels, &spec, &state)?;
     let status = status(stored).map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(&key), times: None };
@@ -127,10 +122,25 @@ fn owner(key: &Key) -> Option<Key> {
     owned.then(|| Key::global(registry::MESH, &key.mesh))
 }
 
-/// The MeshIdentity whose generated Secret gets another value. Its author may be somebody who may not refer to Secrets.
-fn replaced_authority<'a>(stored: Option<&'a Resource>, spec: &Spec) -> Option<&'a Key> {
-    let secret = stored.filter(|stored| stored.key.kind == registry::SECRET && stored.spec != *spec)?;
-    secret.meta.owner.as_ref().filter(|owner| owner.kind == registry::MESH_IDENTITY)
+/// Warns of a new value for a Secret with which a MeshIdentity signs. Its author may be somebody who may not refer to Secrets.
+fn authority_warning(state: &State, key: &Key, spec: &Spec) -> Option<String> {
+    if key.kind != registry::SECRET || state.get(key).is_some_and(|stored| stored.spec == *spec) {
+        return None;
+    }
+    let mut identities = state.in_mesh(registry::MESH_IDENTITY, &key.mesh);
+    let identity =
+        identities.find(|identity| has_own_authority(&identity.spec) && authority_secrets(identity).contains(key))?;
+    Some(format!(
+        "The MeshIdentity {:?} keeps its generated authority under this name, and now issues certificates with your value. If that is \
+         not what you want, delete the Secret and choose another name.",
+        identity.key.name
+    ))
+}
+
+/// Whether a Secret that was generated for a MeshIdentity gets another value.
+fn replaces_generated(stored: &Resource, spec: &Spec) -> bool {
+    let is_of_identity = stored.meta.owner.as_ref().is_some_and(|owner| owner.kind == registry::MESH_IDENTITY);
+    stored.key.kind == registry::SECRET && is_of_identity && stored.spec != *spec
 }
 
 /// The transaction of a write. A new mesh is created together with its default resources.
@@ -146,7 +156,9 @@ async fn transaction(put: Put, stored: Option<&Resource>, expected: Option<u64>,
     let creates_mesh = stored.is_none() && expected.is_none() && key.kind == registry::MESH;
     let spec = put.spec.clone();
     // It belongs to its writer now, and only a new resource gets an owner. On Kubernetes only the operator writes identities.
-    if replaced_authority(stored, &spec).is_some() && !matches!(site, Site::Zone { kubernetes: true, .. }) {
+    if stored.is_some_and(|stored| replaces_generated(stored, &spec))
+        && !matches!(site, Site::Zone { kubernetes: true, .. })
+    {
         txn = txn.delete(key.clone());
     }
     txn = txn.put_with(put);

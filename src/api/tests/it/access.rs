@@ -266,9 +266,12 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
     for (data, is_warned, status) in [("YQ==", false, 200), ("Yg==", true, 403)] {
         let secret = json!({"type": "Secret", "mesh": "m", "name": "corp-private-key", "data": data});
         let written = server.local("PUT /meshes/m/secrets/corp-private-key", Some(secret)).await;
-        assert_eq!((written.status, written.text.contains("was generated for the MeshIdentity")), (200, is_warned));
+        assert_eq!((written.status, written.text.contains("keeps its generated authority")), (200, is_warned));
         assert_eq!(write_identity().await, status);
     }
+    let early = json!({"type": "Secret", "mesh": "m", "name": "corp-root-ca", "data": "YQ=="});
+    let written = server.local("PUT /meshes/m/secrets/corp-root-ca", Some(early)).await;
+    assert!(written.text.contains("keeps its generated authority"), "it was not generated yet: {}", written.text);
     assert_eq!(server.remote("DELETE /meshes/m/meshidentities/corp", None, &john).await.status, 200);
     assert_eq!(server.local("GET /meshes/m/secrets/corp-private-key", None).await.status, 200);
 }

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use model::Violations;
+use model::{VIOLATIONS_MAX, Violations, shortened};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -141,12 +141,12 @@ pub fn request(review: &Value) -> Result<AdmissionRequest, BadObject> {
 
 /// The review with the answer.
 pub fn answer(uid: &str, outcome: &Result<Allowance, Refusal>) -> Value {
-    let mut response = json!({"uid": uid, "allowed": outcome.is_ok()});
+    let mut response = json!({"uid": shortened(uid.to_owned()), "allowed": outcome.is_ok()});
     match outcome {
         Ok(allowance) => {
             response["status"] = json!({"code": 200});
             if !allowance.warnings.is_empty() {
-                response["warnings"] = allowance.warnings.clone().into();
+                response["warnings"] = allowance.warnings.iter().take(VIOLATIONS_MAX).cloned().map(shortened).collect();
             }
             if !allowance.patch.is_empty() {
                 let patch = Value::from(allowance.patch.clone()).to_string();
@@ -160,7 +160,7 @@ pub fn answer(uid: &str, outcome: &Result<Allowance, Refusal>) -> Value {
 }
 
 fn status(refusal: &Refusal) -> Value {
-    let mut status = json!({"message": refusal.to_string()});
+    let mut status = json!({"message": shortened(refusal.to_string())});
     let mut set = |fields: Value| transparent_proxy::merge(&mut status, fields);
     match refusal {
         Refusal::Denied(_) => set(json!({"code": 403, "reason": "Forbidden"})),
@@ -171,7 +171,7 @@ fn status(refusal: &Refusal) -> Value {
             }
         }
         Refusal::Invalid { name, kind, faults } => {
-            let details = json!({"name": name, "kind": kind, "causes": listed(faults)});
+            let details = json!({"name": shortened(name.clone()), "kind": kind, "causes": listed(faults)});
             set(json!({"code": 422, "reason": "Invalid", "status": "Failure", "details": details}));
         }
         Refusal::Failed { code, .. } => set(json!({"code": code})),
@@ -182,4 +182,20 @@ fn status(refusal: &Refusal) -> Value {
 fn listed(faults: &Violations) -> Vec<Value> {
     let cause = |field: &str, message: &str| json!({"reason": "FieldValueInvalid", "field": field, "message": message});
     faults.0.iter().map(|fault| cause(&fault.field, &fault.message)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_quotes_little_of_a_long_review() {
+        let long = "\u{7f}".repeat(1 << 20);
+        let warned = Allowance { warnings: vec![long[..10_000].to_owned(); 1000], ..Allowance::default() };
+        for outcome in
+            [Ok(warned), Err(Refusal::Denied(long.clone())), Err(Refusal::Failed { code: 400, message: long.clone() })]
+        {
+            assert!(answer(&long, &outcome).to_string().len() < 500_000);
+        }
+    }
 }

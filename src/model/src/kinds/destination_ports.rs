@@ -9,7 +9,7 @@ use crate::identifiers::kri::Kri;
 use crate::identifiers::sni::{SniError, server_name};
 use crate::key::Key;
 use crate::resource::{Resource, Spec};
-use crate::violation::Violations;
+use crate::violation::{Violations, shortened};
 
 /// Maximum number of ports of a service or Dataplane. Each is a listener and a cluster in every proxy that can reach it.
 pub const PORTS_MAX: usize = 256;
@@ -82,7 +82,7 @@ pub fn warnings(kind: Kind, document: &Document<'_>) -> Vec<String> {
     let mut warnings = Vec::new();
     for PortSni { section, sni, .. } in of_sections(&kri, document.spec) {
         for problem in sni.err().into_iter().flat_map(|error| error.0) {
-            warnings.push(format!("Invalid {kind} SNI (port {section:?}): {problem}. This is deprecated."));
+            warnings.push(shortened(format!("Invalid {kind} SNI (port {section:?}): {problem}. This is deprecated.")));
         }
     }
     warnings

@@ -48,6 +48,14 @@ pub fn trust_bundle_secret(cas: &BTreeMap<String, Vec<String>>) -> Option<Secret
     Some(Secret { name: TRUST_BUNDLE.to_owned(), r#type: Some(secret::Type::ValidationContext(context)) })
 }
 
+/// The same that trusts nobody. Without a secret Envoy would keep the former CAs, and it refuses an empty one. So this has the
+/// certificate of the proxy itself, which can sign nothing, for a domain that does not exist.
+pub fn no_trust_secret(chain_pem: &[u8]) -> Option<Secret> {
+    const END: &str = "-----END CERTIFICATE-----";
+    let (own, _) = std::str::from_utf8(chain_pem).ok()?.split_once(END)?;
+    trust_bundle_secret(&[("nobody.invalid".to_owned(), vec![format!("{own}{END}\n")])].into())
+}
+
 /// The cluster of the SPIRE agent on `socket_path`.
 pub fn spire_cluster(socket_path: &str, connect_timeout: Duration) -> ClusterResource {
     let cluster = Cluster {
@@ -69,5 +77,21 @@ pub fn spire_cluster(socket_path: &str, connect_timeout: Duration) -> ClusterRes
         protocol: Protocol::Grpc,
         cluster,
         http_options: http_options(Protocol::Http2),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn without_trusts_a_proxy_trusts_no_authority() {
+        let chain =
+            ["own", "issuer"].map(|name| format!("-----BEGIN CERTIFICATE-----\n{name}\n-----END CERTIFICATE-----\n"));
+        let secret = no_trust_secret(chain.concat().as_bytes()).unwrap();
+        let sent = String::from_utf8_lossy(&secret.encode_to_vec()).into_owned();
+        assert!(secret.name == TRUST_BUNDLE && sent.contains(&chain[0]) && !sent.contains("issuer"), "{sent}");
     }
 }

@@ -20,7 +20,7 @@ use crate::generators::dataplane::{peer_inbounds, zone_listeners};
 use crate::generators::dns::{self, VipDomains};
 use crate::generators::dynamic_config::ListenerLocation;
 use crate::generators::external_service::external_destination;
-use crate::generators::identity::{certificate_secret, spire_cluster, trust_bundle_secret};
+use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
 use crate::generators::outbound::{Endpoint, load_assignment};
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
 use crate::generators::zone_proxy::ingress::{self, IngressDestination};
@@ -52,6 +52,9 @@ impl ProxyContext<'_> {
             Some((identity, IdentitySource::Issued { chain_pem, key_pem })) => {
                 let name = identity.mesh_identity.to_string();
                 set.add_secret(Origin::IdentityBundled, certificate_secret(&name, chain_pem, key_pem));
+                if self.view.trusted_cas().is_empty() && self.view.settings().hardens_listeners {
+                    no_trust_secret(chain_pem).into_iter().for_each(|bundle| set.add_secret(Origin::MeshTrust, bundle));
+                }
             }
             Some((_, IdentitySource::Spire { connect_timeout })) => {
                 let own = &self.inputs.metadata.spire_socket_path;

@@ -9,6 +9,7 @@ use store::{KindFilter, Store};
 use tokio::time::timeout;
 
 use super::gone_instances::GlobalInstances;
+use crate::link::Caller;
 
 /// How long it may take until a connection that has ended shows that. The zone may be faster with the next one.
 const ENDING_MAX: Duration = Duration::from_secs(2);
@@ -31,7 +32,9 @@ pub(crate) async fn is_held_elsewhere(
         instance.filter(|instance| *instance != own).map(str::to_owned)
     };
     let Some(instance) = held_by() else { return false };
-    if !instances.live().await.ids.contains(&instance) {
+    let live = instances.live().await;
+    // An instance that does not answer may only be slow. A zone of Kuma cannot show that it is the same, so it must not wait.
+    if !live.ids.contains(&instance) && (live.is_complete || !Caller::is_known(&store.snapshot(), zone)) {
         return false;
     }
     let mut changes = store.watch(None, KindFilter::Only(vec![ZONE_INSIGHT]));

@@ -45,11 +45,7 @@ impl Drop for OpenEntry {
     fn drop(&mut self) {
         let Some(close) = self.close.take() else { return };
         let (store, zone) = (Arc::clone(&self.store), std::mem::take(&mut self.zone));
-        self.runtime.spawn(async move {
-            if let Err(error) = edit(&*store, &zone, Missing::Skip, close).await {
-                tracing::warn!(zone, %error, "could not write that a call of a zone ended");
-            }
-        });
+        self.runtime.spawn(async move { super::close(&*store, &zone, close).await });
     }
 }
 
