@@ -35,6 +35,8 @@ pub struct GateLimits {
     pub message_bytes: usize,
     /// Bytes of unread answers and unfinished first requests, for all clients with a valid token together.
     pub user_bytes: usize,
+    /// How long all strangers wait for each byte that one of them has sent. `None` where they may use all CPU time that is left.
+    pub stranger_byte_time: Option<Duration>,
 }
 
 impl Default for GateLimits {
@@ -48,6 +50,7 @@ impl Default for GateLimits {
             messages: 1024,
             message_bytes: 256 * 1024,
             user_bytes: 64 << 20,
+            stranger_byte_time: None,
         }
     }
 }
@@ -150,9 +153,11 @@ impl Gate {
         let (connections, messages) = (Mutex::default(), Mutex::default());
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
         let memory = crate::process_memory();
-        let [strangers, users] = [STRANGER_BYTES, limits.user_bytes]
-            .map(|len| fitted(len, memory))
-            .map(|len| Tier { turns: TurnQueue::default(), memory: MemoryPool::new(len, metrics.displaced.clone()) });
+        let tier = |len, byte_time| Tier {
+            turns: TurnQueue::new(byte_time),
+            memory: MemoryPool::new(fitted(len, memory), metrics.displaced.clone()),
+        };
+        let (strangers, users) = (tier(STRANGER_BYTES, limits.stranger_byte_time), tier(limits.user_bytes, None));
         Self(Arc::new(Inner { server, limits, connections, messages, strangers, users, metrics, warnings }))
     }
 

@@ -108,6 +108,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
                     let before = buf.filled().len();
                     let read = Pin::new(inner).poll_read(cx, buf);
                     *len += buf.filled().len() - before;
+                    client.count_read(buf.filled().len() - before);
                     if read.is_pending() && client.is_queued() {
                         *turn = Turn::Idle(*len);
                     }

@@ -173,4 +173,25 @@ mod tests {
         }
         assert!(other.is_finished());
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn strangers_with_a_rate_share_it_however_short_their_connections_are() {
+        let byte_time = std::time::Duration::from_micros(4);
+        let gate = Gate::new("test", GateLimits { stranger_byte_time: Some(byte_time), ..GateLimits::default() });
+        let read = |mut stream: LimitedStream<Repeat>| {
+            tokio::spawn(async move { stream.read_exact(&mut [0; 10_000]).await.unwrap() })
+        };
+        let started = Instant::now();
+        let flood: Vec<_> = (0..100).map(|_| read(connect(&gate, 1))).collect();
+        let replica = connect(&gate, 1);
+        replica.client().authenticated();
+        read(replica).await.unwrap();
+        assert!(started.elapsed().is_zero());
+        read(connect(&gate, 2)).await.unwrap();
+        assert!(started.elapsed() < 30_000 * byte_time, "another address does not wait behind the flood");
+        for connection in flood {
+            connection.await.unwrap();
+        }
+        assert_eq!(started.elapsed().as_secs(), 4, "a million bytes");
+    }
 }

@@ -22,6 +22,7 @@ const LIMITS: GateLimits = GateLimits {
     message_bytes: 256 << 10,
     // No client has a token.
     user_bytes: 0,
+    stranger_byte_time: None,
 };
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,6 +13,10 @@ const DESCRIPTORS_MIN: u64 = 4096;
 /// Memory for unfinished first requests. Thousands of proxies can reconnect together, and each names all its resources.
 const FIRST_REQUEST_BYTES: usize = 256 << 20;
 
+/// Strangers at the port for replicas send 250 KB a second together. They are served by the threads of Raft, whose heartbeats must not
+/// wait, and a replica is a stranger only for its handshake.
+const REPLICA_STRANGER_BYTE_TIME: Duration = Duration::from_micros(4);
+
 /// Raises the soft limit of file descriptors to the hard limit, and returns it.
 pub(crate) fn raise_descriptors() -> u64 {
     let limit = limits::raise_open_files().unwrap_or(DESCRIPTORS_MIN);
@@ -105,6 +109,7 @@ impl SharedLimits {
             messages: count(settings.messages),
             message_bytes: count(settings.message_bytes),
             user_bytes: if server == Server::Proxies { FIRST_REQUEST_BYTES } else { GateLimits::default().user_bytes },
+            stranger_byte_time: (server == Server::Replicas).then_some(REPLICA_STRANGER_BYTE_TIME),
         }
     }
 

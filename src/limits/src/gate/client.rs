@@ -89,6 +89,14 @@ impl Client {
         self.0.requests_of_turn.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Counts bytes that were read against the rate of strangers, if their server has one.
+    pub(crate) fn count_read(&self, len: usize) {
+        let Inner { limits, strangers, .. } = &*self.0.gate.0;
+        if limits.stranger_byte_time.is_some() && !self.is_authenticated() {
+            strangers.turns.count(len);
+        }
+    }
+
     /// Waits after a turn in which so many bytes were read.
     pub(crate) fn read_turn(&self, len: usize) -> NextTurn {
         let requests = self.0.requests_of_turn.swap(0, Ordering::Relaxed);

@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use super::TURN_BYTES_MIN;
 use crate::gate::lock;
 
 /// Turns begin together until their costs add up to this, which are 4 long ones. Then all other tasks run.
@@ -42,6 +44,10 @@ struct Queue {
     /// How many turns were asked for.
     count: u64,
     is_served: bool,
+    /// With this, turns begin one at a time, and each byte that is read in one delays the next by so much.
+    byte_time: Option<Duration>,
+    /// The bytes that have not delayed a turn yet.
+    read_len: usize,
 }
 
 /// The turns that one owner waits for.
@@ -62,6 +68,15 @@ struct Waiter {
 }
 
 impl TurnQueue {
+    pub(crate) fn new(byte_time: Option<Duration>) -> Self {
+        Self(Arc::new(Mutex::new(Queue { byte_time, ..Queue::default() })))
+    }
+
+    /// Counts bytes that were read. The cost of a turn cannot do that: it is that of the former one, and a client can leave after any.
+    pub(crate) fn count(&self, len: usize) {
+        lock(&self.0).read_len += len;
+    }
+
     /// Waits for a turn. `cost` is in bytes. Cancel-safe.
     pub(crate) async fn wait(self, owner: Owner, cost: usize) {
         let (begin, begun) = oneshot::channel();
@@ -80,7 +95,19 @@ impl TurnQueue {
     async fn serve(self) {
         while self.begin_turns() {
             tokio::task::yield_now().await;
+            // The first pause is the time in which the connection reads.
+            let mut len = TURN_BYTES_MIN;
+            while let Some(pause) = self.take_pause(std::mem::take(&mut len)) {
+                tokio::time::sleep(pause).await;
+            }
         }
+    }
+
+    /// The pause for the bytes that were read, and so many more. `None` if there is none.
+    fn take_pause(&self, more: usize) -> Option<Duration> {
+        let mut queue = lock(&self.0);
+        let len = u32::try_from(std::mem::take(&mut queue.read_len) + more).unwrap_or(u32::MAX);
+        Some(queue.byte_time? * len).filter(|pause| !pause.is_zero())
     }
 
     fn begin_turns(&self) -> bool {
@@ -90,7 +117,7 @@ impl TurnQueue {
         while spent < BATCH_COST
             && let Some((cost, begin)) = queue.pop()
         {
-            spent += cost.max(BATCH_COST / BATCH_TURNS);
+            spent += if queue.byte_time.is_some() { BATCH_COST } else { cost.max(BATCH_COST / BATCH_TURNS) };
             // Its connection may have ended just now.
             begin.send(()).unwrap_or_default();
         }
@@ -142,8 +169,6 @@ impl Drop for Waiter {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]
