@@ -34,6 +34,8 @@ pub struct ControllerSettings {
     pub dataplane_idle_timeout: Duration,
     /// What resources may read of this machine.
     pub local_sources: LocalSources,
+    /// `policies.hardenListeners`: whether proxies wait for a MeshIdentity that is not ready.
+    pub hardens_listeners: bool,
 }
 
 /// Which dataplane labels are copied to generated MeshServices.
@@ -59,6 +61,7 @@ impl Default for ControllerSettings {
             deregistration_delay: Duration::from_secs(10),
             dataplane_idle_timeout: Duration::from_secs(300),
             local_sources: LocalSources::default(),
+            hardens_listeners: true,
         }
     }
 }

@@ -102,7 +102,8 @@ fn must_wait<'a>(identity: &Resource, mut all: impl Iterator<Item = &'a Arc<Reso
     has_provider(identity) && (strict || all.any(|other| other.key != identity.key && has_provider(other)))
 }
 
-fn has_provider(identity: &Resource) -> bool {
+/// Whether a MeshIdentity gives certificates, and not only SPIFFE IDs.
+pub(crate) fn has_provider(identity: &Resource) -> bool {
     identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some())
 }
 

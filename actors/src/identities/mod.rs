@@ -7,6 +7,6 @@ mod issuer;
 pub(crate) mod mesh_ca;
 
 pub(crate) use admin_certificate::{AdminCertificate, is_admin_authority};
-pub(crate) use certificate_request::{IdentityNeed, has_identity};
+pub(crate) use certificate_request::{IdentityNeed, has_identity, has_provider};
 pub(crate) use certificate_state::{CertificateAction, CertificateState};
 pub(crate) use issuer::{CertificateIssuer, IssuedCertificate};

@@ -15,7 +15,7 @@ use store::{CommitError, KindFilter, State, Store, Txn};
 
 use super::subscription::Subscription;
 pub use gone_instances::{GlobalInstances, GoneInstances, LiveInstances};
-pub(super) use holder::{Holder, is_held_elsewhere, of_connection, of_resources};
+pub(super) use holder::{Holder, has_link, is_held_elsewhere, of_connection, of_resources};
 pub(super) use open_entry::OpenEntry;
 
 /// How often a write is tried again when somebody else wrote the insight meanwhile.

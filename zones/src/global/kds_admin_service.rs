@@ -18,6 +18,7 @@ use wire::kds::{
 use wire::zone_link::request::Question;
 use wire::zone_link::{Answer, answer};
 
+use super::admission::ZoneCredential;
 use super::connected_zones::AskedQuestion;
 use super::context::GlobalContext;
 use super::insight::{self, Missing};
@@ -40,12 +41,21 @@ struct AdminService {
 type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
 impl AdminService {
+    /// Each call writes the ZoneInsight. For a zone that has a link at another instance, that would keep its heartbeats from being written.
+    fn admit<T>(&self, request: &Request<T>) -> Result<ZoneCredential, Status> {
+        let (credential, state) = (zone_of_kuma(&self.context, request)?, self.context.store.snapshot());
+        if state.spec(&ZoneInsight::key(&credential.zone)).is_some_and(insight::has_link) {
+            return Err(self.context.refuse_name(&credential.zone));
+        }
+        Ok(credential)
+    }
+
     async fn open<Q: AdminRequest, R: AdminResponse>(
         &self,
         request: Request<Streaming<R>>,
         field: StreamField,
     ) -> Result<Response<Requests<Q>>, Status> {
-        let credential = zone_of_kuma(&self.context, &request)?;
+        let credential = self.admit(&request)?;
         let questions = self.context.connected.enter_admin(&credential.zone, Q::STREAM);
         let questions = questions.ok_or_else(|| self.context.refuse_name(&credential.zone))?;
         note_stream(&self.context, &credential, field).await?.keep();
@@ -135,7 +145,7 @@ impl GlobalKdsService for AdminService {
         &self,
         request: Request<ZoneHealthCheckRequest>,
     ) -> Result<Response<ZoneHealthCheckResponse>, Status> {
-        let credential = zone_of_kuma(&self.context, &request)?;
+        let credential = self.admit(&request)?;
         credential.throttle().await;
         let zone = credential.zone;
         let time = Some(Timestamp::now().into());

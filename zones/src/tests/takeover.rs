@@ -5,6 +5,7 @@ use model::registry::{DATAPLANE, MESH, ZONE};
 use model::{Spec, Timestamp};
 use serde_json::json;
 use store::MemoryStore;
+use wire::kds::global_kds_service_client::GlobalKdsServiceClient;
 
 use super::*;
 
@@ -109,4 +110,24 @@ async fn an_instance_that_is_slow_to_answer_loses_its_zone_only_to_that_zone() {
     until_status(&mut thief, |status| status.connected || status.error.is_some()).await;
     assert!(thief.borrow().error.as_ref().is_some_and(|error| error.contains("there is another zone")));
     until_status(&mut connect("east", &zone, &addresses[1], None), |status| status.connected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_health_check_is_written_for_a_zone_with_a_link_at_another_instance() {
+    let global = store();
+    let mut addresses = Vec::new();
+    for instances in [&["global-1", "global-2"], &["global-2", "global-1"]] {
+        let connected = ConnectedZones::default();
+        addresses.push(serve_as(instances, &global, &connected, Protocol::Link, ZoneAuthentication::None).await);
+    }
+    until_status(&mut connect("east", &store(), &addresses[0], None), |status| status.connected).await;
+    let mut client = GlobalKdsServiceClient::new(
+        tonic::transport::Endpoint::new(addresses[1].replace("grpc", "http")).unwrap().connect_lazy(),
+    );
+    for (zone, expected) in [("west", Ok(())), ("east", Err(tonic::Code::AlreadyExists))] {
+        let mut call = tonic::Request::new(wire::kds::ZoneHealthCheckRequest {});
+        call.metadata_mut().insert("client-id", zone.parse().unwrap());
+        call.metadata_mut().insert("features", crate::kds::HASH_SUFFIX.parse().unwrap());
+        assert_eq!(client.health_check(call).await.map(drop).map_err(|status| status.code()), expected);
+    }
 }

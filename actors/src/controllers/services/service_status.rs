@@ -18,7 +18,7 @@ use model::{Key, Labels, Resource, Spec};
 use super::super::pass::Pass;
 use super::super::selectors::{is_online, selects, serves_all_ports};
 use super::super::settings::ControllerSettings;
-use crate::identities::mesh_ca;
+use crate::identities::{has_provider, mesh_ca};
 
 /// Updates state, identities and status of local MeshServices.
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
@@ -58,6 +58,7 @@ struct MeshIdentities<'a> {
     identities: Vec<Arc<Resource>>,
     trust_domains: BTreeSet<String>,
     zone: &'a str,
+    hardens_listeners: bool,
 }
 
 /// The dataplanes of a service, by name.
@@ -83,6 +84,7 @@ impl<'a> MeshIdentities<'a> {
             identities,
             trust_domains: trusts.filter_map(|r| Some(r.spec::<MeshTrust>()?.trust_domain.clone())).collect(),
             zone: &settings.zone,
+            hardens_listeners: settings.hardens_listeners,
         }
     }
 
@@ -124,6 +126,10 @@ impl<'a> MeshIdentities<'a> {
     /// counts, because a proxy keeps its certificate while a better match is not ready.
     fn takes_mtls(&self, dataplane: &Resource, is_new_service: bool) -> bool {
         let Some(best) = best_match(&self.identities, &dataplane.meta.labels) else { return false };
+        // Its proxy gets no configuration without a certificate, so whoever answers in plain text is somebody else.
+        if is_new_service && self.hardens_listeners && has_provider(best) {
+            return true;
+        }
         self.identities.iter().filter(|identity| is_new_service || identity.key == best.key).any(|identity| {
             let Some(spec) = identity.spec::<MeshIdentity>() else { return false };
             let is_spire = spec.provider.as_ref().is_some_and(|p| p.kind == ProviderType::Spire);

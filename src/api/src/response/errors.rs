@@ -6,7 +6,7 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
-use model::{Key, Violation, Violations};
+use model::{Key, Violation, Violations, shortened};
 use serde::Serialize;
 use store::{CommitError, GuardFailure, ReadError};
 
@@ -29,7 +29,12 @@ const NOT_VALID: &str = "Resource is not valid";
 
 impl Problem {
     fn new(status: StatusCode, title: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { status: status.as_u16(), title: title.into(), detail: detail.into(), violations: Vec::new() }
+        Self {
+            status: status.as_u16(),
+            title: shortened(title.into()),
+            detail: shortened(detail.into()),
+            violations: Vec::new(),
+        }
     }
 
     /// The resource does not exist.

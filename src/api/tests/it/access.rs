@@ -277,6 +277,22 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
 }
 
 #[tokio::test]
+async fn an_error_quotes_little_of_a_long_request() {
+    let (server, long) = (Server::new(), "x".repeat(20_000));
+    server.mesh("m").await;
+    let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"idleTimeout": long}}]);
+    let timeout = json!({"type": "MeshTimeout", "mesh": "m", "name": "t", "spec": {"to": to}});
+    for (request, body) in [
+        (format!("GET /meshes?offset={long}"), None),
+        (format!("GET /_kri/{long}"), None),
+        ("PUT /meshes/m/meshtimeouts/t".to_owned(), Some(timeout)),
+    ] {
+        let answer = server.local(&request, body).await;
+        assert!(answer.status == 400 && answer.text.len() < 15_000, "{request:.30}: {}", answer.text.len());
+    }
+}
+
+#[tokio::test]
 async fn secrets_are_not_deleted_through_their_mesh() {
     let server = Server::new();
     let bearer = bearer_of_john(&server).await;

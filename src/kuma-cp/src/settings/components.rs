@@ -273,6 +273,7 @@ impl Settings {
             deregistration_delay: tree.time("xdsServer.dataplaneDeregistrationDelay").to_std(),
             dataplane_idle_timeout: tree.time("metrics.dataplane.idleTimeout").to_std(),
             local_sources: self.local_sources(),
+            hardens_listeners: tree.flag("policies.hardenListeners"),
         })
     }
 }

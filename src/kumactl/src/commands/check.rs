@@ -1,4 +1,4 @@
-//! `kumactl check`: checks the connection, the user, and unsafe settings of the control plane.
+//! `kumactl check`: checks the connection, the user, unsafe settings of the control plane, and faults of proxies.
 
 use std::fmt;
 
@@ -25,6 +25,8 @@ struct Facts {
     user: User,
     /// `GET /config`; null if the user may not read it.
     config: Value,
+    /// `GET /faults`; null if the control plane does not answer that, as Kuma's.
+    faults: Value,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -51,7 +53,7 @@ impl fmt::Display for Finding {
 
 /// All checks, in the order of their output. `None` means that there is nothing to report.
 const CHECKS: &[fn(&Facts) -> Option<Finding>] =
-    &[version, user, encryption, certificate, writes, proxies_without_token, volatile_store];
+    &[version, user, encryption, certificate, writes, proxies_without_token, volatile_store, faults];
 
 /// Runs all checks.
 ///
@@ -69,7 +71,8 @@ pub(crate) async fn run(server: &ApiServer, client: &Client) -> Result<()> {
     };
     // The other checks work without this permission.
     let config = client.get_json("/config").await.unwrap_or_default();
-    let facts = Facts { server: server.clone(), index, user, config };
+    let faults = client.get_json("/faults").await.unwrap_or_default();
+    let facts = Facts { server: server.clone(), index, user, config, faults };
     for finding in CHECKS.iter().filter_map(|check| check(&facts)) {
         println!("{finding}");
     }
@@ -162,6 +165,26 @@ fn volatile_store(facts: &Facts) -> Option<Finding> {
     warning("all resources are lost when the control plane stops (store.type: memory)", "use raft")
 }
 
+fn faults(facts: &Facts) -> Option<Finding> {
+    const SHOWN_MAX: usize = 5;
+    let all = facts.faults["items"].as_array()?;
+    let silent = facts.faults["unknown"].as_array().map_or(0, Vec::len);
+    if all.is_empty() && silent == 0 {
+        return Some(Finding::Fine("no connected proxy has a fault".to_owned()));
+    }
+    let mut what = format!("faults of proxies: {}", all.len());
+    if silent > 0 {
+        what += &format!("; replicas or zones that did not answer: {silent}");
+    }
+    for fault in all.iter().take(SHOWN_MAX) {
+        // Proxies write a part of these texts, so control characters are escaped.
+        let [mesh, dataplane, message] =
+            ["mesh", "dataplane", "message"].map(|field| fault[field].as_str().unwrap_or_default());
+        what += &format!("\n         {:?}: {:?}", format!("{mesh}/{dataplane}"), format!("{message:.300}"));
+    }
+    warning(what, "see 'kumactl inspect dataplane NAME --mesh MESH --type faults', or /faults of the API for all")
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -214,5 +237,17 @@ mod tests {
             assert!(warns(check(&facts(unsafe_.clone()))));
             assert_eq!(check(&facts(Value::Null)), None);
         }
+    }
+
+    #[test]
+    fn faults_of_proxies_are_a_warning() {
+        let check = |faults_: Value| faults(&Facts { faults: faults_, ..Facts::default() });
+        assert_eq!(check(Value::Null), None);
+        assert!(matches!(check(json!({"items": []})), Some(Finding::Fine(_))));
+        assert!(warns(check(json!({"items": [], "unknown": [{"zone": "east"}]}))));
+        let fault = json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"});
+        let shown = check(json!({"items": vec![fault; 7]})).unwrap().to_string();
+        assert!(shown.starts_with("warning  faults of proxies: 7") && !shown.contains('\u{1b}'), "{shown}");
+        assert_eq!(shown.matches("default/web").count(), 5);
     }
 }

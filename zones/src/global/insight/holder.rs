@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use model::kinds::zone_insight::ZoneInsight;
+use model::kinds::zone_insight::{KdsStreams, ZoneInsight};
 use model::registry::ZONE_INSIGHT;
 use store::{KindFilter, Store};
 use tokio::time::timeout;
@@ -51,4 +51,11 @@ pub(crate) fn of_connection(insight: &ZoneInsight) -> Option<&str> {
 /// The instance to which a zone of Kuma sends its resources.
 pub(crate) fn of_resources(insight: &ZoneInsight) -> Option<&str> {
     insight.kds_streams.as_ref()?.zone_to_global.as_ref().map(|stream| stream.global_instance_id.as_str())
+}
+
+/// Whether a zone is connected by the link, which stands for all its streams. Those of a zone of Kuma begin at different times.
+pub(crate) fn has_link(insight: &ZoneInsight) -> bool {
+    let is_one =
+        |streams: &KdsStreams| streams.global_to_zone.is_some() && streams.global_to_zone == streams.zone_to_global;
+    of_connection(insight).is_some() && insight.kds_streams.as_ref().is_some_and(is_one)
 }
