@@ -60,7 +60,8 @@ pub(super) async fn update(
     subscription: &mut Subscription,
     kept: usize,
 ) -> Result<(), InsightError> {
-    edit(store, zone, Missing::Skip, |insight| subscription.show(insight, kept)).await?;
+    const ROUNDS_MAX: usize = 10;
+    edit_patiently(store, zone, ROUNDS_MAX, |insight| subscription.show(insight, kept)).await?;
     subscription.written();
     Ok(())
 }
@@ -76,18 +77,30 @@ pub(super) async fn disconnected(store: Arc<dyn Store>, zone: Arc<str>, mut subs
     close(&*store, &zone, change).await;
 }
 
-/// Writes the end of a call, and tries that for some minutes. Until then other instances refuse the zone, and its further calls
-/// can make the write fail.
+/// Writes the end of a call, and tries that for some minutes. Until then other instances refuse the zone.
 async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight)) {
-    const PAUSE: Duration = Duration::from_millis(500);
     const ROUNDS_MAX: usize = 1200;
-    for round in 0..ROUNDS_MAX {
-        let Err(error) = edit(store, zone, Missing::Skip, &change).await else { return };
-        if round == 0 {
-            tracing::warn!(zone, %error, "could not write that a call of a zone ended, will retry");
+    if let Err(error) = edit_patiently(store, zone, ROUNDS_MAX, change).await {
+        tracing::warn!(zone, %error, "could not write that a call of a zone ended");
+    }
+}
+
+/// Changes an existing insight, with pauses after failures. Other calls with the token of the zone can make a write fail, but their budget
+/// lets them do that only in bursts.
+async fn edit_patiently(
+    store: &dyn Store,
+    zone: &str,
+    rounds: usize,
+    change: impl Fn(&mut ZoneInsight),
+) -> Result<(), InsightError> {
+    const PAUSE: Duration = Duration::from_millis(500);
+    for _ in 1..rounds {
+        if edit(store, zone, Missing::Skip, &change).await.is_ok() {
+            return Ok(());
         }
         tokio::time::sleep(PAUSE).await;
     }
+    edit(store, zone, Missing::Skip, change).await
 }
 
 /// Waits until another connection of the zone has taken over, at this instance or another one.

@@ -1,5 +1,6 @@
 //! `kumactl check`: checks the connection, the user, unsafe settings of the control plane, and faults of proxies.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Context, Result, bail};
@@ -176,13 +177,20 @@ fn faults(facts: &Facts) -> Option<Finding> {
     if silent > 0 {
         what += &format!("; replicas or zones that did not answer: {silent}");
     }
-    for fault in all.iter().take(SHOWN_MAX) {
-        // Proxies write a part of these texts, so control characters are escaped.
-        let [mesh, dataplane, message] =
-            ["mesh", "dataplane", "message"].map(|field| fault[field].as_str().unwrap_or_default());
-        what += &format!("\n         {:?}: {:?}", format!("{mesh}/{dataplane}"), format!("{message:.300}"));
+    let text = |fault: &Value, field: &str| format!("{:.300}", fault[field].as_str().unwrap_or_default());
+    let proxy = |fault: &Value| match text(fault, "zone").as_str() {
+        "" => format!("{}/{}", text(fault, "mesh"), text(fault, "dataplane")),
+        zone => format!("zone {zone}: {}/{}", text(fault, "mesh"), text(fault, "dataplane")),
+    };
+    let mut shown = BTreeSet::new();
+    for fault in all.iter().filter(|fault| shown.insert(proxy(fault))).take(SHOWN_MAX) {
+        // Proxies and zones write these texts, so control characters are escaped.
+        what += &format!("\n         {:?}: {:?}", proxy(fault), text(fault, "message"));
     }
-    warning(what, "see 'kumactl inspect dataplane NAME --mesh MESH --type faults', or /faults of the API for all")
+    warning(
+        what,
+        "these are examples: see /faults of the API, or 'kumactl inspect dataplane NAME --mesh MESH --type faults'",
+    )
 }
 
 #[cfg(test)]
@@ -248,6 +256,10 @@ mod tests {
         let fault = json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"});
         let shown = check(json!({"items": vec![fault; 7]})).unwrap().to_string();
         assert!(shown.starts_with("warning  faults of proxies: 7") && !shown.contains('\u{1b}'), "{shown}");
-        assert_eq!(shown.matches("default/web").count(), 5);
+        assert_eq!(shown.matches("default/web").count(), 1);
+        let of_zones: Vec<_> =
+            (0..7).map(|zone| json!({"zone": zone.to_string(), "dataplane": "x".repeat(100_000)})).collect();
+        let shown = check(json!({"items": of_zones})).unwrap().to_string();
+        assert!(shown.matches("zone ").count() == 5 && shown.len() < 3000, "{shown}");
     }
 }
