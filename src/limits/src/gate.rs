@@ -12,7 +12,7 @@ pub use self::client::{AuthenticatedStream, Client, Requester};
 use crate::log_limit::LogLimit;
 use crate::memory::{MemoryPool, fitted};
 use crate::stream::LimitedStream;
-use crate::turn::TurnQueue;
+use crate::turn::{HeavySenders, TurnQueue};
 use crate::waiting::{Source, Waiting};
 
 /// So many bytes of unread answers are kept for the strangers of a server.
@@ -35,7 +35,8 @@ pub struct GateLimits {
     pub message_bytes: usize,
     /// Bytes of unread answers and unfinished first requests, for all clients with a valid token together.
     pub user_bytes: usize,
-    /// How long all strangers wait for each byte that one of them has sent. `None` where they may use all CPU time that is left.
+    /// How long strangers wait for each byte that one of them has sent; addresses that have sent much wait apart from others.
+    /// `None` where they may use all CPU time that is left.
     pub stranger_byte_time: Option<Duration>,
 }
 
@@ -79,6 +80,8 @@ struct Inner {
     strangers: Tier,
     /// Apart from strangers, who can have many addresses.
     users: Tier,
+    /// Only if strangers share a rate.
+    heavy_senders: Option<HeavySenders>,
     metrics: Metrics,
     warnings: LogLimit,
 }
@@ -158,7 +161,18 @@ impl Gate {
             memory: MemoryPool::new(fitted(len, memory), metrics.displaced.clone()),
         };
         let (strangers, users) = (tier(STRANGER_BYTES, limits.stranger_byte_time), tier(limits.user_bytes, None));
-        Self(Arc::new(Inner { server, limits, connections, messages, strangers, users, metrics, warnings }))
+        let heavy_senders = limits.stranger_byte_time.map(HeavySenders::new);
+        Self(Arc::new(Inner {
+            server,
+            limits,
+            connections,
+            messages,
+            strangers,
+            users,
+            heavy_senders,
+            metrics,
+            warnings,
+        }))
     }
 
     pub fn limits(&self) -> &GateLimits {

@@ -2,12 +2,14 @@
 //! thousands of empty HTTP/2 frames, hundreds of tiny requests. So each read and each request waits for a turn, and other
 //! tasks run between turns.
 
+mod heavy_senders;
 mod queue;
 
 use std::pin::Pin;
 
 use tokio::task::yield_now;
 
+pub(crate) use self::heavy_senders::HeavySenders;
 pub(crate) use self::queue::{Owner, TurnQueue};
 use crate::budget::Budget;
 
@@ -193,5 +195,28 @@ mod tests {
             connection.await.unwrap();
         }
         assert_eq!(started.elapsed().as_secs(), 4, "a million bytes");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn addresses_that_send_many_requests_wait_apart_from_others() {
+        let byte_time = std::time::Duration::from_micros(4);
+        let gate = Gate::new("test", GateLimits { stranger_byte_time: Some(byte_time), ..GateLimits::default() });
+        let flood = |host| {
+            let mut stream = connect(&gate, host);
+            tokio::spawn(async move {
+                stream.read_u8().await.unwrap();
+                (0..1000).for_each(|_| stream.client().limit_requests(32));
+            })
+        };
+        let started = Instant::now();
+        for host in 0..40 {
+            flood(host).await.unwrap();
+        }
+        assert!(started.elapsed().as_secs() > 8, "requests count");
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        let (_floods, started): (Vec<_>, _) = ((0..40).map(flood).collect(), Instant::now());
+        yield_now().await;
+        connect(&gate, 200).read_exact(&mut [0; 2000]).await.unwrap();
+        assert!(started.elapsed().is_zero());
     }
 }

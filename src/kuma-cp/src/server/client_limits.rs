@@ -13,9 +13,9 @@ const DESCRIPTORS_MIN: u64 = 4096;
 /// Memory for unfinished first requests. Thousands of proxies can reconnect together, and each names all its resources.
 const FIRST_REQUEST_BYTES: usize = 256 << 20;
 
-/// Strangers at the port for replicas send 250 KB a second together. They are served by the threads of Raft, whose heartbeats must not
+/// Strangers at the port for replicas share a rate of 1 MB a second. They are served by the threads of Raft, whose heartbeats must not
 /// wait, and a replica is a stranger only for its handshake.
-const REPLICA_STRANGER_BYTE_TIME: Duration = Duration::from_micros(4);
+const REPLICA_STRANGER_BYTE_TIME: Duration = Duration::from_micros(1);
 
 /// Raises the soft limit of file descriptors to the hard limit, and returns it.
 pub(crate) fn raise_descriptors() -> u64 {

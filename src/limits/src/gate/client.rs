@@ -1,7 +1,7 @@
 //! The client of a connection that has passed a gate: whether it has authenticated, and its limits until then.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -42,6 +42,8 @@ pub(super) struct Connection {
     requests: AtomicUsize,
     /// See [`Client::count_request`].
     requests_of_turn: AtomicUsize,
+    /// Whether its last turn was among the heavy senders.
+    has_heavy_turn: AtomicBool,
     /// See [`Client::identify`].
     requester: Mutex<Option<Requester>>,
     /// That of the stream which has authenticated last.
@@ -60,8 +62,19 @@ impl Default for Client {
 
 impl Client {
     pub(super) fn new(gate: Gate, source: Source, ticket: Ticket, end: CancellationToken) -> Self {
-        let (proofs, requests, requests_of_turn, requester, budget) = Default::default();
-        Self(Arc::new(Connection { gate, source, ticket, end, proofs, requests, requests_of_turn, requester, budget }))
+        let (proofs, requests, requests_of_turn, requester, budget, has_heavy_turn) = Default::default();
+        Self(Arc::new(Connection {
+            gate,
+            source,
+            ticket,
+            end,
+            proofs,
+            requests,
+            requests_of_turn,
+            requester,
+            budget,
+            has_heavy_turn,
+        }))
     }
 
     /// Records that the client has authenticated for the whole connection. The limits no longer apply to it.
@@ -91,9 +104,10 @@ impl Client {
 
     /// Counts bytes that were read against the rate of strangers, if their server has one.
     pub(crate) fn count_read(&self, len: usize) {
-        let Inner { limits, strangers, .. } = &*self.0.gate.0;
-        if limits.stranger_byte_time.is_some() && !self.is_authenticated() {
-            strangers.turns.count(len);
+        let Inner { heavy_senders, strangers, .. } = &*self.0.gate.0;
+        if let Some(heavy) = heavy_senders.as_ref().filter(|_| !self.is_authenticated()) {
+            heavy.count(self.address(), len);
+            if self.0.has_heavy_turn.load(Ordering::Relaxed) { &heavy.turns } else { &strangers.turns }.count(len);
         }
     }
 
@@ -140,7 +154,9 @@ impl Client {
             return Pace::Trusted;
         }
         let (tier, owner) = self.share();
-        Pace::Queue(tier.turns.clone(), owner)
+        let heavy = self.0.gate.0.heavy_senders.as_ref().filter(|heavy| heavy.has(self.address()));
+        self.0.has_heavy_turn.store(heavy.is_some(), Ordering::Relaxed);
+        Pace::Queue(heavy.map_or(&tier.turns, |heavy| &heavy.turns).clone(), owner)
     }
 
     /// Where its turns and its memory count, and for whom.
@@ -237,6 +253,9 @@ impl Client {
 
     /// Counts a request of a stranger, and closes his connection when he has sent more than `most`.
     pub fn limit_requests(&self, most: usize) {
+        // A request needs only 13 bytes, and costs much more than other bytes.
+        const REQUEST_LEN: usize = 256;
+        self.count_read(REQUEST_LEN);
         if self.0.requests.fetch_add(1, Ordering::Relaxed) == most && !self.is_authenticated() {
             self.late();
             self.0.end.cancel();
