@@ -213,7 +213,8 @@ mod tests {
             flood(host).await.unwrap();
         }
         assert!(started.elapsed().as_secs() > 8, "requests count");
-        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        // The last of these floods has caused a pause of a little more than a second.
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
         let (_floods, started): (Vec<_>, _) = ((0..40).map(flood).collect(), Instant::now());
         yield_now().await;
         connect(&gate, 200).read_exact(&mut [0; 2000]).await.unwrap();
