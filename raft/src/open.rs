@@ -15,7 +15,7 @@ use crate::consensus::compaction::{Growth, compact_by_size};
 use crate::consensus::proposer::{self, Proposer};
 use crate::consensus::raft_network::Network;
 use crate::consensus::state_machine::StateMachine;
-use crate::election::election_timeout;
+use crate::election::election_timeout::{ElectionTimeouts, campaign_on_silence};
 use crate::election::leadership::{self, Watches};
 use crate::election::reelection::{self, LastGrantedVote};
 use crate::errors::OpenError;
@@ -104,6 +104,8 @@ impl RaftStore {
             fsync: disk.fsync,
             timeout: settings.commit_timeout,
             leader_wait: settings.leader_wait(),
+            election_timeouts: ElectionTimeouts::of(&settings),
+            tls_timeout: settings.tls_timeout,
             removed,
             last_reports: LastReports::default(),
             reads_format: settings.reads_format,
@@ -183,11 +185,13 @@ impl RaftStore {
         self.spawn(stopped.clone(), compact_by_size(self.raft().clone(), growth, settings.snapshot_after_bytes));
     }
 
-    /// Starts the elections that openraft would start too late, see [`crate::election`].
+    /// Starts the tasks that decide when an election begins, see [`crate::election`].
     fn start_election_tasks(&self, settings: &RaftSettings, stopped: &watch::Receiver<bool>) {
         self.spawn(stopped.clone(), self.clone().step_down_without_quorum());
-        let silence = election_timeout::campaign_on_silence(self.raft().clone(), self.id(), settings.election_max());
-        self.spawn(stopped.clone(), silence);
+        let store = self.clone();
+        let ask = move |id, last| store.clone().ask_for_pre_vote(id, last);
+        let silence = campaign_on_silence(self.raft().clone(), self.inner().election_timeouts, ask);
+        self.spawn(stopped.clone(), async move { silence.await.unwrap_or_default() });
         let (granted, lease) = (self.inner().granted.clone(), settings.election_timeout_max);
         let store = self.clone();
         let hands_over = move || store.proposal_lock().try_read().is_err();

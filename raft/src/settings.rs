@@ -51,6 +51,8 @@ pub struct RaftSettings {
     pub advertise: Option<String>,
     /// What clients get that have not shown the certificate of a replica.
     pub limits: GateLimits,
+    /// How long a client may take for its TLS handshake.
+    pub tls_timeout: Duration,
     /// The group to join. Without it, a new data directory starts a new group. Ignored by members of a
     /// group.
     pub join: Option<Join>,
@@ -93,6 +95,7 @@ impl RaftSettings {
             listen: None,
             advertise: None,
             limits: GateLimits::default(),
+            tls_timeout: Duration::from_secs(10),
             join: None,
             peers: None,
             certificate_renewal: Duration::from_secs(120 * 24 * 60 * 60),
@@ -105,11 +108,6 @@ impl RaftSettings {
             snapshot_after_bytes: 256 << 20,
             entries_kept: 1000,
         }
-    }
-
-    /// The longest time after the last heartbeat until a follower starts an election.
-    pub(crate) fn election_max(&self) -> Duration {
-        self.election_timeout_max * 2
     }
 
     /// A leader without a majority steps down after this time. Usually the followers have elected another
@@ -129,6 +127,8 @@ impl RaftSettings {
             heartbeat_interval: millis(self.heartbeat),
             election_timeout_min: millis(self.election_timeout_min),
             election_timeout_max: millis(self.election_timeout_max),
+            // See `election::election_timeout`.
+            enable_elect: false,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_after_entries),
             max_in_snapshot_log_to_keep: self.entries_kept,
             replication_lag_threshold: self.snapshot_after_entries,

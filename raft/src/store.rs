@@ -10,6 +10,7 @@ use store::{CommitError, Committed, Feed, KindFilter, Leadership, ReadError, Rev
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::consensus::proposer::{Proposal, ProposeError};
+use crate::election::election_timeout::ElectionTimeouts;
 use crate::election::leadership::Contact;
 use crate::election::reelection::LastGrantedVote;
 use crate::format::raft_types::{Outcome, Raft, ReplicaId};
@@ -48,6 +49,8 @@ pub(crate) struct Inner {
     pub(crate) fsync: Latency,
     pub(crate) timeout: Duration,
     pub(crate) leader_wait: Duration,
+    pub(crate) election_timeouts: ElectionTimeouts,
+    pub(crate) tls_timeout: Duration,
     pub(crate) removed: Removed,
     pub(crate) last_reports: LastReports,
     pub(crate) reads_format: u8,

@@ -1,43 +1,84 @@
-//! A follower starts an election when it has heard nothing from its leader for too long.
+//! A voter starts an election when it has heard nothing from a leader for too long, and a quorum would vote for it.
 //!
-//! openraft does this too. But after a replica lost a vote because its log was too short, openraft makes it
-//! wait two election timeouts longer the next time, even if it is up to date by then. The group may need
-//! exactly that replica as leader.
+//! This replaces the election timer of openraft, which has no [pre-vote](super::pre_vote). That timer also makes a replica
+//! wait longer after it has lost a vote, although the group may need exactly that replica as leader.
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until};
+use openraft::ServerState;
+use rand::Rng;
+use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::format::raft_types::{Raft, ReplicaId};
+use super::pre_vote::quorum_would_vote;
+use crate::format::raft_types::{LogId, Raft, ReplicaId};
+use crate::settings::RaftSettings;
 
-/// Grace after this process was paused, to drain queued messages.
-const GRACE: Duration = Duration::from_millis(50);
+/// The times of [`RaftSettings::election_timeout_min`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ElectionTimeouts {
+    min: Duration,
+    /// Also the longest timeout.
+    pub(crate) lease: Duration,
+}
 
-/// Starts an election whenever the leader has been silent for `silence`, until the replica stops.
-pub(crate) async fn campaign_on_silence(raft: Raft, own: ReplicaId, silence: Duration) {
-    let mut look_at = Instant::now();
-    loop {
-        sleep_until(look_at).await;
-        let Some(silent_at) = silent_at(&raft, own, silence).await else { return };
-        look_at = silent_at + GRACE;
-        if silent_at > Instant::now() {
-            continue;
-        }
-        sleep(GRACE).await;
-        if self::silent_at(&raft, own, silence).await == Some(silent_at) && raft.trigger().elect().await.is_err() {
-            return;
-        }
-        look_at = Instant::now() + silence;
+impl ElectionTimeouts {
+    pub(crate) fn of(settings: &RaftSettings) -> Self {
+        Self { min: settings.election_timeout_min, lease: settings.election_timeout_max }
+    }
+
+    /// A timeout in whole milliseconds, so that the simulation can leave no choice.
+    fn random(self) -> Duration {
+        let spread = u32::try_from(self.lease.saturating_sub(self.min).as_millis()).unwrap_or(u32::MAX);
+        self.min + Duration::from_millis(rand::rng().random_range(0..spread.max(1)).into())
     }
 }
 
-/// The time at which the leader counts as silent. Without a leader it is `silence` from now; `None` when
-/// the replica has stopped.
-async fn silent_at(raft: &Raft, own: ReplicaId, silence: Duration) -> Option<Instant> {
-    let followed = raft.with_raft_state(move |state| {
-        let (vote, voters) = (state.vote_ref(), state.membership_state.effective().voter_ids());
-        let follows = vote.committed && vote.leader_id.node_id != own && { voters }.any(|id| id == own);
-        state.vote_last_modified().filter(|_| follows)
+/// Starts elections, and returns `None` when the replica has stopped. `ask` asks a voter whether it would vote for a replica with this last entry.
+pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
+    raft: Raft,
+    timeouts: ElectionTimeouts,
+    ask: impl Fn(ReplicaId, Option<LogId>) -> F,
+) -> Option<()> {
+    let mut changes = raft.server_metrics();
+    let (mut wait, mut retry_at) = (timeouts.random(), Instant::now());
+    loop {
+        let own = changes.borrow_and_update().id;
+        let Some(due) = election_due(&raft, own, timeouts.lease, wait).await? else {
+            changes.changed().await.ok()?;
+            continue;
+        };
+        if due.max(retry_at) > Instant::now() {
+            tokio::select! {
+                biased;
+                changed = changes.changed() => changed.ok()?,
+                () = sleep_until(due.max(retry_at)) => {}
+            }
+            continue;
+        }
+        retry_at = Instant::now() + wait;
+        let may_win = timeout(wait, quorum_would_vote(&raft, &ask)).await.unwrap_or(false);
+        // It may have heard a leader, or voted for another candidate, while it asked.
+        if may_win && election_due(&raft, own, timeouts.lease, wait).await? == Some(due) {
+            raft.trigger().elect().await.ok()?;
+        }
+        wait = timeouts.random();
+    }
+}
+
+/// When this replica should start an election: never if it leads or is no voter. The outer `None` means that it has stopped.
+async fn election_due(raft: &Raft, own: ReplicaId, lease: Duration, wait: Duration) -> Option<Option<Instant>> {
+    let due = raft.with_raft_state(move |state| {
+        let voters: Vec<_> = state.membership_state.effective().voter_ids().collect();
+        if state.server_state == ServerState::Leader || !voters.contains(&own) {
+            return None;
+        }
+        let heard_at = state.vote_last_modified()?;
+        match voters.len() {
+            // The only voter always wins, as soon as its vote is on the disk.
+            1 => (state.server_state != ServerState::Candidate).then_some(heard_at),
+            _ if state.vote_ref().committed => Some(heard_at + lease + wait),
+            _ => Some(heard_at + wait),
+        }
     });
-    Some(followed.await.ok()?.unwrap_or_else(Instant::now) + silence)
+    due.await.ok()
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod election_timeout;
 pub(crate) mod leadership;
+pub(crate) mod pre_vote;
 pub(crate) mod reelection;
 pub(crate) mod step_down;
 pub(crate) mod transfer;

@@ -1,6 +1,6 @@
 //! A leader that was deposed by a candidate with a shorter log starts a new election at once.
 //!
-//! A follower that was disconnected or paused comes back as a candidate with a higher term. Its log is too
+//! A follower that was disconnected during its election, or has no pre-vote, comes back with a higher term. Its log is too
 //! short to win, but it rejects entries of a lower term, so the leader must step down. Without this module
 //! everybody would then wait for an election timeout. In a group of three the vote of that follower and the
 //! vote of the former leader are a majority.

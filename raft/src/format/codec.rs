@@ -16,7 +16,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// - 1: the first.
 /// - 2: transactions with their author; requests for reports, for presence, and with the join secret.
 /// - 3: rotation of the certificate authority.
-pub(crate) const FORMAT: u8 = 3;
+/// - 4: pre-vote. Nothing on disk has this format.
+pub(crate) const FORMAT: u8 = 4;
 
 /// The oldest format, which every build reads.
 pub(crate) const FORMAT_OLDEST: u8 = 1;

@@ -182,7 +182,7 @@ impl WaitingServer {
         let bound = TcpListener::bind(address).await;
         let listener = bound.map_err(|e| OpenError::Settings(format!("replica listener {address}: {e}")))?;
         let tls = pki.server_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
-        let server = Server::builder().tls_config(tls).map_err(|e| start(&e))?;
+        let server = Server::builder().tls_config(tls.timeout(settings.tls_timeout)).map_err(|e| start(&e))?;
         let gate = Gate::new("replicas", settings.limits);
         let incoming = TcpListenerStream::new(listener).filter_map(move |accepted| match accepted {
             Ok(stream) => {

@@ -29,10 +29,9 @@ impl RaftStore {
         }
     }
 
-    /// Stops taking part in elections, and reports a failure so that the process ends.
+    /// Reports a failure, so that this replica starts no more elections and the process ends.
     fn expel(&self) {
         let id = self.id();
-        self.raft().runtime_config().elect(false);
         if let Err(error) = self.dir().set_expelled(true) {
             tracing::error!(%error, "could not store that this replica was removed");
         }

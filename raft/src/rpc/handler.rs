@@ -34,6 +34,7 @@ impl RaftStore {
                 }
                 Ok(Reply::vote(&response))
             }
+            Request::PreVote { last } => Ok(self.answer_pre_vote(last.map(log_id)).await),
             Request::Commit(bytes) => Ok(self.answer_commit(bytes.into_vec()).await),
             Request::ReadIndex => self.answer_read_index().await,
             Request::Elect => Ok(self.campaign().await),

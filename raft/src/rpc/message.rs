@@ -69,6 +69,10 @@ pub(crate) enum Request {
         term: u64,
         step: CaRotationStep,
     },
+    /// Would you vote for a replica whose log ends here? [`Reply::Done`] means yes. Since format 4.
+    PreVote {
+        last: Option<LogIdRecord>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,6 +206,7 @@ impl Request {
     /// The oldest format that can express this request.
     pub(crate) fn format(&self) -> u8 {
         match self {
+            Self::PreVote { .. } => 4,
             Self::CaRotation { .. } | Self::Change(Change::RotateCa) => 3,
             Self::Report(_)
             | Self::Presence

@@ -114,7 +114,7 @@ impl ReloadingServer {
         let builder = transport::Server::builder().max_concurrent_streams(STREAMS_MAX);
         // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
         let builder = builder.http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
-        let server = builder.tls_config(tls).map_err(|e| e.to_string())?;
+        let server = builder.tls_config(tls.timeout(store.inner().tls_timeout)).map_err(|e| e.to_string())?;
         // Without a router, so that the requests of strangers count whatever their path is.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();

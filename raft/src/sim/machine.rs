@@ -17,8 +17,9 @@ use super::disk::{Disk, DiskHandle};
 use super::network::{Port, SimNetwork};
 use crate::consensus::proposer::{self, Clock, Proposal, Proposer};
 use crate::consensus::state_machine::StateMachine;
-use crate::election::election_timeout;
+use crate::election::election_timeout::{ElectionTimeouts, campaign_on_silence};
 use crate::election::leadership::{self, Contact, Watches};
+use crate::election::pre_vote::would_vote;
 use crate::election::reelection;
 use crate::format::raft_types::{Raft, ReplicaId};
 use crate::format::secret_encryption::Keyring;
@@ -115,7 +116,7 @@ pub(crate) async fn open(
     let snapshots = SnapshotDir::open(dir.join("snapshots")).map_err(|e| e.to_string())?;
     let (machine, feed) = StateMachine::open(snapshots, keys).map_err(|e| e.to_string())?;
     let log = log.with_purge_gate(machine.purge_gate());
-    // With equal limits, openraft has no random choice: the seed decides.
+    // With equal limits, the election timer has no random choice: the seed decides.
     let timeout = StdRng::seed_from_u64(seed).random_range(ELECTION_TIMEOUT_MIN..ELECTION_TIMEOUT_MIN * 8 / 5);
     let settings = RaftSettings {
         snapshot_after_entries: 40,
@@ -128,8 +129,13 @@ pub(crate) async fn open(
     let notifier = log.notifier();
     let port = Port { network: network.clone(), id, notifier: notifier.clone() };
     let raft = Raft::new(id, config, port, log, machine).await.map_err(|e| e.to_string())?;
-    tokio::spawn(election_timeout::campaign_on_silence(raft.clone(), id, settings.election_max()));
     let (granted, lease) = (network.granted(id), settings.election_timeout_max);
+    let ask = move |other, last| {
+        let network = network.clone();
+        let answer = move |raft| async move { would_vote(&raft, lease, last).await };
+        async move { network.ask(id, other, answer).await.unwrap_or(false) }
+    };
+    tokio::spawn(campaign_on_silence(raft.clone(), ElectionTimeouts::of(&settings), ask));
     tokio::spawn(reelection::campaign_when_deposed(raft.clone(), granted, lease, || false));
     let watches = leadership::start(&raft, settings.quorum_loss_timeout(), notifier);
     Ok((raft, feed, watches))

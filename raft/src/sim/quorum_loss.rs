@@ -48,6 +48,11 @@ fn id(running: &Running) -> ReplicaId {
     running.raft.metrics().borrow().id
 }
 
+fn running(group: &Group, wanted: ReplicaId) -> Running {
+    let found = group.places().into_iter().find_map(|at| group.running(at).filter(|running| id(running) == wanted));
+    found.expect("it runs")
+}
+
 async fn write(running: &Running) -> Result<Outcome, ProposeError> {
     let spec = Spec::of(serde_json::json!({ "config": "1" })).expect("JSON");
     let txn = Txn::new().put(Key::global(registry::CONFIG, "c"), Labels::new(), spec);
@@ -108,6 +113,7 @@ fn a_lost_election_does_not_delay_the_next_one() {
         // log.
         group.network.cut(id(&leader), refused);
         assert!(write(&leader).await.expect("it leads").is_ok());
+        running(&group, refused).raft.trigger().elect().await.expect("it runs");
         tokio::time::sleep(ELECTION_TIMEOUT_MIN * 4).await;
         group.network.heal();
         let (leader, _) = led(&group).await;
@@ -121,8 +127,7 @@ fn a_lost_election_does_not_delay_the_next_one() {
             group.network.cut(other, id(&leader));
         }
         let parted = Instant::now();
-        let next = group.places().into_iter().find_map(|at| group.running(at).filter(|running| id(running) == refused));
-        let mut leadership = next.expect("it runs").watches.leadership.clone();
+        let mut leadership = running(&group, refused).watches.leadership.clone();
         leadership.wait_for(|now| now.leads).await.expect("it runs");
         assert!(parted.elapsed() < ELECTION_TIMEOUT_MIN * 4, "it took {:?}", parted.elapsed());
     });
@@ -139,6 +144,8 @@ fn a_returning_follower_does_not_cause_an_election_timeout() {
             group.network.cut(away, other);
         }
         assert!(write(&leader).await.expect("it leads").is_ok());
+        // As a version without pre-vote does.
+        running(&group, away).raft.trigger().elect().await.expect("it runs");
         tokio::time::sleep(ELECTION_TIMEOUT_MIN * 8).await;
         group.network.heal();
         let mut leadership = leader.watches.leadership.clone();
@@ -148,6 +155,30 @@ fn a_returning_follower_does_not_cause_an_election_timeout() {
         let next = leadership.wait_for(|now| now.leads).await.expect("it runs").term;
         assert!(next > term && deposed.elapsed() < ELECTION_TIMEOUT_MIN, "it took {:?}", deposed.elapsed());
     });
+}
+
+#[test]
+fn a_follower_that_does_not_hear_the_leader_does_not_depose_it() {
+    // The connections that are cut: 0 is the leader, 1 that follower, 2 the other one.
+    let (deaf, apart): (&[_], &[_]) = (&[(0, 1)], &[(0, 1), (1, 0)]);
+    for cuts in [deaf, apart, &[(1, 0), (0, 1), (1, 2), (2, 1)]] {
+        for writes in [0, 1] {
+            simulated(async {
+                let group = founded(5).await;
+                let (leader, others) = led(&group).await;
+                let (ids, before) = ([id(&leader), others[0], others[1]], *leader.watches.leadership.borrow());
+                tokio::time::sleep(ELECTION_TIMEOUT_MIN).await;
+                cuts.iter().for_each(|(from, to)| group.network.cut(ids[*from], ids[*to]));
+                for _ in 0..writes {
+                    assert!(write(&leader).await.expect("it leads").is_ok());
+                }
+                tokio::time::sleep(ELECTION_TIMEOUT_MIN * 20).await;
+                group.network.heal();
+                tokio::time::sleep(ELECTION_TIMEOUT_MIN * 20).await;
+                assert_eq!(*leader.watches.leadership.borrow(), before, "{cuts:?}, {writes} writes");
+            });
+        }
+    }
 }
 
 async fn led_by_another(group: &Group, former: ReplicaId) -> (Running, Vec<ReplicaId>) {

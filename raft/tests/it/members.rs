@@ -9,6 +9,8 @@ use raft::{OpenError, Peers, RaftSettings, RaftStore, Role};
 use store::Store;
 use store_conformance::fixture::{commit, config, number, number_in, put, stored};
 use tempfile::TempDir;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
 
 use crate::fixture::{Group, PATIENCE, applied, electing, listening, surely, until};
 
@@ -188,6 +190,27 @@ async fn an_older_replica_gets_only_formats_that_it_reads() {
     assert!(older.snapshot().iter().eq(group.replicas[0].0.snapshot().iter()));
     older.shutdown().await;
     group.replicas.clear();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_know_no_pre_vote_still_elect_a_leader() {
+    let group = Group::with(3, |dir| RaftSettings { reads_format: 3, ..electing(dir) }).await;
+    let (leader, follower) = (group.leader().await, group.follower().await);
+    leader.shutdown().await;
+    surely(follower, put(config("c"), number(1))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_begins_no_tls_handshake_is_disconnected() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut settings = RaftSettings { tls_timeout: Duration::from_millis(50), ..listening(dir.path()) };
+    settings.limits.authentication_timeout = None;
+    let store = RaftStore::open(settings).await.unwrap();
+    // The second one shows that the server goes on.
+    for _ in 0..2 {
+        let mut silent = TcpStream::connect(store.address()).await.unwrap();
+        assert_eq!(soon(silent.read(&mut [0])).await.unwrap(), 0);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

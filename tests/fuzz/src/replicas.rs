@@ -3,7 +3,7 @@
 /// A question of a replica: its format, and the body of the record that it travels in.
 pub(crate) fn ask(data: &[u8]) {
     let Some((format, body)) = data.split_first() else { return };
-    raft::is_question(format % 4, body);
+    raft::is_question(format % (raft::RaftSettings::FORMATS.end() + 1), body);
 }
 
 pub(crate) fn questions() -> Vec<Vec<u8>> {

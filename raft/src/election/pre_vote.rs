@@ -1,0 +1,65 @@
+//! Pre-vote (section 9.6 of Ongaro's dissertation on Raft): a replica asks whether it could win, before it starts an election.
+//!
+//! Otherwise a replica that only lost its own connection would raise its term, and depose a healthy leader when it is back.
+//! Questions and answers change no state, so they cannot affect what is committed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+
+use crate::RaftStore;
+use crate::format::raft_types::{LogId, Raft, ReplicaId, log_id_record};
+use crate::rpc::client::CallError;
+use crate::rpc::message::{Reply, Request};
+
+/// Asks all other voters. Ends as soon as a quorum agrees: in both groups, while the membership changes.
+pub(super) async fn quorum_would_vote<F: Future<Output = bool>>(
+    raft: &Raft,
+    ask: impl Fn(ReplicaId, Option<LogId>) -> F,
+) -> bool {
+    let (replica, last) = (raft.server_metrics().borrow().clone(), raft.data_metrics().borrow().last_log);
+    let members = replica.membership_config.membership();
+    let others = members.voter_ids().filter(|id| *id != replica.id);
+    let mut answers: FuturesUnordered<_> = others.map(|id| ask(id, last).map(move |agrees| (id, agrees))).collect();
+    let mut votes = BTreeSet::from([replica.id]);
+    while !members.get_joint_config().iter().all(|voters| voters.intersection(&votes).count() > voters.len() / 2) {
+        let Some((id, agrees)) = answers.next().await else { return false };
+        votes.extend(agrees.then_some(id));
+    }
+    true
+}
+
+/// Whether this replica would vote for one whose log ends with `last`. It does not while the lease of a leader runs.
+pub(crate) async fn would_vote(raft: &Raft, lease: Duration, last: Option<LogId>) -> bool {
+    let hears_leader = raft.with_raft_state(move |state| {
+        state.vote_ref().committed && state.vote_last_modified().is_some_and(|at| at.elapsed() <= lease)
+    });
+    let Ok(hears_leader) = hears_leader.await else { return false };
+    let own = raft.data_metrics().borrow().clone();
+    let leads_quorum = own.millis_since_quorum_ack.is_some_and(|ago| Duration::from_millis(ago) <= lease);
+    !hears_leader && !leads_quorum && last >= own.last_log
+}
+
+impl RaftStore {
+    /// Asks another replica whether it would vote for this one.
+    pub(crate) async fn ask_for_pre_vote(self, id: ReplicaId, last: Option<LogId>) -> bool {
+        let Some(address) = self.members().remove(&id).filter(|_| self.inner().expelled.borrow().is_none()) else {
+            return false;
+        };
+        let request = Request::PreVote { last: last.as_ref().map(log_id_record) };
+        // An older version does not know the question. It decides in the election.
+        matches!(
+            self.call_replica(id, &address, &request, self.timeout()).await,
+            Ok(Reply::Done) | Err(CallError::Older(_))
+        )
+    }
+
+    pub(crate) async fn answer_pre_vote(&self, last: Option<LogId>) -> Reply {
+        if would_vote(self.raft(), self.inner().election_timeouts.lease, last).await {
+            return Reply::Done;
+        }
+        Reply::Refused("it has a leader or a longer log".to_owned())
+    }
+}
