@@ -37,6 +37,11 @@ pub enum AdmissionError {
         "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
     )]
     OtherToken(ProxyId),
+    /// A notice that a proxy stops, for the Dataplane of a user or of another token.
+    #[error(
+        "the Dataplane {0} was not registered with this token: only a proxy that has registered it can report that it stops"
+    )]
+    NotRegistered(ProxyId),
     /// A later request names another proxy.
     #[error(
         "stream was authenticated for ID {authenticated}. Received request is for node with ID {received}. \

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
 use model::kinds::dataplane::Dataplane;
-use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType, default_id, path_template, selects};
+use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType, path_template, selects};
 use model::labels::{self, DISPLAY_NAME, ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, WORKLOAD};
 use model::registry::{DATAPLANE, MESH_IDENTITY};
 use model::spiffe::derives_from_workload;
@@ -249,7 +249,7 @@ impl Grants {
         let granted = LazyCell::new(|| granted(claims, state, settings, claimant));
         for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
             let Ok(id) = mesh_identity::spiffe_id(identity, claimant.labels, &settings.zone) else { continue };
-            if !mesh_identity::is_granted(&id, identity, &granted, &settings.zone) {
+            if !identities().any(|any| mesh_identity::is_granted(&id, any, &granted, &settings.zone)) {
                 return Err(NotGranted::Listed { identity: Arc::clone(&identity.key.name), id });
             }
         }
@@ -273,10 +273,7 @@ impl Grants {
             return check_workload(claims, state, settings, claimant);
         };
         let granted = granted(claims, state, settings, claimant);
-        let is_granted = spiffe_id(state, mesh, zone, &granted).is_some_and(|id| id == claimed)
-            // A MeshIdentity may select by any label if it gives the proxy its default SPIFFE ID.
-            || default_id(mesh, zone, &granted).is_some_and(|id| id == claimed);
-        if is_granted {
+        if spiffe_id(state, mesh, zone, &granted).is_some_and(|id| id == claimed) {
             let identity = mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, mesh), claimant.labels);
             let is_issued = identity.is_some_and(|identity| mesh_ca::bundled(identity).is_some());
             return if is_issued { Ok(()) } else { check_workload(claims, state, settings, claimant) };
@@ -310,7 +307,7 @@ fn check_workload(
     let Some(workload) = claimant.labels.get(WORKLOAD).filter(|_| claims.workload.is_empty()) else { return Ok(()) };
     let mut identities = state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
     if claimant.has_inbounds()
-        && identities.any(|identity| may_use_workload(path_template(identity, &Labels::new())))
+        && identities.any(|identity| may_use_workload(identity))
         && !granted(claims, state, settings, claimant).contains_key(WORKLOAD)
     {
         return Err(NotGranted::Service(workload.clone()));
@@ -318,9 +315,14 @@ fn check_workload(
     Ok(())
 }
 
-/// Finds more spellings than Kuma's [`derives_from_workload`].
-fn may_use_workload(template: &str) -> bool {
-    template.contains(".Workload") || template.contains(WORKLOAD)
+/// Whether a MeshIdentity has the workload in its selector or its path. Finds more spellings than Kuma's [`derives_from_workload`].
+fn may_use_workload(identity: &Resource) -> bool {
+    let selector = identity.spec::<MeshIdentity>().and_then(|spec| spec.selector.as_ref()?.dataplane.as_ref());
+    let selected = selector.and_then(|selector| selector.match_labels.as_ref());
+    let template = path_template(identity, &Labels::new());
+    selected.is_some_and(|labels| labels.contains_key(WORKLOAD))
+        || template.contains(".Workload")
+        || template.contains(WORKLOAD)
 }
 
 /// The labels of a Dataplane that are granted by the control plane, by the token, or by the user who stored the

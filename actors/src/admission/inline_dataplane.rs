@@ -67,7 +67,15 @@ impl InlineDataplane {
         // The control plane replaces these.
         own.retain(|key, _| key != ORIGIN && key != DISPLAY_NAME);
         faults.append(labels::check_write(DATAPLANE, &self.id.mesh, &own, &settings.site(), false));
-        faults.append(labels::check_size(&self.stored_labels(settings)));
+        let stored = self.stored_labels(settings);
+        faults.append(labels::check_size(&stored));
+        if faults.is_empty() {
+            // With another value, a proxy would escape the MeshIdentities and policies that select by such a label.
+            let computed = Self { labels: Labels::new(), ..self.clone() }.stored_labels(settings);
+            for (label, value) in computed.iter().filter(|(label, value)| stored.get(*label) != Some(value)) {
+                faults.add(format!("labels[{label:?}]"), format!("must be {value:?} or left out"));
+            }
+        }
         faults.into_result().map_err(|faults| RegistrationError::Invalid(faults.to_string()))
     }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use model::Timestamp;
+use model::{Resource, Timestamp};
 use xds::health::stopping;
 
 use super::update::{Reporter, update};
@@ -22,10 +22,13 @@ pub(crate) async fn take_from_service(
     let token = PresentedToken::of(headers, Timestamp::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
     let reporter = Reporter::new(id, &token, grants);
-    // Nothing may undo the notice, not even the revocation of the token.
-    let is_own = |stored: &Arc<_>| reporter.has_registered(stored) == Some(true);
-    if reporter.shared_token.is_some() && !shared.store.snapshot().get(&id.dataplane()).is_none_or(is_own) {
-        return Err(AdmissionError::OtherToken(id.clone()));
+    // Only the next registration undoes the notice. A Dataplane that a user has stored would stay out of service.
+    let is_own = |stored: &Arc<Resource>| match reporter.shared_token {
+        Some(_) => reporter.has_registered(stored) == Some(true),
+        None => stored.meta.owner.is_some() || stored.status.is_some(),
+    };
+    if !shared.store.snapshot().get(&id.dataplane()).is_none_or(is_own) {
+        return Err(AdmissionError::NotRegistered(id.clone()));
     }
     update(shared, &reporter, stopping).await;
     Ok(())

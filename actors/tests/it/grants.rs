@@ -70,6 +70,7 @@ async fn labels_that_decide_an_identity_must_be_granted_in_any_template() {
         (json!({}), r#"/app/{{ label "app" }}"#, PAYMENTS, r#"["app"]"#),
         (json!({}), r#"/{{ if eq (label "app") "payments" }}bank{{ else }}shop{{ end }}"#, PAYMENTS, r#"["app"]"#),
         (json!({"app": "payments"}), "/bank", PAYMENTS, r#"["app"]"#),
+        (json!({"kuma.io/workload": "other"}), "/bank", PAYMENTS, workload),
         (json!({}), "/ns/{{ .Namespace }}/sa/{{ .ServiceAccount }}", &of_pod, "k8s.kuma.io/service-account"),
     ] {
         world.put(MESH_IDENTITY, "all", identity(selector, json!({"path": path}))).await;
@@ -86,9 +87,15 @@ async fn a_workload_bound_token_is_enough_for_the_usual_identities() {
     let (world, issue) = world_with_tokens(settings()).await;
     let token = issue(claims(|c| c.workload = "payments".into()));
     let document = dataplane_document("web", PAYMENTS);
-    for selector in [json!({}), json!({"app": "payments"})] {
+    for (selector, is_refused) in [
+        (json!({}), false),
+        (json!({"kuma.io/workload": "payments", "kuma.io/mesh": "default"}), false),
+        // Permissions can allow a whole trust domain, so it matters who gets even the default SPIFFE ID.
+        (json!({"app": "payments"}), true),
+    ] {
         world.put(MESH_IDENTITY, "all", identity(selector, json!({}))).await;
-        assert_eq!(refusal(&world, &token, &document).await, None);
+        let refused = refusal(&world, &token, &document).await;
+        assert_eq!(refused.as_ref().map(|why| why.contains(r#"["app"]"#)), is_refused.then_some(true), "{refused:?}");
     }
 }
 
@@ -206,6 +213,7 @@ async fn a_proxy_brings_nothing_that_burdens_others() {
     let many_labels: Labels = (0..129).map(|n| (format!("l{n}"), String::new())).collect();
     for (field, value, text) in [
         ("/labels", json!({"kuma.io/zone": "other", "kuma.io/origin": "global"}), "kuma.io/zone label should have"),
+        ("/labels", json!({"kuma.io/env": "kubernetes"}), r#"must be "universal" or left out"#),
         ("/labels", json!({"app": "\0"}), "a valid label must be"),
         ("/labels", json!(many_labels), "labels: must be at most 128"),
         ("/labels", json!({"app": "a".repeat(400_000)}), "expected at most 327680 bytes"),

@@ -9,11 +9,11 @@ use envoy_types::pb::envoy::service::health::v3::{
     HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier, LocalityEndpointsHealth,
 };
 use identity::token::DataplaneClaims;
-use model::Key;
 use model::kinds::dataplane::{Dataplane, InboundState};
-use model::registry::DATAPLANE;
+use model::registry::{DATAPLANE, MESH};
+use model::{Key, Labels};
 use serde_json::{Value, json};
-use store::Store;
+use store::{Put, StatusChange, Store, Txn};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Streaming};
@@ -87,13 +87,19 @@ async fn dataplane_follows_the_reports_of_its_proxy() {
     }
 }
 
+/// Stores the Dataplane `web` as if its proxy had brought it.
+async fn register(world: &World, inbound: Value) {
+    let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(spec(inbound)).unwrap());
+    let owner = Some(Key::global(MESH, "default"));
+    let put = Put { key, labels: Labels::new(), spec, status: StatusChange::Keep, owner, times: None };
+    world.store.commit(Txn::new().put_with(put)).await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_report_from_before_a_stop_notice_does_not_undo_it() {
     let world = World::new().await;
     for (reports, expected) in [(1, InboundState::NotReady), (2, InboundState::Ready)] {
-        world
-            .put(DATAPLANE, "web", spec(json!({"port": 8080, "state": "NotReady", "serviceProbe": {"tcp": {}}})))
-            .await;
+        register(&world, json!({"port": 8080, "state": "NotReady", "serviceProbe": {"tcp": {}}})).await;
         let mut proxy = Reporter::open(&world, "default.web", "").await;
         proxy.asked().await;
         proxy.report(HealthStatus::Healthy).await;
@@ -130,6 +136,11 @@ async fn a_proxy_that_stops_takes_no_new_requests_and_nobody_else_says_so() {
         world.control_plane.stops(&headers, &ProxyId::parse("default.web").unwrap()).await
     };
     let token = |name: &str| DataplaneClaims { name: name.into(), mesh: "default".into(), ..Default::default() };
+    // Nothing would put the Dataplane of a user back into service.
+    stops(issue(token("web"))).await.unwrap_err();
+    assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
+    world.delete(DATAPLANE, "web").await;
+    register(&world, json!({"port": 8080})).await;
     stops(issue(token("other"))).await.unwrap_err();
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
     stops(issue(token("web"))).await.unwrap();
