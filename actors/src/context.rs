@@ -112,6 +112,11 @@ impl SharedContext {
         Arc::clone(publishers.entry(Arc::clone(mesh)).or_insert_with(new))
     }
 
+    /// The same for a name that may be of no mesh: publishers are never dropped.
+    pub(crate) fn existing_publisher(&self, mesh: &str) -> Option<Arc<MeshPublisher>> {
+        self.publishers.lock().unwrap_or_else(PoisonError::into_inner).get(mesh).cloned()
+    }
+
     /// The budget of a proxy that has authenticated.
     pub(crate) fn budget(&self, id: &ProxyId) -> Budget {
         self.budget_of(&format!("{}/{}", id.mesh, id.name))

@@ -78,7 +78,7 @@ impl ControlPlane {
 
     /// The newest view of a mesh and its revision; `None` before the first view.
     pub fn view(&self, mesh: &str) -> Option<(Arc<MeshView>, Revision)> {
-        let published = self.shared.publisher(&mesh.into()).newest()?;
+        let published = self.shared.existing_publisher(mesh)?.newest()?;
         Some((Arc::clone(&published.view), published.revision))
     }
 

@@ -25,7 +25,7 @@ mod propagation;
 mod proxy_id;
 mod settings;
 
-pub use admission::{AdmissionError, Authentication, RegistrationError, ReviewedAccount, TokenReviewer};
+pub use admission::{AdmissionError, Authentication, RegistrationError, ReviewError, ReviewedAccount, TokenReviewer};
 pub use ads::AdsService;
 pub use arbiters::{Arbiters, RuntimeError};
 pub use control_plane::ControlPlane;

@@ -37,7 +37,7 @@ impl HeaderToken {
     pub(crate) async fn check(shared: &SharedContext, token: &PresentedToken) -> Result<Self, AdmissionError> {
         if let Authentication::ServiceAccount(reviewer) = &shared.settings.authentication {
             let account = reviewer.review(&token.text, Timestamp::MIN).await;
-            return account.map(Self::Account).map_err(AdmissionError::Authentication);
+            return account.map(Self::Account).map_err(|why| AdmissionError::Authentication(why.to_string()));
         }
         match mesh_of(shared, token) {
             Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { call }),

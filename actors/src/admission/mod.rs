@@ -22,7 +22,7 @@ pub(crate) use grants::{Claimant, Grants};
 pub(crate) use header_token::{HeaderToken, require_token};
 pub(crate) use presented_token::PresentedToken;
 pub(crate) use recent_workloads::RecentWorkloads;
-pub use service_account::{ReviewedAccount, TokenReviewer};
+pub use service_account::{ReviewError, ReviewedAccount, TokenReviewer};
 pub(crate) use token_secrets::follow as follow_token_secrets;
 
 #[cfg(test)]

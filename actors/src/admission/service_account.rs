@@ -17,12 +17,23 @@ pub struct ReviewedAccount {
     pub pod: Option<String>,
 }
 
+/// Why a token has no service account.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReviewError {
+    /// The cluster does not accept it.
+    #[error("{0}")]
+    Refused(String),
+    /// The cluster could not be asked.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
 /// Asks the cluster whose token it is.
 #[async_trait]
 pub trait TokenReviewer: std::fmt::Debug + Send + Sync {
     /// The service account of a token, or why it has none. An earlier answer counts only if the cluster gave it after
     /// `since`.
-    async fn review(&self, token: &str, since: Timestamp) -> Result<ReviewedAccount, String>;
+    async fn review(&self, token: &str, since: Timestamp) -> Result<ReviewedAccount, ReviewError>;
 }
 
 impl ReviewedAccount {

@@ -13,12 +13,16 @@ use xds::ContentHash;
 use super::authenticate::Authentication;
 use super::error::AdmissionError;
 use super::presented_token::PresentedToken;
+use super::service_account::ReviewError;
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
 /// How long a signing key may be missing before its streams end. Some tools replace a Secret by deleting and creating
 /// it, and the proxies of a whole mesh depend on it.
 const MISSING_KEY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The longest time between two reviews of the token of a Pod. Kubernetes tells nobody when it revokes one.
+const REVIEW_INTERVAL: Duration = Duration::from_mins(15);
 
 /// The token that a stream began with.
 #[derive(Clone, Debug)]
@@ -38,6 +42,7 @@ impl StreamToken {
     pub(crate) async fn end(&self, shared: &SharedContext) -> AdmissionError {
         let why = tokio::select! {
             error = self.withdrawn(shared) => error.to_string(),
+            why = self.refused_by_cluster(shared) => why,
             () = self.long_expired(shared) => JwtError::Expired.to_string(),
         };
         AdmissionError::Authentication(why)
@@ -63,6 +68,24 @@ impl StreamToken {
                     }
                 }
                 Some(fault) => return fault,
+            }
+        }
+    }
+
+    /// Waits until the cluster refuses a service account token. It also refuses one that has expired: a Pod then connects again
+    /// with its new one.
+    async fn refused_by_cluster(&self, shared: &SharedContext) -> String {
+        let settings = &shared.settings;
+        let (Authentication::ServiceAccount(reviewer), Some(_)) =
+            (&settings.authentication, settings.expired_token_grace_period)
+        else {
+            return std::future::pending().await;
+        };
+        loop {
+            let share = rand::rng().random_range(0.5..=1.0);
+            tokio::time::sleep(REVIEW_INTERVAL.mul_f64(share)).await;
+            if let Err(ReviewError::Refused(why)) = reviewer.review(&self.token.text, Timestamp::MIN).await {
+                return why;
             }
         }
     }

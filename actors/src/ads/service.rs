@@ -102,7 +102,7 @@ mod tests {
     use tower::Service;
 
     use super::*;
-    use crate::{ActorSettings, Authentication, ControlPlane, ReviewedAccount, TokenReviewer};
+    use crate::{ActorSettings, Authentication, ControlPlane, ReviewError, ReviewedAccount, TokenReviewer};
 
     /// A cluster that needs a while, and then refuses.
     #[derive(Debug, Default)]
@@ -112,10 +112,10 @@ mod tests {
 
     #[async_trait]
     impl TokenReviewer for Refusing {
-        async fn review(&self, _: &str, _: Timestamp) -> Result<ReviewedAccount, String> {
+        async fn review(&self, _: &str, _: Timestamp) -> Result<ReviewedAccount, ReviewError> {
             self.questions.fetch_add(1, Ordering::Relaxed);
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-            Err("unknown token".to_owned())
+            Err(ReviewError::Refused("unknown token".to_owned()))
         }
     }
 

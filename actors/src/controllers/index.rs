@@ -37,6 +37,8 @@ pub struct Index {
 
 #[derive(Clone, Debug, Default)]
 struct MeshIndex {
+    /// How many resources it holds. Without any it is dropped: a zone can name ever new meshes.
+    len: usize,
     /// Names of dataplanes by label.
     dataplanes: LabelIndex<Arc<str>>,
     services: LabelIndex<Key>,
@@ -84,6 +86,17 @@ impl Index {
             work_set.identities.insert(Arc::clone(&key.mesh));
         } else if (kind == MESH_OPEN_TELEMETRY_BACKEND || REFERRING.contains(&kind)) && !is_status_alone(change) {
             work_set.backend_refs.insert(Arc::clone(&key.mesh));
+        }
+        if kind == DATAPLANE || kind.is_destination || kind == WORKLOAD {
+            self.count(change);
+        }
+    }
+
+    fn count(&mut self, change: &Change) {
+        let own = self.mesh(&change.key.mesh);
+        own.len = (own.len + usize::from(change.after.is_some())).saturating_sub(usize::from(change.before.is_some()));
+        if own.len == 0 {
+            self.meshes.remove(&change.key.mesh);
         }
     }
 
@@ -277,5 +290,36 @@ fn forget(index: &mut OrdMap<String, OrdSet<Key>>, at: &str, key: &Key) {
     keys.remove(key);
     if keys.is_empty() {
         index.remove(at);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Timestamp;
+    use serde_json::json;
+    use store::Txn;
+
+    use super::*;
+
+    #[test]
+    fn nothing_stays_of_a_mesh_without_resources() {
+        let (mut state, mut work_set) = (State::new(), WorkSet::default());
+        let mut index = Index::of(&state, &ControllerSettings::default(), &mut work_set);
+        let mut meshes_after = |txn: Txn| {
+            let batch = state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+            batch.changes.iter().for_each(|change| index.follow(change, &state, &mut work_set));
+            index.meshes.len()
+        };
+        let specs = [
+            (DATAPLANE, json!({"networking": {"address": "10.0.0.1"}})),
+            (MESH_SERVICE, json!({"ports": [{"port": 80}]})),
+            (WORKLOAD, json!({})),
+        ];
+        for (kind, spec) in &specs {
+            let spec = kind.codec.admit(spec.clone()).unwrap();
+            assert_eq!(meshes_after(Txn::new().put(Key::new(*kind, "made-up", "a"), Labels::new(), spec)), 1);
+        }
+        let left = specs.map(|(kind, _)| meshes_after(Txn::new().delete(Key::new(kind, "made-up", "a"))));
+        assert_eq!(left, [1, 1, 0]);
     }
 }

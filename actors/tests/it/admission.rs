@@ -222,7 +222,7 @@ struct Cluster;
 
 #[async_trait]
 impl TokenReviewer for Cluster {
-    async fn review(&self, _: &str, _: Timestamp) -> Result<ReviewedAccount, String> {
+    async fn review(&self, _: &str, _: Timestamp) -> Result<ReviewedAccount, actors::ReviewError> {
         Ok(ReviewedAccount { namespace: "shop".to_owned(), name: "default".to_owned(), pod: None })
     }
 }

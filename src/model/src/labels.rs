@@ -276,8 +276,9 @@ pub fn check_write(kind: Kind, mesh: &str, labels: &Labels, site: &Site, check_o
     if check_origin {
         violations.append(check_writable_origin(kind, labels, site));
     }
+    // A Dataplane belongs to the zone in which it is written, whatever origin it names.
     if let Site::Zone { name, .. } = site
-        && origin != Some(ORIGIN_GLOBAL)
+        && (origin != Some(ORIGIN_GLOBAL) || kind == crate::registry::DATAPLANE)
     {
         if labels.get(ZONE).is_some_and(|zone| zone != name) {
             violations.add(field(ZONE), format!("{ZONE} label should have {name} value"));

@@ -106,3 +106,29 @@ async fn without_a_grace_period_streams_outlive_their_expired_token_as_with_kuma
     let world = World::with_token_of(Timestamp::now(), settings).await;
     assert_eq!(world.end_during(sleep(HOUR * 24 * 365)).await, None);
 }
+
+/// A cluster that always gives this answer.
+#[derive(Debug)]
+struct Cluster(Result<ReviewedAccount, ReviewError>);
+
+#[async_trait::async_trait]
+impl TokenReviewer for Cluster {
+    async fn review(&self, _: &str, _: Timestamp) -> Result<ReviewedAccount, ReviewError> {
+        self.0.clone()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_stream_of_a_pod_ends_when_the_cluster_refuses_its_token() {
+    let account = ReviewedAccount { namespace: "shop".to_owned(), name: "web".to_owned(), pod: None };
+    for (answer, ends) in [
+        (Ok(account), false),
+        (Err(ReviewError::Unavailable(String::new())), false),
+        (Err(ReviewError::Refused(String::new())), true),
+    ] {
+        let authentication = Authentication::ServiceAccount(Arc::new(Cluster(answer)));
+        let world =
+            World::with_token_of(Timestamp::now(), ActorSettings { authentication, ..ActorSettings::default() }).await;
+        assert_eq!(world.end_during(sleep(HOUR / 4)).await.is_some(), ends);
+    }
+}

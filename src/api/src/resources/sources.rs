@@ -8,11 +8,12 @@ use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::references::{Material, authority_secrets_of, has_own_authority, has_private_key, source_fields};
-use model::registry::MESH_TRUST;
+use model::registry::{MESH_TRUST, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
 use serde_json::Value;
 use store::State;
 
+use super::writable::is_read_only;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
@@ -44,7 +45,14 @@ pub(crate) fn check_zone_egress(call: &Call, spec: &Spec) -> Result<(), Problem>
     Ok(())
 }
 
-/// A resource as the client may see it. Private keys that stand in it are shown only to those who may write it.
+/// Whether the client may read Secrets, or write this resource here. Copies from another control plane are written by nobody.
+fn may_see_keys(call: &Call, resource: &Resource) -> bool {
+    let (kind, settings) = (resource.key.kind, call.settings());
+    let is_writable = !is_read_only(kind, settings) && settings.site.is_origin_of(&resource.meta.labels);
+    is_writable && call.may(Action::Write(kind)).is_ok() || call.may(Action::Resource(SECRET)).is_ok()
+}
+
+/// A resource as the client may see it: without the private keys that stand in it, unless [`may_see_keys`].
 pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
     let mut keys = source_fields(&resource.spec);
     keys.retain(|field| {
@@ -53,7 +61,7 @@ pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, R
     });
     // Earlier versions took a key behind a certificate.
     let is_trust_with_key = resource.key.kind == MESH_TRUST && has_private_key(resource.spec.json());
-    if keys.is_empty() && !is_trust_with_key || call.may(Action::Write(resource.key.kind)).is_ok() {
+    if keys.is_empty() && !is_trust_with_key || may_see_keys(call, resource) {
         return Ok(Cow::Borrowed(resource));
     }
     const TITLE: &str = "Could not hide the keys of a resource";

@@ -328,6 +328,32 @@ async fn inline_keys_are_shown_only_to_writers() {
 }
 
 #[tokio::test]
+async fn inline_keys_of_what_a_user_cannot_write_here_are_hidden_from_him() {
+    let zone = Site::Zone { name: "east".to_owned(), federated: true, kubernetes: false };
+    for (site, origin, read_only, is_shown) in [
+        (Site::Global, "global", false, true),
+        (Site::Global, "zone", false, false),
+        (zone.clone(), "zone", false, true),
+        (zone.clone(), "global", false, false),
+        (zone, "zone", true, false),
+    ] {
+        let writable = Server::new();
+        let john = bearer_of_john(&writable).await;
+        let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
+        let ca = json!({"certificate": inline("the certificate"), "privateKey": inline("the key")});
+        let spec = registry::MESH_IDENTITY.codec.admit(json!({"provider": {"type": "Bundled", "bundled": {"ca": ca}}}));
+        let labels = Labels::from([("kuma.io/origin".to_owned(), origin.to_owned())]);
+        let txn = Txn::new().put(Key::new(registry::MESH_IDENTITY, "default", "a"), labels, spec.unwrap());
+        writable.store.commit(txn).await.unwrap();
+        let state = api::ApiState::new(writable.store.clone(), Settings { site, read_only, ..Settings::default() });
+        let server = Server::of(writable.store, state);
+        let seen = server.remote("GET /meshidentities", None, &[("authorization", &john)]).await.text;
+        assert!(seen.contains("the certificate") && seen.contains("the key") == is_shown, "{origin}: {seen}");
+        assert!(server.local("GET /meshidentities", None).await.text.contains("the key"));
+    }
+}
+
+#[tokio::test]
 async fn a_key_behind_the_certificate_of_a_trust_is_neither_taken_nor_shown() {
     let server = Server::new();
     server.mesh("default").await;

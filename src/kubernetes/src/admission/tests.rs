@@ -310,12 +310,28 @@ fn a_namespace_chooses_neither_addresses_nor_identities() {
 #[test]
 fn a_service_is_not_made_too_large_to_be_deleted() {
     let with = |count: usize| {
-        let metadata = json!({"name": "s", "finalizers": vec!["example.org/".repeat(10); count]});
+        let metadata = json!({"name": "s", "finalizers": ["example.org/".repeat(10 * count)]});
         json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshService", "metadata": metadata, "spec": {}})
     };
     for (before, after, is_allowed) in [(0, 1, true), (0, 10_000, false), (10_000, 9000, true)] {
         let request = AdmissionRequest { old_object: with(before), ..request_of("UPDATE", "shop", with(after)) };
         assert_eq!(add_defaults(&request, &settings(false)).is_ok(), is_allowed, "{before} {after}");
+    }
+}
+
+#[test]
+fn an_object_has_few_owners_and_finalizers() {
+    for (field, item) in
+        [("ownerReferences", json!({"kind": "ConfigMap", "name": "a"})), ("finalizers", json!("a.org/b"))]
+    {
+        let with = |count: usize| {
+            let metadata = json!({"name": "w", field: vec![&item; count]});
+            json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Workload", "metadata": metadata, "spec": {}})
+        };
+        for (before, after, is_allowed) in [(0, 16, true), (0, 17, false), (100, 99, true), (100, 101, false)] {
+            let request = AdmissionRequest { old_object: with(before), ..request_of("UPDATE", "shop", with(after)) };
+            assert_eq!(add_defaults(&request, &settings(false)).is_ok(), is_allowed, "{field}: {before} {after}");
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use actors::{ReviewedAccount, TokenReviewer};
+use actors::{ReviewError, ReviewedAccount, TokenReviewer};
 use async_trait::async_trait;
 use jiff::SignedDuration;
 use kubernetes_api::KubernetesApi;
@@ -65,20 +65,20 @@ impl ClusterReviewer {
         self.answers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn ask(&self, token: &str) -> Result<ReviewedAccount, String> {
+    async fn ask(&self, token: &str) -> Result<ReviewedAccount, ReviewError> {
         let away = "could not call Kubernetes API Server to verify dataplane token";
-        let _turn = self.questions.acquire().await.map_err(|_| away.to_owned())?;
+        let _turn = self.questions.acquire().await.map_err(|_| ReviewError::Unavailable(away.to_owned()))?;
         let question = json!({
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenReview",
             "spec": {"token": token},
         });
         let answer = self.api.create::<TokenReview>("/apis/authentication.k8s.io/v1/tokenreviews", &question).await;
-        let status = answer.map_err(|error| format!("{away}: {error}"))?.status;
+        let status = answer.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?.status;
         if !status.authenticated {
-            return Err("dataplane token verification failed with an error".to_owned());
+            return Err(ReviewError::Refused("dataplane token verification failed with an error".to_owned()));
         }
-        account(status.user).ok_or_else(|| "user is not a service account".to_owned())
+        account(status.user).ok_or_else(|| ReviewError::Refused("user is not a service account".to_owned()))
     }
 }
 
@@ -91,10 +91,10 @@ fn account(user: ReviewedUser) -> Option<ReviewedAccount> {
 
 #[async_trait]
 impl TokenReviewer for ClusterReviewer {
-    async fn review(&self, token: &str, since: Timestamp) -> Result<ReviewedAccount, String> {
+    async fn review(&self, token: &str, since: Timestamp) -> Result<ReviewedAccount, ReviewError> {
         let token = token.strip_prefix("Bearer ").unwrap_or(token);
         if token.is_empty() {
-            return Err("the proxy has no service account token".to_owned());
+            return Err(ReviewError::Refused("the proxy has no service account token".to_owned()));
         }
         let hash: [u8; 32] = Sha256::digest(token).into();
         let now = Timestamp::now();
@@ -144,10 +144,13 @@ mod tests {
                 assert_eq!(account.pod.as_deref(), expected);
             }
             let forged = format!("{}x", &token[..token.len() - 4]);
-            assert!(reviewer.review(&forged, Timestamp::MIN).await.is_err());
+            assert!(matches!(reviewer.review(&forged, Timestamp::MIN).await, Err(ReviewError::Refused(_))));
         }
         // Somebody whom the cluster knows, but who is no proxy.
-        assert_eq!(reviewer.review("admin", Timestamp::MIN).await.unwrap_err(), "user is not a service account");
+        assert_eq!(
+            reviewer.review("admin", Timestamp::MIN).await.unwrap_err().to_string(),
+            "user is not a service account"
+        );
         assert!(reviewer.review("", Timestamp::MIN).await.is_err());
     }
 

@@ -143,3 +143,9 @@ proptest! {
         prop_assert_eq!(compute(&once, &subject, &site).expect("no roles"), once);
     }
 }
+
+#[test]
+fn no_origin_lets_a_dataplane_name_another_zone() {
+    let given = labels(&[(ORIGIN, "global"), (ZONE, "west")]);
+    assert!(!check_write(registry::DATAPLANE, "default", &given, &Site::universal_zone("east"), true).is_empty());
+}
