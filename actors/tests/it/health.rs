@@ -9,9 +9,9 @@ use envoy_types::pb::envoy::service::health::v3::{
     HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier, LocalityEndpointsHealth,
 };
 use identity::token::DataplaneClaims;
-use model::kinds::dataplane::{Dataplane, InboundState};
+use model::kinds::dataplane::{Dataplane, InboundState, Registration};
 use model::registry::{DATAPLANE, MESH};
-use model::{Key, Labels};
+use model::{Key, Labels, Spec};
 use serde_json::{Value, json};
 use store::{Put, StatusChange, Store, Txn};
 use tokio::sync::mpsc;
@@ -87,11 +87,13 @@ async fn dataplane_follows_the_reports_of_its_proxy() {
     }
 }
 
-/// Stores the Dataplane `web` as if its proxy had brought it.
-async fn register(world: &World, inbound: Value) {
+/// Stores the Dataplane `web` as if its proxy had brought it. The id of its token is removed when a user writes it.
+async fn register(world: &World, inbound: Value, token_id: &str) {
+    let status =
+        StatusChange::Set(Spec::of(Registration { token_id: token_id.to_owned(), ..Registration::default() }).unwrap());
     let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(spec(inbound)).unwrap());
     let owner = Some(Key::global(MESH, "default"));
-    let put = Put { key, labels: Labels::new(), spec, status: StatusChange::Keep, owner, times: None };
+    let put = Put { key, labels: Labels::new(), spec, status, owner, times: None };
     world.store.commit(Txn::new().put_with(put)).await.unwrap();
 }
 
@@ -99,7 +101,7 @@ async fn register(world: &World, inbound: Value) {
 async fn a_report_from_before_a_stop_notice_does_not_undo_it() {
     let world = World::new().await;
     for (reports, expected) in [(1, InboundState::NotReady), (2, InboundState::Ready)] {
-        register(&world, json!({"port": 8080, "state": "NotReady", "serviceProbe": {"tcp": {}}})).await;
+        register(&world, json!({"port": 8080, "state": "NotReady", "serviceProbe": {"tcp": {}}}), "").await;
         let mut proxy = Reporter::open(&world, "default.web", "").await;
         proxy.asked().await;
         proxy.report(HealthStatus::Healthy).await;
@@ -140,7 +142,9 @@ async fn a_proxy_that_stops_takes_no_new_requests_and_nobody_else_says_so() {
     stops(issue(token("web"))).await.unwrap_err();
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
     world.delete(DATAPLANE, "web").await;
-    register(&world, json!({"port": 8080})).await;
+    register(&world, json!({"port": 8080}), "").await;
+    stops(issue(token("web"))).await.unwrap_err();
+    register(&world, json!({"port": 8080}), "an id").await;
     stops(issue(token("other"))).await.unwrap_err();
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
     stops(issue(token("web"))).await.unwrap();

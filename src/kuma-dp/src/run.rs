@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use model::kinds::references::without_private_keys;
 use serde_json::{Map, json};
 
 use crate::bootstrap::{self, Bootstrap, Request};
@@ -77,6 +78,9 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
         control_plane.ca_cert =
             std::fs::read_to_string(path).with_context(|| format!("could not read certificate file {path}"))?;
     }
+    control_plane.ca_cert = without_private_keys(&control_plane.ca_cert).context(
+        "the certificate authority of the control plane (--ca-cert-file) has a private key and no certificate",
+    )?;
     settings.dataplane_runtime.ipv6_enabled &= machine::has_ipv6();
     Ok(settings)
 }

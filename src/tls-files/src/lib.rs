@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use ::pem::{EncodeConfig, LineEnding, Pem, encode_config};
 use arc_swap::ArcSwap;
 use rustls::crypto::aws_lc_rs;
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -97,7 +98,7 @@ impl ServedCertificate {
         Ok(Arc::new(Self { files, current: ArcSwap::from_pointee(loaded) }))
     }
 
-    /// The certificate chain as PEM.
+    /// The certificate chain as PEM, and nothing else of its file, which may also hold the key. Everybody can get this text.
     pub fn pem(&self) -> String {
         self.current.load().pem.clone()
     }
@@ -146,6 +147,8 @@ fn read(files: &TlsFiles) -> Result<Loaded, TlsFileError> {
     if chain.is_empty() {
         return Err(TlsFileError::Empty(path.clone()));
     }
+    let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+    let pem = chain.iter().map(|der| encode_config(&Pem::new("CERTIFICATE", der.as_ref()), config)).collect();
     let key = PrivateKeyDer::from_pem_file(&files.key)
         .map_err(|source| TlsFileError::Key { path: files.key.clone(), source })?;
     let key = CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider())

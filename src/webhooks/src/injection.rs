@@ -6,6 +6,7 @@ use kubernetes::admission::{AdmissionRequest, Allowance, Refusal, difference};
 use kubernetes::annotations::{Annotations, CONTAINER_PATCHES, mesh_of};
 use kubernetes::injector::{ContainerPatchSpec, Injection, InjectionError, InjectionFacts, ProxyDefaults, inject};
 use kubernetes::objects::{ServiceView, read};
+use model::kinds::references::without_private_keys;
 
 use crate::cluster::{ClusterReadError, types};
 use crate::facts::{metadata, namespace_labels};
@@ -68,7 +69,9 @@ impl Webhooks {
     /// The certificate authority by which sidecars know the control plane.
     async fn authority(&self) -> Result<String, Refusal> {
         let Some(file) = &self.settings.ca_file else { return Ok(String::new()) };
-        tokio::fs::read_to_string(file).await.map_err(|error| {
+        // Everybody who can send a review sees it.
+        let text = tokio::fs::read_to_string(file).await.map_err(|error| error.to_string());
+        text.and_then(|text| without_private_keys(&text).ok_or("it has no certificate".to_owned())).map_err(|error| {
             count("failed", "config_error");
             let message = format!("could not read the certificate authority {}: {error}", file.display());
             Refusal::Failed { code: 500, message }

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use limits::{LogLimit, Lookups};
 use model::document::Submission;
 use model::kinds::dataplane::Dataplane;
+use model::kinds::references::without_private_keys;
 use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH};
 use model::{Document, Key, Resource, Violations};
@@ -155,10 +156,13 @@ impl BootstrapService {
         if state.get(&Key::global(MESH, &request.mesh)).is_none() {
             return Err(BootstrapError::NotFound);
         }
-        let ca_pem = if request.ca_cert.is_empty() { self.certificate.pem() } else { request.ca_cert.clone() };
-        if lacks_authority(&ca_pem) {
-            return Err(BootstrapError::NoAuthority);
-        }
+        // The configuration dump of the proxy shows this to everybody.
+        let ca_pem = if request.ca_cert.is_empty() {
+            Some(self.certificate.pem())
+        } else {
+            without_private_keys(&request.ca_cert)
+        };
+        let ca_pem = ca_pem.filter(|pem| !lacks_authority(pem)).ok_or(BootstrapError::NoAuthority)?;
         let params =
             BootstrapParams { xds_host: xds_host.to_owned(), xds_host_is_ipv4_only, ca_pem, ..self.params.clone() };
         let proxy = BootstrapDataplane {

@@ -67,6 +67,12 @@ pub fn has_private_key(text: &str) -> bool {
     text.contains("PRIVATE KEY")
 }
 
+/// A file with certificates as others may get it: if it also has a private key, only its certificates.
+/// `None` if it has a key and no certificate.
+pub fn without_private_keys(text: &str) -> Option<String> {
+    if has_private_key(text) { Material::Certificates.take(text.as_bytes()) } else { Some(text.to_owned()) }
+}
+
 /// Every field of a spec that the control plane reads a value for. What reads such a field, and what
 /// decides who may write it, both go by this list.
 pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {

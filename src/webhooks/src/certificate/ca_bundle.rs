@@ -2,11 +2,12 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use model::kinds::references::without_private_keys;
 use serde_json::{Value, json};
 
 /// The operations that give all webhooks of a configuration these authorities; none when they have them.
 pub(super) fn trusting(configuration: &Value, trusted: &str) -> Vec<Value> {
-    let bundle = BASE64_STANDARD.encode(trusted);
+    let bundle = BASE64_STANDARD.encode(without_private_keys(trusted).unwrap_or_default());
     let webhooks = configuration["webhooks"].as_array().into_iter().flatten().enumerate();
     let untrusting = webhooks.filter(|(_, webhook)| webhook["clientConfig"]["caBundle"] != bundle.as_str());
     untrusting

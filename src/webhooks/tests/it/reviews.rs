@@ -98,6 +98,8 @@ async fn pods_get_the_sidecar_that_their_annotations_ask_for() {
     assert_eq!((&sidecar["name"], &sidecar["restartPolicy"]), (&json!("kuma-sidecar"), &json!("Always")));
     assert!(sidecar["args"].as_array().unwrap().contains(&json!("--quiet")), "{sidecar}");
     assert_eq!(pod["metadata"]["labels"]["kuma.io/mesh"], "default");
+    let text = pod.to_string();
+    assert!(text.contains("BEGIN CERTIFICATE") && !text.contains("PRIVATE KEY"), "{text}");
 
     let names: Vec<_> = (0..33).map(|n| format!("p{n}")).collect();
     let asked = review("CREATE", "shop", self::pod(&json!({"kuma.io/container-patches": names.join(",")})));

@@ -23,6 +23,7 @@ pub(crate) struct Serving {
     pub(crate) client: reqwest::Client,
     stop: CancellationToken,
     server: JoinHandle<()>,
+    _files: tempfile::TempDir,
 }
 
 fn settings() -> WebhookSettings {
@@ -61,9 +62,11 @@ impl Serving {
         let pair = generate_server(server, Timestamp::now()).unwrap();
         let dir = tempfile::tempdir().unwrap();
         let files = TlsFiles { certificate: dir.path().join("tls.crt"), key: dir.path().join("tls.key") };
-        std::fs::write(&files.certificate, &pair.certificate_pem).unwrap();
+        // Some tools keep both in one file.
+        std::fs::write(&files.certificate, pair.to_bundle()).unwrap();
         std::fs::write(&files.key, &pair.key_pem).unwrap();
-        let webhooks = Arc::new(Webhooks::new(settings(), Arc::new(cluster)));
+        let settings = WebhookSettings { ca_file: Some(files.certificate.clone()), ..settings() };
+        let webhooks = Arc::new(Webhooks::new(settings, Arc::new(cluster)));
         let bound =
             WebhookServer::bind(([127, 0, 0, 1], 0).into(), files, router(&webhooks, &Webhook::ALL)).await.unwrap();
         let url = format!("https://localhost:{}", bound.address().unwrap().port());
@@ -71,7 +74,7 @@ impl Serving {
         let mut tls = client_config(&Trust::Pem(pair.certificate_pem), None).unwrap();
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let client = reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy().build().unwrap();
-        Self { url, client, server: tokio::spawn(bound.run(stop.clone())), stop }
+        Self { url, client, server: tokio::spawn(bound.run(stop.clone())), stop, _files: dir }
     }
 
     /// The `response` of a review.

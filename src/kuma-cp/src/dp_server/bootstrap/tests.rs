@@ -22,7 +22,8 @@ fn service() -> (tempfile::TempDir, Arc<BootstrapService>) {
         Timestamp::now(),
     )
     .unwrap();
-    std::fs::write(&files.certificate, pair.certificate_pem).unwrap();
+    // Some tools keep both in one file.
+    std::fs::write(&files.certificate, pair.to_bundle()).unwrap();
     std::fs::write(&files.key, pair.key_pem).unwrap();
     let store = MemoryStore::new();
     let dataplane = json!({"networking": {"address": "10.1.1.1", "inbound": [{"port": 80}]}});
@@ -126,6 +127,22 @@ async fn a_certificate_that_is_no_authority_cannot_be_trusted() {
     let (status, text) = ask("localhost", "*/*", &with("caCert", leaf.certificate_pem)).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(text.starts_with("A data plane proxy is trying to verify the control plane using"), "{text}");
+}
+
+#[tokio::test]
+async fn a_key_in_the_file_of_a_certificate_is_in_no_bootstrap() {
+    let root =
+        identity::x509::generate_authority(identity::x509::CertificateSubject::INTER_CP, Timestamp::now()).unwrap();
+    for body in [request(), with("caCert", root.to_bundle().to_string())] {
+        let (_, yaml) = ask("localhost", "*/*", &body).await;
+        let (_, encoded) = yaml.lines().find_map(|line| line.split_once("inlineBytes: ")).unwrap();
+        let trusted = String::from_utf8(STANDARD.decode(encoded.trim_matches('"')).unwrap()).unwrap();
+        assert!(
+            trusted.contains("CERTIFICATE") && !trusted.contains("KEY") && !yaml.contains("PRIVATE KEY"),
+            "{trusted}"
+        );
+    }
+    assert_eq!(ask("localhost", "*/*", &with("caCert", root.key_pem.to_string())).await.0, StatusCode::BAD_REQUEST);
 }
 
 #[test]
