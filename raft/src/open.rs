@@ -79,7 +79,7 @@ impl RaftStore {
         let raft =
             Raft::new(disk.id, config, network, disk.log, disk.machine.reading(reads)).await.map_err(|e| start(&e))?;
         let ((stop, stopped), commit) = (watch::channel(false), Latency::new("raft_commit_seconds"));
-        let Watches { leadership, contact } = leadership::start(&raft, settings.quorum_loss_timeout(), notifier);
+        let Watches { leadership, contact } = leadership::start(&raft, &settings, notifier);
         let proposer = Proposer {
             raft: raft.clone(),
             timeout: settings.commit_timeout,

@@ -110,6 +110,11 @@ impl RaftSettings {
         }
     }
 
+    /// The longest time after the last heartbeat until a follower asks for an election. From then on it has no leader.
+    pub(crate) fn election_max(&self) -> Duration {
+        self.election_timeout_max * 2
+    }
+
     /// A leader without a majority steps down after this time. Usually the followers have elected another
     /// one by then.
     pub(crate) fn quorum_loss_timeout(&self) -> Duration {

@@ -92,7 +92,9 @@ pub(crate) fn of(
         id: metrics.id,
         role,
         term: metrics.current_term,
-        leader: metrics.current_leader.filter(|leader| *leader != metrics.id || !contact.lost_quorum),
+        leader: metrics
+            .current_leader
+            .filter(|leader| if *leader == metrics.id { !contact.lost_quorum } else { contact.leader.is_some() }),
         members,
         last_log_index: metrics.last_log_index.unwrap_or(0),
         applied_index: metrics.last_applied.map_or(0, |id| id.index),

@@ -7,8 +7,10 @@ use store::Leadership;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::silent_leader;
 use crate::consensus::pipeline::AppendNotifier;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
+use crate::settings::RaftSettings;
 
 /// Part of the quorum loss timeout that a leader gets to ask its followers again, in case this process
 /// itself was paused.
@@ -21,7 +23,7 @@ const PROBE_FACTOR: u32 = 2;
 /// The leader as this replica knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Contact {
-    /// The leader. A replica names itself only while a majority answers it.
+    /// The leader. A replica names itself only while a majority answers it, and another one only while it hears it.
     pub(crate) leader: Option<ReplicaId>,
     /// Since when `leader` has this value.
     pub(crate) since: Instant,
@@ -43,10 +45,10 @@ pub(crate) struct Watches {
 }
 
 /// Publishes whether this replica leads. It says so only after everything from earlier terms is applied, so
-/// that a controller sees all acknowledged writes. It stops saying so while no majority has answered for
-/// `silence`.
-pub(crate) fn start(raft: &Raft, silence: Duration, notifier: AppendNotifier) -> Watches {
-    let mut metrics = raft.metrics();
+/// that a controller sees all acknowledged writes. It stops saying so while no majority answers.
+pub(crate) fn start(raft: &Raft, settings: &RaftSettings, notifier: AppendNotifier) -> Watches {
+    let (mut metrics, silence) = (raft.metrics(), settings.quorum_loss_timeout());
+    let mut silent = silent_leader::watch(raft.clone(), settings.election_max());
     let (sender, leadership) = watch::channel(Leadership { term: 0, leads: false });
     let (contacts, contact) = watch::channel(Contact::none());
     tokio::spawn(async move {
@@ -54,7 +56,8 @@ pub(crate) fn start(raft: &Raft, silence: Duration, notifier: AppendNotifier) ->
         loop {
             let (now, leader) = {
                 let metrics = metrics.borrow_and_update();
-                (tracker.observe(&Observation::of(&metrics)), metrics.current_leader)
+                let is_heard = *silent.borrow_and_update() != Some(metrics.vote);
+                (tracker.observe(&Observation::of(&metrics)), metrics.current_leader.filter(|_| is_heard))
             };
             let lost_quorum = tracker.lost_quorum();
             notifier.hold(lost_quorum.then_some(silence * PROBE_FACTOR));
@@ -71,7 +74,12 @@ pub(crate) fn start(raft: &Raft, silence: Duration, notifier: AppendNotifier) ->
             if changed {
                 tracing::info!(term = now.term, leads = now.leads, lost_quorum, "leadership changed");
             }
-            if metrics.changed().await.is_err() || sender.is_closed() {
+            let changed = tokio::select! {
+                biased;
+                changed = metrics.changed() => changed,
+                Ok(()) = silent.changed() => Ok(()),
+            };
+            if changed.is_err() || sender.is_closed() {
                 let term = now.term;
                 sender.send_replace(Leadership { term, leads: false });
                 return;

@@ -4,5 +4,6 @@ pub(crate) mod election_timeout;
 pub(crate) mod leadership;
 pub(crate) mod pre_vote;
 pub(crate) mod reelection;
+mod silent_leader;
 pub(crate) mod step_down;
 pub(crate) mod transfer;

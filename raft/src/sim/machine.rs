@@ -137,7 +137,7 @@ pub(crate) async fn open(
     };
     tokio::spawn(campaign_on_silence(raft.clone(), ElectionTimeouts::of(&settings), ask));
     tokio::spawn(reelection::campaign_when_deposed(raft.clone(), granted, lease, || false));
-    let watches = leadership::start(&raft, settings.quorum_loss_timeout(), notifier);
+    let watches = leadership::start(&raft, &settings, notifier);
     Ok((raft, feed, watches))
 }
 

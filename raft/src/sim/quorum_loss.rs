@@ -173,8 +173,11 @@ fn a_follower_that_does_not_hear_the_leader_does_not_depose_it() {
                     assert!(write(&leader).await.expect("it leads").is_ok());
                 }
                 tokio::time::sleep(ELECTION_TIMEOUT_MIN * 20).await;
+                let contact = running(&group, ids[1]).watches.contact.clone();
+                assert_eq!(contact.borrow().leader, None, "it must forward no writes");
                 group.network.heal();
                 tokio::time::sleep(ELECTION_TIMEOUT_MIN * 20).await;
+                assert_eq!(contact.borrow().leader, Some(ids[0]));
                 assert_eq!(*leader.watches.leadership.borrow(), before, "{cuts:?}, {writes} writes");
             });
         }
