@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use http_server::{BodyFault, read_body};
+use kubernetes::admission::{AdmissionRequest, Refusal};
 use limits::{Client, OpenCall, OpenCalls, Share, Shares, SharesByKey, parsed_json_len};
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// Bodies up to this size, in bytes, are read at once: nearly all of them.
@@ -97,6 +99,18 @@ async fn reserve(client: &Client, body: &[u8]) -> Result<Reserved, BodyError> {
     // The semaphore is never closed.
     let of_namespace = PARSED_OF_NAMESPACES.of(&sender).acquire_many_owned(len.min(NAMESPACE_LEN_MAX)).await.ok();
     Ok(Reserved { _open: open, _of_namespace: of_namespace, _of_address: PARSED.take(client, len).await })
+}
+
+/// Refuses an object that grows beyond half of a review, less what the control plane adds to it. Later reviews could not be read, so
+/// nobody could change or delete it.
+pub(crate) fn check_room(request: &AdmissionRequest) -> Result<(), Refusal> {
+    const OBJECT_LEN_MAX: usize = PARSED_LEN_MAX as usize / 2 - (1 << 20);
+    let len = |object: &Value| parsed_json_len(object.to_string().as_bytes());
+    let new = len(&request.object);
+    if new > OBJECT_LEN_MAX && new > len(&request.old_object) {
+        return Err(Refusal::Denied("the object has too many fields and items: divide it into several".to_owned()));
+    }
+    Ok(())
 }
 
 /// The namespace of a review. Nothing else of it is kept in memory.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kubernetes::admission::{self, AdmissionRequest, AdmissionSettings, Allowance, Refusal};
 use kubernetes::injector::{InjectorSettings, ProxyDefaults};
 
+use crate::body::check_room;
 use crate::cluster::{ClusterReadError, ClusterReader};
 use crate::facts::{Facts, SharedLists};
 
@@ -98,6 +99,9 @@ impl Webhooks {
                 admission::add_owner(request, settings, &facts.state())
             }
             Webhook::Validator => {
+                if !settings.is_privileged(&request.user_info.username) {
+                    check_room(request)?;
+                }
                 let facts = Facts::of_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
                 admission::check_resource(request, settings, &facts.state())
             }

@@ -118,11 +118,15 @@ impl Inbox {
 
     /// Uses no more than about so many bytes of memory for the sender. What is beyond is refused.
     pub fn limited_to(mut self, bytes: usize) -> Self {
+        self.stored_bytes_max = bytes;
+        self.count_stored();
+        self
+    }
+
+    fn count_stored(&mut self) {
         let state = self.store.snapshot();
         let governed = state.iter().filter(|stored| self.sender.governs(stored));
         self.stored_bytes = governed.map(|stored| stored_size(stored)).sum();
-        self.stored_bytes_max = bytes;
-        self
     }
 
     /// The inbox for a zone, with its limit and its budget. It counts all that is stored of the zone, which can take long.
@@ -398,6 +402,8 @@ impl Inbox {
             // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {
                 self.write_in_parts(&txn).await?;
+                // What was refused has freed no memory, and has taken none.
+                self.count_stored();
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
             }

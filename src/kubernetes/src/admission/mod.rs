@@ -1,6 +1,7 @@
 //! Who may write what, and what is added to it: answers to the questions of the API server.
 
 mod defaulter;
+mod metadata_size;
 mod owner_reference;
 mod patch;
 mod pod;

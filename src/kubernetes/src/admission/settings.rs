@@ -38,7 +38,7 @@ pub struct AdmissionSettings {
 
 impl AdmissionSettings {
     /// Whether a user may write what belongs to others.
-    pub(super) fn is_privileged(&self, user: &str) -> bool {
+    pub fn is_privileged(&self, user: &str) -> bool {
         OF_KUBERNETES.contains(&user) || self.allowed_users.iter().any(|allowed| allowed == user)
     }
 }

@@ -5,6 +5,7 @@ use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::labels::{self, Namespace, Site};
 use model::{Form, KdsFlags, Kind, Violations, registry};
 
+use super::metadata_size;
 use super::resource_object::ResourceObject;
 use super::review::{AdmissionRequest, Refusal, WriteOperation};
 use super::settings::AdmissionSettings;
@@ -12,9 +13,6 @@ use crate::objects::stored_len;
 
 /// The size of an object with addresses, in bytes. It leaves room below the limit of etcd for what the control plane adds.
 const ADDRESSED_LEN_MAX: usize = 768 << 10;
-
-/// The most owners of an object, and the most finalizers.
-const METADATA_ITEMS_MAX: usize = 16;
 
 /// Whether the writer of a request may write or delete this resource.
 pub(super) fn check(
@@ -27,7 +25,7 @@ pub(super) fn check(
     }
     check_namespace(request, resource, settings)?;
     check_size(request, resource.kind)?;
-    check_metadata_lists(request)?;
+    metadata_size::check(request)?;
     if is_read_only(resource.kind, &settings.site) {
         let (there, here) = match settings.site {
             Site::Global => ("ZONE", "GLOBAL"),
@@ -48,19 +46,6 @@ fn check_size(request: &AdmissionRequest, kind: Kind) -> Result<(), Refusal> {
         return Err(Refusal::Denied(format!(
             "a {kind} may have {ADDRESSED_LEN_MAX} bytes, together with its metadata"
         )));
-    }
-    Ok(())
-}
-
-/// The API server compares all owners of an object with each other at each write. With thousands that takes seconds, in which
-/// the control plane writes nothing else.
-fn check_metadata_lists(request: &AdmissionRequest) -> Result<(), Refusal> {
-    for field in ["ownerReferences", "finalizers"] {
-        let [old, new] = [&request.old_object, &request.object]
-            .map(|object| object["metadata"][field].as_array().map_or(0, Vec::len));
-        if new > METADATA_ITEMS_MAX.max(old) {
-            return Err(Refusal::Denied(format!("metadata.{field}: must have at most {METADATA_ITEMS_MAX} items")));
-        }
     }
     Ok(())
 }
