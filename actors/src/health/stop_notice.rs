@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use model::kinds::dataplane::Registration;
-use model::{Resource, Timestamp};
+use model::Timestamp;
 use xds::health::stopping;
 
 use super::update::{Reporter, update};
@@ -22,17 +21,8 @@ pub(crate) async fn take_from_service(
 ) -> Result<(), AdmissionError> {
     let token = PresentedToken::of(headers, Timestamp::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
-    let reporter = Reporter::new(id, &token, grants);
-    // Only the next registration undoes the notice. A Dataplane that a user has written since would stay out of service.
-    let is_own = |stored: &Arc<Resource>| match reporter.shared_token {
-        Some(_) => reporter.has_registered(stored) == Some(true),
-        // Proxies need no token, so none is recorded.
-        None if token.id().is_empty() => stored.meta.owner.is_some(),
-        None => stored.status::<Registration>().is_some_and(|registration| !registration.token_id.is_empty()),
-    };
-    if !shared.store.snapshot().get(&id.dataplane()).is_none_or(is_own) {
-        return Err(AdmissionError::NotRegistered(id.clone()));
-    }
+    let reporter = Reporter { stops_with: Some(token.id()), ..Reporter::new(id, &token, grants) };
+    reporter.check_now(shared)?;
     update(shared, &reporter, stopping).await;
     Ok(())
 }

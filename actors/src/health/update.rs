@@ -17,18 +17,29 @@ pub(super) struct Reporter<'a> {
     pub(super) grants: Grants,
     /// The id of its token, if that is valid for other proxies too.
     pub(super) shared_token: Option<String>,
+    /// The id of its token, if it reports that it stops. Empty if proxies need no token.
+    pub(super) stops_with: Option<String>,
 }
 
 impl<'a> Reporter<'a> {
     pub(super) fn new(id: &'a ProxyId, token: &PresentedToken, grants: Grants) -> Self {
-        Self { id, shared_token: grants.is_for_any_name().then(|| token.id()), grants }
+        Self { id, shared_token: grants.is_for_any_name().then(|| token.id()), grants, stops_with: None }
     }
 
     /// Whether the Dataplane was registered with the shared token of this proxy. `None` if its token is its own, or no token has
     /// registered the Dataplane.
-    pub(super) fn has_registered(&self, stored: &Resource) -> Option<bool> {
+    fn has_registered(&self, stored: &Resource) -> Option<bool> {
         let registered = stored.status::<Registration>().map(|registration| &registration.token_id);
         Some(self.shared_token.as_ref()? == registered.filter(|id| !id.is_empty())?)
+    }
+
+    /// Only the next registration undoes the notice that a proxy stops. So a Dataplane that a user has written takes none.
+    fn may_stop(&self, token_id: &str, stored: &Resource) -> bool {
+        match self.shared_token {
+            Some(_) => self.has_registered(stored) == Some(true),
+            None if token_id.is_empty() => stored.meta.owner.is_some(),
+            None => stored.status::<Registration>().is_some_and(|registration| !registration.token_id.is_empty()),
+        }
     }
 
     /// [`Self::check`] with the newest state.
@@ -43,7 +54,9 @@ impl<'a> Reporter<'a> {
     /// Another proxy may have its name now.
     pub(super) fn check(&self, shared: &SharedContext, state: &State, stored: &Resource) -> Result<(), AdmissionError> {
         self.grants.check_stored(state, &shared.settings, self.id, stored)?;
-        if self.has_registered(stored) == Some(false) {
+        if self.stops_with.as_ref().is_some_and(|token_id| !self.may_stop(token_id, stored)) {
+            Err(AdmissionError::NotRegistered(self.id.clone()))
+        } else if self.has_registered(stored) == Some(false) {
             Err(AdmissionError::OtherToken(self.id.clone()))
         } else {
             Ok(())

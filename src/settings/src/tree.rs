@@ -97,11 +97,16 @@ impl SettingsTree {
         tree.set("store.postgres.password", Value::from(MASK));
         for kind in ["apiServer.authn.tokens", "dpServer.authn.dpProxy.dpToken", "dpServer.authn.zoneProxy.zoneToken"] {
             if let Some(Value::Array(public_keys)) = tree.get_mut(&format!("{kind}.validator.publicKeys")) {
-                for key in public_keys.iter_mut().filter_map(|key| key.get_mut("key")) {
-                    *key = Value::from(MASK);
-                }
+                let fields = public_keys.iter_mut().filter_map(Value::as_object_mut).flatten();
+                fields
+                    .filter(|(name, _)| name.eq_ignore_ascii_case("key"))
+                    .for_each(|(_, key)| *key = Value::from(MASK));
             }
         }
+        if let Some(Value::Object(variables)) = tree.get_mut("runtime.kubernetes.injector.sidecarContainer.envVars") {
+            variables.values_mut().for_each(|value| *value = Value::from(MASK));
+        }
+        mask_credentials(&mut tree.0);
         tree.0
     }
 
@@ -157,6 +162,23 @@ impl SettingsTree {
     /// Structures, as they stand in the file.
     pub fn structs(&self, path: &str) -> &[Value] {
         self.get(path).as_array().map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Masks private keys, and the user and password of URLs, in whichever setting they stand.
+fn mask_credentials(value: &mut Value) {
+    match value {
+        Value::String(text) if text.contains("PRIVATE KEY") => MASK.clone_into(text),
+        Value::String(text) => {
+            if let Some((scheme, (_, host))) =
+                text.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?)))
+            {
+                *text = format!("{scheme}://{MASK}@{host}");
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(mask_credentials),
+        Value::Object(fields) => fields.values_mut().for_each(mask_credentials),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 

@@ -171,3 +171,21 @@ fn pods_take_discovery_responses_of_any_size() {
     let most = settings.tree.number("bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes");
     assert_eq!(i32::try_from(most), Ok(i32::MAX), "the most that gRPC takes");
 }
+
+#[test]
+fn credentials_in_settings_are_masked() {
+    let mut tree = load(None, &|_| None).unwrap().settings.tree;
+    for (path, value) in [
+        ("apiServer.authn.tokens.validator.publicKeys", serde_json::json!([{"Key": "hunter2"}])),
+        ("runtime.kubernetes.injector.sidecarContainer.envVars", serde_json::json!({"HEADERS": "hunter2"})),
+        ("multizone.zone.globalAddress", "grpcs://john:hunter2@global:5685".into()),
+        ("general.tlsKeyFile", "-----BEGIN PRIVATE KEY-----\nhunter2".into()),
+    ] {
+        tree.set(path, value);
+    }
+    let shown = tree.masked().to_string();
+    assert!(
+        !shown.contains("hunter2") && shown.contains("grpcs://*****@global:5685") && shown.contains("HEADERS"),
+        "{shown}"
+    );
+}
