@@ -2,6 +2,7 @@
 
 mod cluster;
 mod inputs;
+mod statuses;
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,7 @@ use crate::runner::{KubernetesControllerSettings, until};
 use crate::write::{WriteFault, write};
 use cluster::{Cluster, Owner, RouteNews};
 use inputs::{RoutePlan, plan};
+use statuses::{StatusWrite, StatusWrites};
 
 /// So many changes are taken at most between two conversions.
 const NEWS_MAX: usize = 256;
@@ -68,14 +70,18 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
     let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
     let (mut cluster, mut queue) = (Cluster::default(), FairQueue::default());
     let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), Backoff::default(), None);
+    let mut statuses = StatusWrites::default();
     loop {
-        let ready = if cluster.is_known() && !queue.is_empty() {
-            news.next().now_or_never().flatten()
-        } else {
-            tokio::select! {
-                ready = news.next() => ready,
-                () = until(retry_at) => None,
+        let mut outcome = None;
+        let ready = tokio::select! {
+            biased;
+            (owner, written) = statuses.next() => {
+                outcome = Some((owner, written.map_err(WriteFault::from)));
+                None
             }
+            ready = news.next() => ready,
+            () = std::future::ready(()), if cluster.is_known() && !queue.is_empty() => None,
+            () = until(retry_at) => None,
         };
         for change in ready.into_iter().flatten() {
             let Some(change) = change else { return };
@@ -84,26 +90,29 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
         if retry_at.take_if(|at| *at <= Instant::now()).is_some() {
             queue.extend(std::mem::take(&mut failed));
         }
-        let Some(owner) = cluster.is_known().then(|| queue.pop()).flatten() else { continue };
-        if let Err(fault) = keep(api, store, settings, &cluster, &owner).await {
+        if let Some(owner) = (outcome.is_none() && cluster.is_known()).then(|| queue.pop()).flatten() {
+            let kept = keep(api, store, settings, &cluster, &owner).await;
+            outcome = Some((owner.clone(), kept.map(|status| statuses.set(owner, status))));
+        }
+        if let Some((owner, Err(fault))) = outcome {
             tracing::warn!(route = owner.0, %fault, "could not keep the resources of an HTTPRoute, will retry");
             failed.insert(owner);
             retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
-        } else if failed.is_empty() && queue.is_empty() {
+        } else if failed.is_empty() && queue.is_empty() && statuses.is_idle() {
             backoff.succeeded();
         }
     }
 }
 
-/// Writes the MeshHTTPRoutes of a route, and its status. One that cannot be written keeps no other back: its author could
-/// hold on to a backend whose ReferenceGrant is gone.
+/// Writes the MeshHTTPRoutes of a route, and returns the write of its status. One that cannot be written keeps no other back: its
+/// author could hold on to a backend whose ReferenceGrant is gone.
 async fn keep(
     api: &KubernetesApi,
     store: &KubernetesStore,
     settings: &KubernetesControllerSettings,
     cluster: &Cluster,
     owner: &Owner,
-) -> Result<(), WriteFault> {
+) -> Result<Option<StatusWrite>, WriteFault> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
     let (inputs, owner, state, settings) =
         (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());
@@ -114,10 +123,11 @@ async fn keep(
         written = written.and(write(api, change).await.map(drop));
     }
     written?;
-    if let Some((route, parents)) = status {
+    let api = api.clone();
+    Ok(status.map(|(route, parents)| {
         let ObjectMeta { namespace, name, .. } = &route.metadata;
         let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
-        api.merge::<serde::de::IgnoredAny>(&path, &json!({"status": {"parents": parents}})).await?;
-    }
-    Ok(())
+        let patch = json!({"status": {"parents": parents}});
+        async move { api.merge::<serde::de::IgnoredAny>(&path, &patch).await.map(drop) }.boxed()
+    }))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use http_server::{BodyFault, read_body};
 use kubernetes::admission::{AdmissionRequest, Refusal};
+use kubernetes::objects::stored_len;
 use limits::{Client, OpenCall, OpenCalls, Share, Shares, SharesByKey, parsed_json_len};
 use serde::Deserialize;
 use serde_json::Value;
@@ -105,7 +106,11 @@ async fn reserve(client: &Client, body: &[u8]) -> Result<Reserved, BodyError> {
 /// nobody could change or delete it.
 pub(crate) fn check_room(request: &AdmissionRequest) -> Result<(), Refusal> {
     const OBJECT_LEN_MAX: usize = PARSED_LEN_MAX as usize / 2 - (1 << 20);
-    let len = |object: &Value| parsed_json_len(object.to_string().as_bytes());
+    let len = |object: &Value| {
+        let text = object.to_string();
+        // The API server writes more characters as escapes.
+        parsed_json_len(text.as_bytes()) + stored_len(object) - text.len()
+    };
     let new = len(&request.object);
     if new > OBJECT_LEN_MAX && new > len(&request.old_object) {
         return Err(Refusal::Denied("the object has too many fields and items: divide it into several".to_owned()));

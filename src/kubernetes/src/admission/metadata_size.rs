@@ -1,4 +1,4 @@
-//! Limits for metadata that the API server handles slowly. It compares all owners of an object with each other at each write, and
+//! Limits for metadata and maps that the API server handles slowly. It compares all owners of an object with each other at each write, and
 //! parses the keys in `managedFields`. That can take many seconds, in which the control plane writes nothing else.
 
 use serde_json::Value;
@@ -9,6 +9,8 @@ use crate::objects::stored_len;
 /// The most items of these lists and maps.
 const ITEMS_MAX: [(&str, usize); 4] =
     [("ownerReferences", 16), ("finalizers", 16), ("managedFields", 32), ("annotations", 256)];
+/// The most keys of a map in a spec. The API server tracks the manager of each.
+const SPEC_KEYS_MAX: usize = 1024;
 /// The size of `managedFields`, in bytes.
 const MANAGED_LEN_MAX: usize = 128 << 10;
 /// The length of a key that names an item of a list, in bytes, and the number of its fields.
@@ -23,6 +25,9 @@ pub(super) fn check(request: &AdmissionRequest) -> Result<(), Refusal> {
         if count(&new[field]) > most.max(count(&old[field])) {
             return refuse(field, format!("at most {most} items"));
         }
+    }
+    if widest_map(&request.object["spec"]) > SPEC_KEYS_MAX.max(widest_map(&request.old_object["spec"])) {
+        return Err(Refusal::Denied(format!("spec: a map must have at most {SPEC_KEYS_MAX} keys")));
     }
     let [old, new] = [old, new].map(|metadata| &metadata["managedFields"]);
     if stored_len(new) > MANAGED_LEN_MAX.max(stored_len(old)) {
@@ -39,6 +44,14 @@ pub(super) fn check(request: &AdmissionRequest) -> Result<(), Refusal> {
 
 fn count(items: &Value) -> usize {
     items.as_array().map(Vec::len).or_else(|| items.as_object().map(serde_json::Map::len)).unwrap_or(0)
+}
+
+fn widest_map(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(widest_map).max().unwrap_or(0),
+        Value::Object(fields) => fields.values().map(widest_map).fold(fields.len(), usize::max),
+        _ => 0,
+    }
 }
 
 /// Keys that begin with `k:` or `v:` hold JSON: the key or the value of an item.
@@ -62,6 +75,15 @@ mod tests {
     fn is_allowed(field: &str, old: &Value, new: &Value) -> bool {
         let [old_object, object] = [old, new].map(|value| json!({"metadata": {field: value}}));
         check(&AdmissionRequest { old_object, object, ..AdmissionRequest::default() }).is_ok()
+    }
+
+    #[test]
+    fn a_spec_has_no_large_maps() {
+        for (count, is_allowed) in [(1024, true), (1025, false)] {
+            let labels: Value = (0..count).map(|n| (n.to_string(), "")).collect();
+            let object = json!({"spec": {"selector": [{"matchLabels": labels}]}});
+            assert_eq!(check(&AdmissionRequest { object, ..AdmissionRequest::default() }).is_ok(), is_allowed);
+        }
     }
 
     #[test]

@@ -142,7 +142,8 @@ async fn what_cannot_be_read_is_named() {
 async fn a_resource_leaves_room_for_its_next_review() {
     let serving = Serving::start(Objects::installed()).await;
     let mut large = timeout("1h");
-    large["status"] = json!(vec![json!({}); 15_000]);
+    large["status"] = json!(vec![json!({}); 11_000]);
+    large["metadata"]["annotations"] = json!({"a": "<".repeat(222_000)});
     for (operation, is_allowed) in [("CREATE", false), ("DELETE", true)] {
         let response = serving.review(Webhook::Validator.path(), &review(operation, "shop", large.clone())).await;
         assert_eq!(response["allowed"], is_allowed, "{response}");
