@@ -16,6 +16,7 @@ use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
 use super::steps::{Steps, Unparsed};
 use super::stored_name::{sent_id, stored_key};
+use super::token_guards::require_same_tokens;
 use crate::flow::{Refused, ResourceCopy};
 
 /// About how many bytes one transaction takes. What belongs together but is larger comes in several.
@@ -429,11 +430,13 @@ impl Inbox {
         Ok(())
     }
 
-    /// A transaction that fails when another connection of this sender took over.
+    /// A transaction that fails when another connection of this sender took over, or its token may have been withdrawn.
     fn guarded(&self) -> Txn {
         let txn = match &self.sender {
             Sender::Global { term } => Txn::new().require_term(*term),
-            Sender::Zone { name } => Txn::new().require_present(Key::global(ZONE, name)),
+            Sender::Zone { name } => {
+                require_same_tokens(Txn::new().require_present(Key::global(ZONE, name)), &self.store.snapshot())
+            }
         };
         let exchange = Position::key(self.sender.zone());
         match self.version {

@@ -13,6 +13,7 @@ mod sender;
 mod sent_revisions;
 mod steps;
 mod stored_name;
+mod token_guards;
 
 pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};

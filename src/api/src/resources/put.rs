@@ -39,7 +39,7 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     let spec = prepare(&key, body.spec, stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     let mut warnings = (kind.codec.warn)(&document);
-    warnings.extend(authority_warning(&state, &key, &spec));
+    warnings.extend(check_authority(&state, &key, &spec, site)?);
     sources::check(&call, &key, &labels, &spec, &state)?;
     let status = status(stored).map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(&key), times: None };
@@ -123,18 +123,26 @@ fn owner(key: &Key) -> Option<Key> {
 }
 
 /// Warns of a new value for a Secret with which a MeshIdentity signs. Its author may be somebody who may not refer to Secrets.
-fn authority_warning(state: &State, key: &Key, spec: &Spec) -> Option<String> {
+/// A global control plane refuses a new Secret of such a name: zones would have it before anybody reads the warning.
+fn check_authority(state: &State, key: &Key, spec: &Spec, site: &Site) -> Result<Option<String>, Problem> {
     if key.kind != registry::SECRET || state.get(key).is_some_and(|stored| stored.spec == *spec) {
-        return None;
+        return Ok(None);
     }
     let mut identities = state.in_mesh(registry::MESH_IDENTITY, &key.mesh);
-    let identity =
-        identities.find(|identity| has_own_authority(&identity.spec) && authority_secrets(identity).contains(key))?;
-    Some(format!(
-        "The MeshIdentity {:?} keeps its generated authority under this name, and now issues certificates with your value. If that is \
-         not what you want, delete the Secret and choose another name.",
-        identity.key.name
-    ))
+    let signs = |identity: &Resource| has_own_authority(&identity.spec) && authority_secrets(identity).contains(key);
+    let Some(identity) = identities.find(|identity| signs(identity)) else { return Ok(None) };
+    let taken = format!("The MeshIdentity {:?} keeps its generated authority under this name", identity.key.name);
+    if *site == Site::Global && site.is_origin_of(&identity.meta.labels) && state.get(key).is_none() {
+        let remedy = "Choose another name, or store the Secret before you create the MeshIdentity.";
+        return Err(Problem::invalid_field(
+            CREATE,
+            "name",
+            format!("{taken}, so all zones would get this Secret. {remedy}"),
+        ));
+    }
+    Ok(Some(format!(
+        "{taken}, and now issues certificates with your value. If that is not what you want, delete the Secret and choose another name."
+    )))
 }
 
 /// Whether a Secret that was generated for a MeshIdentity gets another value.

@@ -277,6 +277,19 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
 }
 
 #[tokio::test]
+async fn an_identity_that_guesses_the_name_of_a_later_secret_sends_it_to_no_zone() {
+    let server = Server::with(Settings { site: Site::Global, ..Settings::default() });
+    server.mesh("m").await;
+    let identity = json!({"type": "MeshIdentity", "mesh": "m", "name": "corp", "spec": {
+        "provider": {"type": "Bundled", "bundled": {"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}}}}});
+    assert_eq!(server.local("PUT /meshes/m/meshidentities/corp", Some(identity)).await.status, 201);
+    for (name, status) in [("corp-private-key", 400), ("bank-private-key", 201)] {
+        let secret = json!({"type": "Secret", "mesh": "m", "name": name, "data": "YQ=="});
+        assert_eq!(server.local(&format!("PUT /meshes/m/secrets/{name}"), Some(secret)).await.status, status);
+    }
+}
+
+#[tokio::test]
 async fn an_error_quotes_little_of_a_long_request() {
     let (server, long) = (Server::new(), "x".repeat(20_000));
     server.mesh("m").await;

@@ -1,0 +1,46 @@
+//! Has the leader decide whether the token of a zone is still valid. A replica ends a connection when it learns that the token was
+//! withdrawn, but one that lags behind learns that late, and would forward the zone's changes until then.
+
+use identity::token::KeyRing;
+use model::registry::GLOBAL_SECRET;
+use store::{State, Txn};
+
+/// Makes a transaction fail unless the revoked zone tokens and their keys are still those of `state`.
+pub(super) fn require_same_tokens(mut txn: Txn, state: &State) -> Txn {
+    let lists = KeyRing::Zone.revocations();
+    for secret in
+        state.of_kind(GLOBAL_SECRET).filter(|secret| KeyRing::Zone.has(&secret.key) || lists.contains(&secret.key))
+    {
+        txn = txn.require_version(secret.key.clone(), secret.meta.version);
+    }
+    lists.into_iter().filter(|list| state.get(list).is_none()).fold(txn, Txn::require_absent)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Key, Labels, Timestamp};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_replica_that_is_behind_forwards_nothing_of_a_revoked_zone() {
+        let key = |name: &str| Key::global(GLOBAL_SECRET, name);
+        let put = |name, data| {
+            Txn::new().put(key(name), Labels::new(), GLOBAL_SECRET.codec.admit(json!({"data": data})).unwrap())
+        };
+        let mut leader = State::new();
+        for (change, is_refused) in [
+            (put("zone-token-signing-key-1", "YQ=="), false),
+            (put("zone-token-revocations", "YQ=="), true),
+            (put("zone-token-revocations", "Yg=="), true),
+            (put("other", "YQ=="), false),
+            (put("zone-token-signing-key-1", "Yg=="), true),
+            (Txn::new().delete(key("zone-token-signing-key-1")), true),
+        ] {
+            let forwarded = require_same_tokens(Txn::new(), &leader);
+            leader.apply(&change, Timestamp::UNIX_EPOCH, 1).unwrap();
+            assert_eq!(leader.apply(&forwarded, Timestamp::UNIX_EPOCH, 1).is_err(), is_refused, "{change:?}");
+        }
+    }
+}
