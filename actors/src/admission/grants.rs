@@ -246,10 +246,13 @@ impl Grants {
         let issuing = mesh_identity::best_match(identities(), claimant.labels)
             .filter(|best| mesh_ca::bundled(best).is_some())
             .map(|best| &best.key);
-        let granted = LazyCell::new(|| granted(claims, state, settings, claimant));
+        let granted_ids = LazyCell::new(|| -> BTreeSet<String> {
+            let granted = granted(claims, state, settings, claimant);
+            identities().filter_map(|identity| mesh_identity::granted_id(identity, &granted, &settings.zone)).collect()
+        });
         for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
             let Ok(id) = mesh_identity::spiffe_id(identity, claimant.labels, &settings.zone) else { continue };
-            if !identities().any(|any| mesh_identity::is_granted(&id, any, &granted, &settings.zone)) {
+            if !granted_ids.contains(&id) {
                 return Err(NotGranted::Listed { identity: Arc::clone(&identity.key.name), id });
             }
         }

@@ -21,7 +21,7 @@ pub(crate) async fn take_from_service(
 ) -> Result<(), AdmissionError> {
     let token = PresentedToken::of(headers, Timestamp::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
-    let reporter = Reporter { stops_with: Some(token.id()), ..Reporter::new(id, &token, grants) };
+    let reporter = Reporter { stops: true, ..Reporter::new(id, &token, grants) };
     reporter.check_now(shared)?;
     update(shared, &reporter, stopping).await;
     Ok(())

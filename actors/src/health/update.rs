@@ -15,31 +15,28 @@ const ATTEMPTS_MAX: usize = 5;
 pub(super) struct Reporter<'a> {
     pub(super) id: &'a ProxyId,
     pub(super) grants: Grants,
-    /// The id of its token, if that is valid for other proxies too.
-    pub(super) shared_token: Option<String>,
-    /// The id of its token, if it reports that it stops. Empty if proxies need no token.
-    pub(super) stops_with: Option<String>,
+    /// The id of its token. Empty if proxies need no token.
+    pub(super) token_id: String,
+    /// Whether it reports that it stops.
+    pub(super) stops: bool,
 }
 
 impl<'a> Reporter<'a> {
     pub(super) fn new(id: &'a ProxyId, token: &PresentedToken, grants: Grants) -> Self {
-        Self { id, shared_token: grants.is_for_any_name().then(|| token.id()), grants, stops_with: None }
+        Self { id, grants, token_id: token.id(), stops: false }
     }
 
-    /// Whether the Dataplane was registered with the shared token of this proxy. `None` if its token is its own, or no token has
-    /// registered the Dataplane.
-    fn has_registered(&self, stored: &Resource) -> Option<bool> {
-        let registered = stored.status::<Registration>().map(|registration| &registration.token_id);
-        Some(self.shared_token.as_ref()? == registered.filter(|id| !id.is_empty())?)
+    /// Whether its token is valid for other proxies too, and another token has registered the Dataplane.
+    fn is_of_other_token(&self, stored: &Resource) -> bool {
+        self.grants.is_for_any_name() && registering_token(stored).is_some_and(|id| id != self.token_id)
     }
 
     /// Only the next registration undoes the notice that a proxy stops. So a Dataplane that a user has written takes none.
-    fn may_stop(&self, token_id: &str, stored: &Resource) -> bool {
-        match self.shared_token {
-            Some(_) => self.has_registered(stored) == Some(true),
-            None if token_id.is_empty() => stored.meta.owner.is_some(),
-            None => stored.status::<Registration>().is_some_and(|registration| !registration.token_id.is_empty()),
+    fn may_stop(&self, stored: &Resource) -> bool {
+        if self.token_id.is_empty() && !self.grants.is_for_any_name() {
+            return stored.meta.owner.is_some();
         }
+        registering_token(stored).is_some() && !self.is_of_other_token(stored)
     }
 
     /// [`Self::check`] with the newest state.
@@ -54,14 +51,19 @@ impl<'a> Reporter<'a> {
     /// Another proxy may have its name now.
     pub(super) fn check(&self, shared: &SharedContext, state: &State, stored: &Resource) -> Result<(), AdmissionError> {
         self.grants.check_stored(state, &shared.settings, self.id, stored)?;
-        if self.stops_with.as_ref().is_some_and(|token_id| !self.may_stop(token_id, stored)) {
+        if self.stops && !self.may_stop(stored) {
             Err(AdmissionError::NotRegistered(self.id.clone()))
-        } else if self.has_registered(stored) == Some(false) {
+        } else if self.is_of_other_token(stored) {
             Err(AdmissionError::OtherToken(self.id.clone()))
         } else {
             Ok(())
         }
     }
+}
+
+/// The id of the token that has registered a Dataplane, unless a user has written it since.
+fn registering_token(stored: &Resource) -> Option<&str> {
+    stored.status::<Registration>().map(|registration| &*registration.token_id).filter(|id| !id.is_empty())
 }
 
 /// Stores what `change` makes of the Dataplane, if it exists and changes. A failed write is logged.

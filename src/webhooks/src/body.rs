@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use http_server::{BodyFault, read_body};
 use kubernetes::admission::{AdmissionRequest, Refusal};
-use kubernetes::objects::stored_len;
+use kubernetes::objects::escapes_len;
 use limits::{Client, OpenCall, OpenCalls, Share, Shares, SharesByKey, parsed_json_len};
 use serde::Deserialize;
 use serde_json::Value;
@@ -108,8 +108,7 @@ pub(crate) fn check_room(request: &AdmissionRequest) -> Result<(), Refusal> {
     const OBJECT_LEN_MAX: usize = PARSED_LEN_MAX as usize / 2 - (1 << 20);
     let len = |object: &Value| {
         let text = object.to_string();
-        // The API server writes more characters as escapes.
-        parsed_json_len(text.as_bytes()) + stored_len(object) - text.len()
+        parsed_json_len(text.as_bytes()) + escapes_len(&text)
     };
     let new = len(&request.object);
     if new > OBJECT_LEN_MAX && new > len(&request.old_object) {

@@ -403,8 +403,10 @@ impl Inbox {
             // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {
                 self.write_in_parts(&txn).await?;
-                // What was refused has freed no memory, and has taken none.
-                self.count_stored();
+                // What was refused has freed no memory, and has taken none. Only zones have a limit.
+                if self.sender.zone().is_some() {
+                    self.count_stored();
+                }
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
             }

@@ -9,7 +9,12 @@ use serde_json::Value;
 /// The length of a value in the API server, which writes some characters as escapes of six bytes.
 pub fn stored_len(value: &Value) -> usize {
     let text = value.to_string();
-    text.len() + 5 * text.matches(['<', '>', '&', '\u{2028}', '\u{2029}']).count()
+    text.len() + escapes_len(&text)
+}
+
+/// How many bytes the escapes of the API server add to a JSON text.
+pub fn escapes_len(text: &str) -> usize {
+    5 * text.matches(['<', '>', '&', '\u{2028}', '\u{2029}']).count()
 }
 
 /// Metadata of an object.

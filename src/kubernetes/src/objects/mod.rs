@@ -9,7 +9,7 @@ pub use cluster::{
     EndpointConditions, EndpointSliceView, MetadataView, NodeAddress, NodeSpec, NodeStatus, NodeView, SliceEndpoint,
     TargetObject,
 };
-pub use metadata::{BadObject, ObjectMeta, OwnerReference, read, stored_len};
+pub use metadata::{BadObject, ObjectMeta, OwnerReference, escapes_len, read, stored_len};
 pub(crate) use metadata::{check_object, or_default};
 pub use pod::{
     ContainerEnd, ContainerPort, ContainerState, ContainerStatus, ContainerView, GrpcProbeView, HttpProbeView,

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use grants::{accepted_id, is_granted};
+pub use grants::{accepted_id, granted_id};
 
 use super::conditions::ConditionsStatus;
 use super::data_source::{self, SecureDataSource};

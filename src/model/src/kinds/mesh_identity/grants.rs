@@ -11,10 +11,12 @@ pub fn accepted_id(identity: &Resource, dataplane: &Resource, labels: &Labels, z
     let registration =
         dataplane.status::<Registration>().filter(|registration| !registration.claimed_labels.is_empty());
     let id = spiffe_id(identity, labels, zone).ok()?;
-    registration.is_none_or(|registration| is_granted(&id, identity, &registration.granted(labels), zone)).then_some(id)
+    registration
+        .is_none_or(|registration| granted_id(identity, &registration.granted(labels), zone).as_ref() == Some(&id))
+        .then_some(id)
 }
 
-/// Whether the granted labels alone lead to an ID of a MeshIdentity, both in its selector and in its template.
-pub fn is_granted(id: &str, identity: &Resource, granted: &Labels, zone: &str) -> bool {
-    selects(identity, granted) && spiffe_id(identity, granted, zone).is_ok_and(|own| own == id)
+/// The ID that the granted labels alone lead to, both in the selector of a MeshIdentity and in its template.
+pub fn granted_id(identity: &Resource, granted: &Labels, zone: &str) -> Option<String> {
+    selects(identity, granted).then(|| spiffe_id(identity, granted, zone).ok())?
 }
