@@ -2,6 +2,7 @@
 //! their deadlines.
 
 mod commit;
+mod turns;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,6 +19,7 @@ use store::{CommitError, Event, KindFilter, Leadership, Revision, State, Store, 
 use tokio_util::sync::CancellationToken;
 
 use self::commit::RefusedResources;
+use self::turns::Written;
 use super::index::Index;
 use super::pass::Pass;
 use super::reconcile::{ReconcileState, reconcile_all};
@@ -165,16 +167,20 @@ impl Leader {
     async fn run(mut self) {
         let mut watch = self.store.watch(None, KindFilter::Only(KINDS.to_vec()));
         let mut due = PassReason::Timed;
-        let mut deadline = None;
+        let mut deadline: Option<Timestamp> = None;
         loop {
             if due != PassReason::No {
-                match self.pass(due == PassReason::Timed).await {
-                    PassOutcome::Done(next) => {
-                        // Only a timed pass knows all deadlines.
-                        let known = deadline.filter(|_| due != PassReason::Timed);
-                        deadline = known.into_iter().chain(next).min();
-                        due = PassReason::No;
-                    }
+                // Passes that follow each other without a pause must not keep back what is due.
+                if deadline.is_some_and(|at| at <= Timestamp::now()) {
+                    due = PassReason::Timed;
+                }
+                let (outcome, next) = self.pass(due == PassReason::Timed).await;
+                // Only a timed pass knows all deadlines.
+                let known = deadline.filter(|_| due != PassReason::Timed);
+                deadline = known.into_iter().chain(next).min();
+                match outcome {
+                    PassOutcome::Done => due = PassReason::No,
+                    PassOutcome::Unfinished => {}
                     // The state changed during the pass; the watch reports the change.
                     PassOutcome::Conflict => {
                         if watch.next().await.is_none() {
@@ -217,8 +223,8 @@ impl Leader {
         }
     }
 
-    /// Runs one pass. Its work set is kept until the changes are committed.
-    async fn pass(&mut self, timed: bool) -> PassOutcome {
+    /// Runs one pass, and says when the next one is due without a change. Its work set is kept until the changes are committed.
+    async fn pass(&mut self, timed: bool) -> (PassOutcome, Option<Timestamp>) {
         let snapshot = self.store.snapshot();
         let settings = self.settings.clone();
         let (mut reconcile_state, indexed) = (std::mem::take(&mut self.reconcile_state), self.indexed.take());
@@ -240,7 +246,7 @@ impl Leader {
             Ok(computed) => computed,
             Err(error) => {
                 tracing::error!(%error, "the controllers panicked");
-                return PassOutcome::Unavailable;
+                return (PassOutcome::Unavailable, None);
             }
         };
         let pause = pause_after(started.elapsed());
@@ -249,21 +255,21 @@ impl Leader {
         for fault in faults {
             tracing::warn!(fault, "a controller could not update a resource");
         }
-        let outcome = self.commit(txn, now, deadline).await;
-        let done = matches!(outcome, PassOutcome::Done(_));
+        let outcome = self.commit(txn, now).await;
+        let done = matches!(outcome, PassOutcome::Done);
         self.indexed = Some(if done { IndexedState { work_set: WorkSet::default(), ..indexed } } else { indexed });
         if let Some(pause) = pause.filter(|_| done) {
             tokio::time::sleep(pause).await;
         }
-        outcome
+        (outcome, deadline.into_iter().chain(self.refused.deadline()).min())
     }
 
-    async fn commit(&mut self, txn: Txn, now: Timestamp, deadline: Option<Timestamp>) -> PassOutcome {
+    async fn commit(&mut self, txn: Txn, now: Timestamp) -> PassOutcome {
         let (store, state) = (&*self.store, self.store.snapshot());
         let committed = self.refused.commit_pass(txn, &state, now, store.atomicity(), |part| store.commit(part)).await;
-        let deadline = deadline.into_iter().chain(self.refused.deadline()).min();
         match committed {
-            Ok(()) => PassOutcome::Done(deadline),
+            Ok(Written::All) => PassOutcome::Done,
+            Ok(Written::Some) => PassOutcome::Unfinished,
             Err(CommitError::Guard(failure)) => {
                 tracing::debug!(%failure, "resources changed during a pass of the controllers, retrying");
                 PassOutcome::Conflict
@@ -274,7 +280,7 @@ impl Leader {
             }
             Err(error @ CommitError::Refused(_)) => {
                 tracing::error!(%error, "changes of the controllers could not be committed");
-                PassOutcome::Done(deadline)
+                PassOutcome::Done
             }
             Err(CommitError::Stopped(_)) => PassOutcome::Stopped,
         }
@@ -282,8 +288,9 @@ impl Leader {
 }
 
 enum PassOutcome {
-    /// Done; the next pass is due at this deadline.
-    Done(Option<Timestamp>),
+    Done,
+    /// Some changes were left for the next pass.
+    Unfinished,
     /// A guard failed: the state had changed.
     Conflict,
     /// The store is temporarily unavailable.

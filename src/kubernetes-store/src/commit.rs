@@ -1,17 +1,19 @@
 //! Transactions, written object by object.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kubernetes_api::{ApiError, Backoff, KubernetesApi};
 use model::registry::DATAPLANE;
-use model::{Change, Key, Resource, Timestamp};
+use model::{Change, Key, Resource};
 use serde_json::{Value, json};
-use store::{ChangeBatch, CommitError, Committed, Guard, Observation, Op, Txn};
+use store::{ChangeBatch, CommitError, Committed, Guard, Leadership, Observation, Op, Txn};
+use tokio::sync::watch;
 
 use crate::document;
 use crate::location::{Locations, ObjectId, ObjectNameError};
-use crate::mirror::Mirror;
+use crate::mirror::{Mirror, PlanError, Writing};
 use crate::object::StoredObject;
 
 /// How often a transaction is tried while others write the same objects.
@@ -24,6 +26,7 @@ pub(crate) struct Writer<'a> {
     pub(crate) api: &'a KubernetesApi,
     pub(crate) mirror: &'a Mirror,
     pub(crate) locations: &'a Locations,
+    pub(crate) leadership: &'a watch::Receiver<Leadership>,
 }
 
 /// What became of an object.
@@ -47,12 +50,21 @@ enum WriteError {
 }
 
 impl Writer<'_> {
-    /// Writes a transaction that begins at `at` and belongs to `term`.
-    pub(crate) async fn commit(&self, txn: Txn, at: Timestamp, term: u64) -> Result<Committed, CommitError> {
+    /// Writes a transaction, as soon as no other one of this process writes the objects that it names.
+    pub(crate) async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {
+        let mut writing = self.mirror.writing();
+        let plan = loop {
+            let released = self.mirror.released();
+            match writing.plan(&txn, self.leadership.borrow().term) {
+                Ok(plan) => break plan,
+                Err(PlanError::Guard(failure)) => return Err(failure.into()),
+                Err(PlanError::Busy) => {}
+            }
+            released.await;
+        };
         let mut written = Vec::new();
-        let result = self.write(txn, at, term, &mut written).await;
-        let published = (result.is_ok() || !written.is_empty()).then_some(written);
-        let batch = self.mirror.end_writing(published, at);
+        let result = self.write(txn, plan, &mut writing, &mut written).await;
+        let batch = writing.end((result.is_ok() || !written.is_empty()).then_some(written));
         result?;
         let batch = batch.ok_or(CommitError::Unknown)?;
         Ok(Committed { revision: batch.revision, batch })
@@ -60,18 +72,13 @@ impl Writer<'_> {
 
     async fn write(
         &self,
-        txn: Txn,
-        at: Timestamp,
-        term: u64,
+        mut left: Txn,
+        mut plan: Arc<ChangeBatch>,
+        writing: &mut Writing<'_>,
         written: &mut Vec<Observation>,
     ) -> Result<(), CommitError> {
-        let (mut left, mut done) = (txn, BTreeSet::new());
+        let mut done = BTreeSet::new();
         for _ in 0..ATTEMPTS_MAX {
-            let plan = self.mirror.begin_writing(&left, at, term).inspect_err(|failure| {
-                if !done.is_empty() {
-                    tracing::info!(%failure, written = done.len(), "another client changed an object at the same time: only a part of the transaction was written");
-                }
-            })?;
             self.check(&plan)?;
             match self.write_all(&plan, &left, written, &mut done).await {
                 Ok(()) => return Ok(()),
@@ -79,6 +86,17 @@ impl Writer<'_> {
                 Err(WriteError::NotFound(why)) => return Err(CommitError::Refused(why)),
                 Err(WriteError::Commit(error)) => return Err(error),
             }
+            plan = match writing.plan(&left, self.leadership.borrow().term) {
+                Ok(plan) => plan,
+                // It has objects already, so two transactions could wait for each other.
+                Err(PlanError::Busy) => break,
+                Err(PlanError::Guard(failure)) => {
+                    if !done.is_empty() {
+                        tracing::info!(%failure, written = done.len(), "another client changed an object at the same time: only a part of the transaction was written");
+                    }
+                    return Err(failure.into());
+                }
+            };
         }
         Err(CommitError::Unavailable("others keep writing the same objects".to_owned()))
     }

@@ -103,15 +103,22 @@ impl KnownObjects {
         self.writing.extend(ids);
     }
 
-    /// Gives what watches told of objects while they were written.
-    pub(crate) fn end_writing(&mut self) -> Vec<(Kind, Sight<StoredObject>)> {
-        self.writing.clear();
+    pub(crate) fn is_being_written(&self, id: &ObjectId) -> bool {
+        self.writing.contains(id)
+    }
+
+    /// Gives what watches told of objects while they were written. [`KnownObjects::see`] keeps back again what concerns other
+    /// transactions.
+    pub(crate) fn end_writing(&mut self, ids: &BTreeSet<ObjectId>) -> Vec<(Kind, Sight<StoredObject>)> {
+        self.writing.retain(|id| !ids.contains(id));
         std::mem::take(&mut self.waiting)
     }
 
     /// Forgets the objects that were being written when a list told their end. No watch will tell it again.
     pub(crate) fn forget_unlisted(&mut self) -> Vec<Observation> {
-        let mut gone = std::mem::take(&mut self.unlisted);
+        let mut gone: BTreeMap<_, _>;
+        (self.unlisted, gone) =
+            std::mem::take(&mut self.unlisted).into_iter().partition(|(id, _)| self.writing.contains(id));
         gone.retain(|id, listed_at| self.objects.get(id).is_some_and(|known| known.version <= *listed_at));
         gone.keys().flat_map(|id| self.forget(id)).collect()
     }
@@ -200,7 +207,9 @@ mod tests {
             let list = from_value(json!({"metadata": {"resourceVersion": "5"}, "items": listed})).unwrap();
             assert!(known.see(&State::new(), MESH, Sight::All(list)).is_empty());
             known.answered(id.clone(), from_value(mesh(written_at)).unwrap());
-            known.end_writing();
+            known.end_writing(&BTreeSet::new());
+            assert!(known.forget_unlisted().is_empty(), "another transaction has ended");
+            known.end_writing(&[id.clone()].into());
             assert_eq!((known.forget_unlisted().is_empty(), known.get(&id).is_some()), (stays, stays));
         }
     }

@@ -138,6 +138,25 @@ impl StoredObject {
             (version, kind) if version.split('/').next() == Some(GROUP) => registry::by_name(kind)?,
             _ => return None,
         };
-        Some(locations.id(kind, &owner.name, &self.metadata.namespace))
+        // In another namespace, these names mean objects of that namespace.
+        let namespace = &self.metadata.namespace;
+        let is_elsewhere = is_builtin(kind) && !namespace.is_empty() && **namespace != *locations.system_namespace;
+        (!is_elsewhere).then(|| locations.id(kind, &owner.name, namespace))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_of_the_control_plane_owns_nothing_in_other_namespaces() {
+        let locations = Locations { system_namespace: "kuma-system".into() };
+        for (namespace, is_owned) in [("kuma-system", true), ("", true), ("shop", false)] {
+            let owners = json!([{"apiVersion": "v1", "kind": "Secret", "name": "key"}]);
+            let object = json!({"metadata": {"namespace": namespace, "ownerReferences": owners}});
+            let object: StoredObject = serde_json::from_value(object).unwrap();
+            assert_eq!(object.owner(&locations).is_some(), is_owned, "{namespace}");
+        }
     }
 }

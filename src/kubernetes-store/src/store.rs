@@ -5,12 +5,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::join_all;
 use kubernetes_api::{KubernetesApi, Sight, Watcher};
+use model::Kind;
 use model::registry::KINDS;
-use model::{Kind, Timestamp};
 use store::{
     Atomicity, CommitError, Committed, KindFilter, Leadership, ReadError, Revision, Snapshot, Store, Txn, Watch,
 };
-use tokio::sync::{Mutex, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
@@ -24,7 +24,8 @@ use crate::object::StoredObject;
 /// A [`Store`] whose resources are objects of Kubernetes. Clones are the same store.
 ///
 /// Every process that opens it follows all objects by watches, so that it reads without asking. Transactions are atomic for
-/// each resource only, see [`Atomicity::Resource`]. Revisions count what this process has seen.
+/// each resource only, see [`Atomicity::Resource`]. A transaction waits only for those that write the objects that it names.
+/// Revisions count what this process has seen.
 #[derive(Clone)]
 pub struct KubernetesStore {
     inner: Arc<Inner>,
@@ -37,8 +38,6 @@ struct Inner {
     locations: Locations,
     mirror: Mirror,
     leadership: watch::Receiver<Leadership>,
-    /// One transaction is written at a time.
-    writer: Mutex<()>,
     epoch: String,
     stop: CancellationToken,
     tasks: TaskTracker,
@@ -76,7 +75,6 @@ impl KubernetesStore {
             mirror: Mirror::new(locations.clone(), listed),
             locations,
             leadership: candidate.leadership(),
-            writer: Mutex::new(()),
             epoch: uuid::Uuid::new_v4().to_string(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -131,11 +129,9 @@ impl Store for KubernetesStore {
         let inner = Arc::clone(&self.inner);
         // In a task of its own: what has begun is brought to an end, even if the caller does not wait for it.
         let written = tokio::spawn(async move {
-            let _turn = inner.writer.lock().await;
-            let term = inner.leadership.borrow().term;
             let author = txn.author.clone();
-            let writer = Writer { api: &inner.api, mirror: &inner.mirror, locations: &inner.locations };
-            let committed = writer.commit(txn, Timestamp::now(), term).await?;
+            let Inner { api, mirror, locations, leadership, .. } = &*inner;
+            let committed = Writer { api, mirror, locations, leadership }.commit(txn).await?;
             if let Some(author) = author {
                 tracing::info!(%author, revision = %committed.revision, "committed");
             }

@@ -10,6 +10,8 @@ use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Timestamp};
 use store::{Atomicity, CommitError, GuardFailure, Op, State, Txn};
 
+use super::turns::{Written, write_in_turns};
+
 /// The time between two attempts to write refused resources.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -50,7 +52,7 @@ impl RefusedResources {
         if now < self.retry_at { Vec::new() } else { self.counts.keys().cloned().collect() }
     }
 
-    /// Commits the changes of a pass that began at `now`: together if it can, and else resource by resource.
+    /// Commits the changes of a pass that began at `now`: together if the store can, and else resource by resource.
     ///
     /// # Errors
     /// When the pass has to be repeated.
@@ -61,7 +63,7 @@ impl RefusedResources {
         now: Timestamp,
         atomicity: Atomicity,
         mut commit: impl FnMut(Txn) -> F,
-    ) -> Result<(), CommitError>
+    ) -> Result<Written, CommitError>
     where
         F: Future<Output = Result<T, CommitError>>,
     {
@@ -71,24 +73,28 @@ impl RefusedResources {
             let changed: BTreeSet<_> = refused_before.ops.iter().map(Op::key).collect();
             self.counts.retain(|key, _| changed.contains(key));
         }
-        if !usual.is_empty() {
-            let result = commit(usual.clone()).await;
-            self.conflicts = if let Err(CommitError::Guard(_)) = result { self.conflicts.saturating_add(1) } else { 0 };
-            match (result, atomicity) {
-                (Err(conflict @ CommitError::Guard(_)), Atomicity::Transaction) if self.conflicts <= CONFLICTS_MAX => {
-                    return Err(conflict);
-                }
-                (Err(CommitError::Refused(_) | CommitError::Guard(_)), _) => {
-                    self.commit_parts(usual, &mut commit).await?;
-                }
-                (result, _) => drop(result?),
-            }
-        }
+        let is_written = usual.is_empty()
+            || atomicity == Atomicity::Transaction && self.commit_together(usual.clone(), &mut commit).await?;
+        let written = if is_written { Written::All } else { self.commit_parts(usual, state, &mut commit).await? };
         if is_due {
             self.retry_at = now.saturating_add(RETRY_PAUSE).unwrap_or(now);
             self.retry(refused_before, state, commit).await?;
         }
-        Ok(())
+        Ok(written)
+    }
+
+    /// Returns whether the changes were written. If not, they have to be written resource by resource.
+    async fn commit_together<T, F>(&mut self, txn: Txn, commit: impl FnOnce(Txn) -> F) -> Result<bool, CommitError>
+    where
+        F: Future<Output = Result<T, CommitError>>,
+    {
+        let result = commit(txn).await;
+        self.conflicts = if let Err(CommitError::Guard(_)) = result { self.conflicts.saturating_add(1) } else { 0 };
+        match result {
+            Err(conflict @ CommitError::Guard(_)) if self.conflicts <= CONFLICTS_MAX => Err(conflict),
+            Err(CommitError::Refused(_) | CommitError::Guard(_)) => Ok(false),
+            result => result.map(|_| true),
+        }
     }
 
     /// Of each author, those that were refused least often come first.
@@ -121,31 +127,53 @@ impl RefusedResources {
         Ok(())
     }
 
-    async fn commit_parts<T, F>(&mut self, txn: Txn, mut commit: impl FnMut(Txn) -> F) -> Result<(), CommitError>
+    async fn commit_parts<T, F>(
+        &mut self,
+        txn: Txn,
+        state: &State,
+        mut commit: impl FnMut(Txn) -> F,
+    ) -> Result<Written, CommitError>
     where
         F: Future<Output = Result<T, CommitError>>,
     {
         // The services of a mesh must not rely on identities that were not written.
-        let (mut result, mut without_identities) = (Ok(()), BTreeSet::new());
+        let (mut conflict, mut without_identities, mut resources) = (None, BTreeSet::new(), Vec::new());
         for (of, part) in parts(txn) {
-            if matches!(&of, Part::Resource(key) if without_identities.contains(&key.mesh)) {
-                continue;
-            }
-            match commit(part).await {
-                Ok(_) => {}
-                Err(error @ CommitError::Refused(_)) => self.refused(of.resource(), &error),
-                Err(conflict @ CommitError::Guard(_))
-                    if !matches!(conflict, CommitError::Guard(GuardFailure::Term { .. })) =>
-                {
-                    if let Part::Identities(mesh) = of {
+            match of {
+                Part::Identities(mesh) => {
+                    if let Some(failure) = self.conflict_of(None, commit(part).await)? {
+                        conflict = Some(failure);
                         without_identities.insert(mesh);
                     }
-                    result = Err(conflict);
                 }
-                Err(error) => return Err(error),
+                Part::Resource(key) if without_identities.contains(&key.mesh) => {}
+                Part::Resource(key) => resources.push((key, part)),
             }
         }
-        result
+        let written = write_in_turns(resources, state, commit, |key, result| {
+            self.conflict_of(Some(key), result).map(|failure| conflict = failure.or(conflict.take()))
+        });
+        match (written.await?, conflict) {
+            (Written::All, Some(failure)) => Err(failure.into()),
+            (written, _) => Ok(written),
+        }
+    }
+
+    /// Notes a refusal, and returns a conflict. Other errors concern all parts.
+    fn conflict_of<T>(
+        &mut self,
+        key: Option<Key>,
+        result: Result<T, CommitError>,
+    ) -> Result<Option<GuardFailure>, CommitError> {
+        match result {
+            Ok(_) => {}
+            Err(error @ CommitError::Refused(_)) => self.refused(key, &error),
+            Err(CommitError::Guard(failure)) if !matches!(failure, GuardFailure::Term { .. }) => {
+                return Ok(Some(failure));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(None)
     }
 
     fn refused(&mut self, key: Option<Key>, error: &CommitError) {
@@ -249,14 +277,14 @@ mod tests {
         let (done, attempts) =
             pass(&mut RefusedResources::default(), 0, &["changing", "large", "web"], &["large"]).await;
         assert!(!done, "the pass is repeated");
-        assert_eq!(attempts, ["changing+large+web", "changing", "large", "web"]);
+        assert_eq!(attempts, ["changing", "large", "web"]);
     }
 
     #[tokio::test]
     async fn refused_resources_cost_one_attempt_in_ten_seconds() {
         let refused = &mut RefusedResources::default();
         let all = ["a", "b", "c"];
-        assert_eq!(pass(refused, 0, &all, &all).await.1, ["a+b+c", "a", "b", "c"]);
+        assert_eq!(pass(refused, 0, &all, &all).await.1, all);
         assert_eq!(refused.deadline(), Timestamp::from_second(10).ok());
         for (second, names, large, expected) in [
             (9, &["a", "b", "c", "web"][..], &all[..], &["web"][..]),
