@@ -107,7 +107,7 @@ pub(crate) async fn admit(
         let account = account(shared, &state, &credential.text, &slot.id).await?;
         let presented = Credential { token: &credential, account: account.as_ref() };
         let grants = authenticate(shared, &state, &presented, Ok(&slot.id), None)?;
-        register::confirm_labels(shared, &state, &slot.id, &grants).await?;
+        register::confirm_labels(shared, &state, &slot.id, &grants, &credential).await?;
         grants
     };
     let token = StreamToken { id: slot.id.clone(), token: credential };

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http::HeaderMap;
 use identity::token::{DataplaneClaims, KeyRing, TokenError, Validator, secret_data, token_id};
 use model::{Key, Resource, Timestamp};
-use store::State;
+use store::{State, Txn};
 
 use super::authenticate::Authentication;
 use super::error::AdmissionError;
@@ -57,6 +57,14 @@ impl PresentedToken {
     pub(crate) fn id(&self) -> String {
         let is_verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_some();
         if is_verified { token_id(&self.text) } else { String::new() }
+    }
+
+    /// Makes a transaction fail unless its key and the lists of revoked tokens are those of `state`. So the leader stores nothing
+    /// for a revoked token, even if this replica lags behind.
+    pub(crate) fn guard(&self, txn: Txn, state: &State) -> Txn {
+        let verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let secrets = verified.iter().flat_map(|verified| &verified.secrets);
+        secrets.fold(txn, |txn, (key, _)| txn.require_as_in(state, key.clone()))
     }
 
     /// Its claims as a dataplane token of this mesh; `None` when proxies need no dataplane token.

@@ -80,7 +80,7 @@ pub(crate) async fn register(
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };
         let owner = Some(mesh.clone());
         let txn = txn.put_with(Put { key: key.clone(), labels: labels.clone(), spec, status, owner, times: None });
-        match shared.store.commit(txn).await {
+        match shared.store.commit(credential.guard(txn, &state)).await {
             Ok(committed) => {
                 budget.charge(cost);
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");
@@ -115,6 +115,7 @@ pub(crate) async fn confirm_labels(
     state: &State,
     id: &ProxyId,
     grants: &Grants,
+    token: &PresentedToken,
 ) -> Result<(), RegistrationError> {
     let Some(stored) = state.get(&id.dataplane()) else { return Ok(()) };
     let former = stored.status::<Registration>().filter(|former| !former.claimed_labels.is_empty());
@@ -123,7 +124,7 @@ pub(crate) async fn confirm_labels(
     let registration = Registration { claimed_labels: &claimed & &former.claimed_labels, ..former.clone() };
     let StatusChange::Set(status) = status_change(Some(stored), registration)? else { return Ok(()) };
     let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).put_status(id.dataplane(), status);
-    match shared.store.commit(txn).await {
+    match shared.store.commit(token.guard(txn, state)).await {
         Ok(_) => Ok(()),
         Err(CommitError::Guard(_) | CommitError::Unknown) => Err(RegistrationError::Contended),
         Err(error) => Err(RegistrationError::Store(error)),

@@ -24,6 +24,9 @@ const MISSING_KEY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time between two reviews of the token of a Pod. Kubernetes tells nobody when it revokes one.
 const REVIEW_INTERVAL: Duration = Duration::from_mins(15);
 
+/// The same after a review that the cluster did not answer.
+const REVIEW_RETRY: Duration = Duration::from_mins(2);
+
 /// The token that a stream began with.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamToken {
@@ -81,12 +84,15 @@ impl StreamToken {
         else {
             return std::future::pending().await;
         };
+        let mut interval = REVIEW_INTERVAL;
         loop {
             let share = rand::rng().random_range(0.5..=1.0);
-            tokio::time::sleep(REVIEW_INTERVAL.mul_f64(share)).await;
-            if let Err(ReviewError::Refused(why)) = reviewer.review(&self.token.text, Timestamp::MIN).await {
-                return why;
-            }
+            tokio::time::sleep(interval.mul_f64(share)).await;
+            interval = match reviewer.review(&self.token.text, Timestamp::MIN).await {
+                Ok(_) => REVIEW_INTERVAL,
+                Err(ReviewError::Refused(why)) => return why,
+                Err(_) => REVIEW_RETRY,
+            };
         }
     }
 

@@ -180,6 +180,25 @@ async fn a_signature_is_verified_again_only_for_other_secrets() {
 }
 
 #[tokio::test]
+async fn a_replica_that_is_behind_stores_nothing_for_a_revoked_proxy() {
+    let world = World::new().await;
+    let (store, token) = (&world.shared.store, world.token());
+    let guarded = || {
+        token.claims(&world.shared.settings, &store.snapshot(), "default").unwrap();
+        token.guard(Txn::new(), &store.snapshot())
+    };
+    let forwarded = guarded();
+    world.put_secret("unrelated", b"a").await;
+    store.commit(forwarded.clone()).await.unwrap();
+    world.delete(SECRET, SIGNING_KEY).await;
+    store.commit(forwarded).await.unwrap_err();
+    world.put_secret(SIGNING_KEY, world.signing_key.as_bytes()).await;
+    let forwarded = guarded();
+    world.revoke().await;
+    store.commit(forwarded).await.unwrap_err();
+}
+
+#[tokio::test]
 async fn a_token_with_a_name_has_few_streams() {
     let world = World::new().await;
     let mut streams = Vec::new();

@@ -15,6 +15,7 @@ const ATTEMPTS_MAX: usize = 5;
 pub(super) struct Reporter<'a> {
     pub(super) id: &'a ProxyId,
     pub(super) grants: Grants,
+    pub(super) token: &'a PresentedToken,
     /// The id of its token. Empty if proxies need no token.
     pub(super) token_id: String,
     /// Whether it reports that it stops.
@@ -22,8 +23,8 @@ pub(super) struct Reporter<'a> {
 }
 
 impl<'a> Reporter<'a> {
-    pub(super) fn new(id: &'a ProxyId, token: &PresentedToken, grants: Grants) -> Self {
-        Self { id, grants, token_id: token.id(), stops: false }
+    pub(super) fn new(id: &'a ProxyId, token: &'a PresentedToken, grants: Grants) -> Self {
+        Self { id, grants, token, token_id: token.id(), stops: false }
     }
 
     /// Whether its token is valid for other proxies too, and another token has registered the Dataplane.
@@ -82,7 +83,7 @@ pub(super) async fn update(
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
         shared.budget(id).charge(CHANGE_COST.max(endpoints_cost(&stored.meta.labels, changed.inbounds().len())));
         let written = match Spec::of(changed) {
-            Ok(spec) => shared.store.commit(write(stored, spec)).await,
+            Ok(spec) => shared.store.commit(reporter.token.guard(write(stored, spec), &state)).await,
             Err(error) => return tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),
         };
         match written {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use model::{Key, Labels, Spec, Timestamp};
 
+use crate::State;
+
 /// A condition that must hold when a transaction is applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Guard {
@@ -152,6 +154,15 @@ impl Txn {
     pub fn require_version(mut self, key: Key, version: u64) -> Self {
         self.guards.push(Guard::Version(key, version));
         self
+    }
+
+    /// Requires that a key has the same resource as in `state`, or none if it has none there.
+    #[must_use]
+    pub fn require_as_in(self, state: &State, key: Key) -> Self {
+        match state.get(&key) {
+            Some(stored) => self.require_version(key, stored.meta.version),
+            None => self.require_absent(key),
+        }
     }
 
     /// Requires that the group is in this term.

@@ -405,7 +405,7 @@ impl Inbox {
                 self.write_in_parts(&txn).await?;
                 // What was refused has freed no memory, and has taken none. Only zones have a limit.
                 if self.sender.zone().is_some() {
-                    self.count_stored();
+                    self.budget.clone().unwrap_or_default().run(|| self.count_stored()).await;
                 }
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?

@@ -6,14 +6,9 @@ use model::registry::GLOBAL_SECRET;
 use store::{State, Txn};
 
 /// Makes a transaction fail unless the revoked zone tokens and their keys are still those of `state`.
-pub(super) fn require_same_tokens(mut txn: Txn, state: &State) -> Txn {
-    let lists = KeyRing::Zone.revocations();
-    for secret in
-        state.of_kind(GLOBAL_SECRET).filter(|secret| KeyRing::Zone.has(&secret.key) || lists.contains(&secret.key))
-    {
-        txn = txn.require_version(secret.key.clone(), secret.meta.version);
-    }
-    lists.into_iter().filter(|list| state.get(list).is_none()).fold(txn, Txn::require_absent)
+pub(super) fn require_same_tokens(txn: Txn, state: &State) -> Txn {
+    let keys = state.of_kind(GLOBAL_SECRET).map(|secret| &secret.key).filter(|key| KeyRing::Zone.has(key));
+    keys.cloned().chain(KeyRing::Zone.revocations()).fold(txn, |txn, key| txn.require_as_in(state, key))
 }
 
 #[cfg(test)]

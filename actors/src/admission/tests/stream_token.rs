@@ -1,5 +1,6 @@
 //! When a stream ends because of its token. Time is paused: it passes as soon as everything waits.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -107,14 +108,14 @@ async fn without_a_grace_period_streams_outlive_their_expired_token_as_with_kuma
     assert_eq!(world.end_during(sleep(HOUR * 24 * 365)).await, None);
 }
 
-/// A cluster that always gives this answer.
+/// A cluster that does not answer the first review, and then always gives this answer.
 #[derive(Debug)]
-struct Cluster(Result<ReviewedAccount, ReviewError>);
+struct Cluster(Result<ReviewedAccount, ReviewError>, AtomicBool);
 
 #[async_trait::async_trait]
 impl TokenReviewer for Cluster {
     async fn review(&self, _: &str, _: Timestamp) -> Result<ReviewedAccount, ReviewError> {
-        self.0.clone()
+        if self.1.swap(true, Ordering::Relaxed) { self.0.clone() } else { Err(ReviewError::Unavailable(String::new())) }
     }
 }
 
@@ -126,9 +127,9 @@ async fn the_stream_of_a_pod_ends_when_the_cluster_refuses_its_token() {
         (Err(ReviewError::Unavailable(String::new())), false),
         (Err(ReviewError::Refused(String::new())), true),
     ] {
-        let authentication = Authentication::ServiceAccount(Arc::new(Cluster(answer)));
+        let authentication = Authentication::ServiceAccount(Arc::new(Cluster(answer, AtomicBool::new(false))));
         let world =
             World::with_token_of(Timestamp::now(), ActorSettings { authentication, ..ActorSettings::default() }).await;
-        assert_eq!(world.end_during(sleep(HOUR / 4)).await.is_some(), ends);
+        assert_eq!(world.end_during(sleep(Duration::from_mins(17))).await.is_some(), ends);
     }
 }
