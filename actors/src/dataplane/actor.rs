@@ -18,7 +18,9 @@ use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
 use xds::session::RequestKind;
 use xds::view::DataplaneEntry;
-use xds::{ContentHash, ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, Session};
+use xds::{
+    ContentHash, ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session,
+};
 
 use certificates::Readiness;
 
@@ -186,10 +188,15 @@ impl DataplaneActor {
         }
     }
 
+    /// Reports the faults of its policies, and why it gets no certificate.
     fn report_faults(&mut self, faults: &[PolicyFault]) {
-        if self.faults.as_deref() != Some(faults) {
-            self.slot.publisher().faults(&self.slot, faults);
-            self.faults = Some(faults.into());
+        let of_certificate =
+            self.identity.fault().map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
+        let all = || faults.iter().chain(&of_certificate);
+        if !self.faults.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
+            let faults: Box<[_]> = all().cloned().collect();
+            self.slot.publisher().faults(&self.slot, &faults);
+            self.faults = Some(faults);
         }
     }
 
@@ -277,6 +284,9 @@ impl DataplaneActor {
             RequestKind::Subscription | RequestKind::Stale => &crate::metrics::OTHER_REQUESTS,
         };
         requests.increment(request.ty, 1);
+        if request.ty == ResourceType::Secret {
+            self.note_secrets(&request.subscribe, ctx);
+        }
         // A NACK adds to the list; an ACK of a fixed resource removes from it.
         if matches!(heard, RequestKind::Nack | RequestKind::Ack) {
             self.diagnose_rejections(ctx);

@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::SpawnHandle;
-use model::Timestamp;
+use model::{Kri, Timestamp};
+use xds::{IdentitySource, WorkloadIdentity};
 
 use super::IssuedCertificate;
-use xds::WorkloadIdentity;
-
 use super::certificate_request::{CertificateRequest, IdentityNeed};
 
 /// What to do about the certificate of a proxy.
@@ -26,6 +25,10 @@ pub(crate) struct CertificateState {
     current: Option<Arc<IssuedCertificate>>,
     /// The identity from its SPIRE agent.
     spire: Option<Arc<WorkloadIdentity>>,
+    /// The certificate that the proxy is known to have, without its content. It may be expired, or from an earlier stream.
+    kept: Option<Arc<WorkloadIdentity>>,
+    /// Why no certificate can be issued.
+    obstacle: Option<String>,
     /// Whether the proxy has the identity that it needs, or needs none.
     complete: bool,
     issuing: bool,
@@ -41,11 +44,40 @@ impl CertificateState {
 
     /// The current identity.
     pub(crate) fn workload(&self) -> Option<&Arc<WorkloadIdentity>> {
-        self.current.as_ref().map(|issued| &issued.workload).or(self.spire.as_ref())
+        let kept = self.kept.as_ref().filter(|_| self.obstacle.is_some());
+        self.current.as_ref().map(|issued| &issued.workload).or(self.spire.as_ref()).or(kept)
+    }
+
+    /// What the operator has to know about a proxy that gets no certificate.
+    pub(crate) fn fault(&self) -> Option<String> {
+        let why = self.obstacle.as_ref().filter(|_| self.current.is_none() && self.spire.is_none())?;
+        Some(match self.kept {
+            Some(_) => {
+                format!("the proxy keeps its former certificate, which is not renewed and may have expired: {why}")
+            }
+            None => {
+                format!("the proxy gets no configuration and no changed permissions until it has a certificate: {why}")
+            }
+        })
+    }
+
+    /// Notes that the listeners of the proxy use the certificate of a MeshIdentity. Returns whether it can get configurations
+    /// because of that.
+    pub(crate) fn proxy_has(&mut self, mesh_identity: Kri) -> bool {
+        if self.may_generate() || self.kept.is_some() {
+            return false;
+        }
+        self.keep(mesh_identity);
+        self.may_generate()
+    }
+
+    fn keep(&mut self, mesh_identity: Kri) {
+        let kept = WorkloadIdentity { mesh_identity, spiffe_id: String::new(), source: IdentitySource::Named };
+        self.kept = Some(Arc::new(kept));
     }
 
     /// Whether a configuration may be generated. Without its certificate a proxy gets none, because it
-    /// would use plaintext. With an older certificate it keeps working.
+    /// would use plaintext. With an older certificate it keeps working, and gets changed permissions.
     pub(crate) fn may_generate(&self) -> bool {
         self.complete || self.workload().is_some()
     }
@@ -67,15 +99,16 @@ impl CertificateState {
             IdentityNeed::Unavailable(_) => false,
             IdentityNeed::Nothing | IdentityNeed::Certificate(_) => true,
         });
+        self.obstacle = None;
         match need {
             IdentityNeed::Spire(workload) => {
-                self.current = None;
+                (self.current, self.kept) = (None, None);
                 self.spire.get_or_insert_with(|| Arc::new(workload));
                 self.complete = true;
                 CertificateAction::Ready
             }
             IdentityNeed::Nothing => {
-                self.current = None;
+                (self.current, self.kept) = (None, None);
                 self.complete = true;
                 CertificateAction::Ready
             }
@@ -85,7 +118,7 @@ impl CertificateState {
                     tracing::warn!(why, "the certificate of a proxy cannot be issued");
                 }
                 self.forget_expired(now);
-                self.complete = false;
+                (self.obstacle, self.complete) = (Some(why), false);
                 CertificateAction::Waiting
             }
             IdentityNeed::Certificate(wanted) => {
@@ -118,6 +151,8 @@ impl CertificateState {
     }
 
     fn forget_expired(&mut self, now: Timestamp) {
-        self.current.take_if(|issued| issued.expires_at <= now);
+        if let Some(expired) = self.current.take_if(|issued| issued.expires_at <= now) {
+            self.keep(expired.workload.mesh_identity.clone());
+        }
     }
 }

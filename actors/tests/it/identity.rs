@@ -118,7 +118,8 @@ async fn certificate_is_renewed_before_it_expires() {
 #[tokio::test(flavor = "multi_thread")]
 async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plaintext() {
     let (world, authority) = world("24h").await;
-    let mut proxy = connected(&world).await;
+    let mut proxy = world.proxy("web").await;
+    proxy.begin().await;
     world.until(|control_plane| !control_plane.proxies().is_empty()).await;
     let revision = world.service("api", 80).await;
     world.until(|control_plane| control_plane.propagation(revision).folded).await;
@@ -126,7 +127,10 @@ async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plainte
     let says_why = |fault: &xds::PolicyFault| fault.message.contains("until it has a certificate");
     world.until(|control_plane| control_plane.proxies()[0].faults.iter().any(says_why)).await;
     store_authority(&world, &authority).await;
-    // Whatever is sent first is sent with the certificate in force.
+    // As Envoy, it asks for the certificate only when it has a configuration.
+    let first = proxy.next().await;
+    proxy.answer(&first, None).await;
+    proxy.ask(ResourceType::Secret, &[NAME]).await;
     assert!(next_certificate(&mut proxy).await.contains("BEGIN CERTIFICATE"));
     assert!(world.control_plane.proxies()[0].faults.is_empty());
 }

@@ -3,16 +3,20 @@
 use std::sync::Arc;
 
 use actix::prelude::*;
-use model::Timestamp;
+use model::registry::MESH_IDENTITY;
+use model::{Kri, Timestamp};
 use store::State;
+use xds::MeshView;
 use xds::view::DataplaneEntry;
-use xds::{MeshView, PolicyFault};
 
 use super::DataplaneActor;
 use crate::admission::AdmissionError;
 use crate::identities::{CertificateAction, IdentityNeed, has_identity};
 use crate::insights::mtls;
 use crate::mesh::publisher::PublishedView;
+
+/// No identifier of a MeshIdentity is longer. The name that a proxy reports is copied into each of its clusters.
+const SECRET_NAME_LEN_MAX: usize = 512;
 
 /// The state of a proxy before and after its first configuration.
 #[derive(Debug)]
@@ -55,12 +59,9 @@ impl DataplaneActor {
     /// Checks whether the proxy has the right certificate, and requests one if not.
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
         let need = IdentityNeed::of(state, &self.slot.id, &self.shared.settings, &self.grants);
-        let obstacle = if let IdentityNeed::Unavailable(why) = &need { Some(why.clone()) } else { None };
         let action = self.identity.step(need, Timestamp::now());
-        if let Some(why) = obstacle.filter(|_| !self.identity.may_generate()) {
-            let message =
-                format!("the proxy gets no configuration and no changed permissions until it has a certificate: {why}");
-            self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message }]);
+        if !self.identity.may_generate() && self.identity.fault().is_some() {
+            self.report_faults(&[]);
         }
         match action {
             CertificateAction::Ready => {
@@ -81,6 +82,15 @@ impl DataplaneActor {
                 }));
             }
             CertificateAction::Waiting => {}
+        }
+    }
+
+    /// A proxy that connects again asks for the certificate that it has. If no new one can be issued, it goes on with that.
+    pub(super) fn note_secrets(&mut self, names: &[Arc<str>], ctx: &mut Context<Self>) {
+        let is_own = |kri: &Kri| kri.kind == MESH_IDENTITY && kri.mesh == self.slot.id.mesh;
+        let short = names.iter().filter(|name| name.len() <= SECRET_NAME_LEN_MAX);
+        if short.filter_map(|name| Kri::parse(name)).find(is_own).is_some_and(|kri| self.identity.proxy_has(kri)) {
+            self.continue_certificates(ctx);
         }
     }
 

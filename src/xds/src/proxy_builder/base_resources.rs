@@ -52,16 +52,17 @@ impl ProxyContext<'_> {
             Some((identity, IdentitySource::Issued { chain_pem, key_pem })) => {
                 let name = identity.mesh_identity.to_string();
                 set.add_secret(Origin::IdentityBundled, certificate_secret(&name, chain_pem, key_pem));
-                if self.view.trusted_cas().is_empty() && self.view.settings().hardens_listeners {
-                    no_trust_secret(chain_pem).into_iter().for_each(|bundle| set.add_secret(Origin::MeshTrust, bundle));
-                }
+                self.end_former_trust(chain_pem, set);
             }
             Some((_, IdentitySource::Spire { connect_timeout })) => {
                 let own = &self.inputs.metadata.spire_socket_path;
                 let socket = if own.is_empty() { &self.view.settings().spire_socket_path } else { own };
                 set.add_cluster(spire_cluster(socket, *connect_timeout));
             }
-            Some((_, IdentitySource::Named)) | None => {}
+            Some((_, IdentitySource::Named)) => {
+                self.inputs.admin.iter().for_each(|admin| self.end_former_trust(&admin.cert, set));
+            }
+            None => {}
         }
         if !identity.is_some_and(WorkloadIdentity::is_external)
             && let Some(bundle) = trust_bundle_secret(self.view.trusted_cas())
@@ -70,6 +71,13 @@ impl ProxyContext<'_> {
         }
         let of_trusts = self.view.faults().filter(|(key, _)| key.kind == model::registry::MESH_TRUST);
         faults.extend(of_trusts.map(|(key, why)| PolicyFault { key: key.clone(), message: why.to_owned() }));
+    }
+
+    /// Without any MeshTrust, the proxy accepts no certificate. `own_pem` is any certificate of its own.
+    fn end_former_trust(&self, own_pem: &[u8], set: &mut ResourceSet) {
+        if self.view.trusted_cas().is_empty() && self.view.settings().hardens_listeners {
+            no_trust_secret(own_pem).into_iter().for_each(|bundle| set.add_secret(Origin::MeshTrust, bundle));
+        }
     }
 
     fn fault(&self, message: impl ToString) -> PolicyFault {

@@ -30,7 +30,7 @@ pub enum IdentitySource {
         /// How long the proxy waits for the agent.
         connect_timeout: Duration,
     },
-    /// There is no certificate. For inspection only.
+    /// Only its name is known. A proxy keeps the certificate that it has under this name.
     Named,
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::Value;
 
-use crate::world::{SOON, World, allow};
+use crate::world::{SOON, World, allow, allow_all, identity};
 
 #[tokio::test]
 async fn requests_go_on_while_the_control_plane_restarts_and_it_knows_everything_afterwards() -> Result<()> {
@@ -41,6 +41,27 @@ async fn requests_go_on_while_the_control_plane_restarts_and_it_knows_everything
     // What the restarted control plane sends is obeyed.
     world.control_plane.apply(&allow("Exact", "spiffe://default.default.mesh.local/workload/other")).await?;
     world.client.call_until(SOON, |status, _| status == 403).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_proxy_that_gets_no_new_certificate_keeps_its_own_and_obeys_changed_permissions() -> Result<()> {
+    let mut world = World::permitted("24h").await?;
+    let control_plane = &mut world.control_plane;
+    let name = identity("24h")["name"].as_str().unwrap_or_default().to_owned();
+    control_plane.delete(&format!("/meshes/default/secrets/{name}-private-key")).await?;
+    control_plane.process().kill().await?;
+    control_plane.start_again().await?;
+    let both_keep_theirs = |faults: &Value| {
+        let text = faults.to_string();
+        ["keeps its former certificate", "backend-1", "client-1"].iter().all(|part| text.contains(part))
+    };
+    control_plane.until("/faults", Duration::from_secs(90), both_keep_theirs).await?;
+
+    control_plane.apply(&allow("Exact", "spiffe://default.default.mesh.local/workload/other")).await?;
+    world.client.call_until(SOON, |status, _| status == 403).await?;
+    control_plane.apply(&allow_all()).await?;
+    world.client.call_until(SOON, |status, body| status == 200 && body.ends_with("/workload/client")).await?;
     Ok(())
 }
 
