@@ -9,7 +9,7 @@ use transparent_proxy::{FamilyMode, TproxySettings};
 use crate::exclusions::{BadExclusion, Family};
 use crate::machine::{can_have_ipv6, has_routed_ipv6, loopback, name_servers};
 use crate::programs::{Programs, ProgramsError, ProgramsOfFamilies};
-use crate::removal::remove;
+use crate::removal::replace;
 use crate::rules::{Machine, rules};
 
 /// The rules of this machine.
@@ -86,7 +86,7 @@ fn apply(programs: &Programs, rules: &str, config: &TproxySettings, warn: &dyn F
     let lock = (config.wait, config.wait_interval);
     let mut left = config.retry.max_retries;
     loop {
-        match remove(programs, lock).and_then(|()| programs.restore(rules, false, lock)) {
+        match replace(programs, rules, lock) {
             Err(error) if left > 0 => {
                 warn(&format!("{error}; trying again"));
                 left -= 1;

@@ -1,4 +1,6 @@
-//! Removes our rules, and keeps all others.
+//! Removes or replaces our rules, and keeps all others.
+
+use std::collections::BTreeMap;
 
 use crate::programs::{Programs, ProgramsError};
 use crate::rules::{CHAIN_PREFIX, COMMENT_PREFIX};
@@ -11,6 +13,32 @@ use crate::rules::{CHAIN_PREFIX, COMMENT_PREFIX};
 pub fn remove(programs: &Programs, lock: (u32, u32)) -> Result<(), ProgramsError> {
     let rules = programs.rules()?;
     if is_own(&rules) { programs.restore(&without_own(&rules)?, true, lock) } else { Ok(()) }
+}
+
+/// Installs `new` in place of our former rules. Each table changes in one step: a connection that began while there were no rules
+/// would never be redirected.
+pub(crate) fn replace(programs: &Programs, new: &str, lock: (u32, u32)) -> Result<(), ProgramsError> {
+    let rules = programs.rules()?;
+    if is_own(&rules) {
+        programs.restore(&merged(&without_own(&rules)?, new), true, lock)
+    } else {
+        programs.restore(new, false, lock)
+    }
+}
+
+/// Two texts for `iptables-restore` as one, in which each table occurs once.
+fn merged(first: &str, second: &str) -> String {
+    let mut tables: BTreeMap<&str, String> = BTreeMap::new();
+    let mut table = "";
+    for line in first.lines().chain(second.lines()).filter(|line| !matches!(*line, "COMMIT" | "")) {
+        let name = line.strip_prefix('*').map(str::trim);
+        table = name.unwrap_or(table);
+        let lines = tables.entry(table).or_default();
+        if name.is_none() {
+            lines.extend([line, "\n"]);
+        }
+    }
+    tables.iter().map(|(table, lines)| format!("*{table}\n{lines}COMMIT\n")).collect()
 }
 
 fn is_own(text: &str) -> bool {
@@ -32,6 +60,15 @@ pub fn without_own(rules: &str) -> Result<String, ProgramsError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rules_are_replaced_in_one_step_for_each_table() {
+        let kept = "*nat\n:INPUT ACCEPT [0:0]\n-A INPUT -j ACCEPT\nCOMMIT\n*raw\nCOMMIT\n";
+        let new = "* nat\n-N KUMA_MESH_INBOUND\nCOMMIT\n* mangle\n-I INPUT 1 -j DROP\nCOMMIT\n";
+        let expected = "*mangle\n-I INPUT 1 -j DROP\nCOMMIT\n\
+                        *nat\n:INPUT ACCEPT [0:0]\n-A INPUT -j ACCEPT\n-N KUMA_MESH_INBOUND\nCOMMIT\n*raw\nCOMMIT\n";
+        assert_eq!(merged(kept, new), expected);
+    }
 
     #[test]
     fn only_our_rules_are_removed() {

@@ -337,6 +337,10 @@ impl Maker<'_> {
         if self.config.drop_invalid_packets {
             let mut chain = self.chain("PREROUTING", &mut lines);
             chain.append("-m conntrack --ctstate INVALID -j DROP", "drop packets in invalid states");
+        } else if self.config.redirect.inbound.enabled && !self.config.accept_invalid_inbound {
+            // The table `nat` does not see such packets, but TCP can make a connection of them. Routed ones are left alone.
+            let rule = "-p tcp -m conntrack --ctstate INVALID -j DROP";
+            self.chain("INPUT", &mut lines).insert(rule, "drop inbound TCP packets that would not be redirected");
         }
         lines
     }

@@ -78,7 +78,7 @@ fn rules_without_comments_are_the_bare_ones() {
     has("-I OUTPUT 2 -d 127.0.0.53 -p udp --dport 53 -j REDIRECT --to-ports 15053");
     has("-A OUTPUT -s 127.0.0.53 -d 127.0.0.1/32 -p udp -j CT --zone 1");
     has("-A KUMA_MESH_OUTBOUND -p tcp -o lo ! -d 127.0.0.1/32 -m owner --uid-owner 5678 -j KUMA_MESH_INBOUND_REDIRECT");
-    assert!(!text.contains("comment") && !text.contains("mangle"));
+    assert!(!text.contains("comment"));
     let v6 = rules(&config, &machine(&[]), Family::V6).unwrap();
     assert!(v6.contains("::6/128") && !v6.contains("--dport 53"), "{v6}");
 }
@@ -90,6 +90,19 @@ fn a_neighbour_does_not_reach_outbounds_by_a_route() {
         let text = rules(&config, &machine(&[]), family).unwrap();
         let first = text.lines().find_map(|line| line.strip_prefix("-A KUMA_MESH_INBOUND_REDIRECT "));
         assert_eq!(first, Some("-p tcp -m addrtype ! --dst-type LOCAL -j REDIRECT --to-ports 1"));
+    }
+}
+
+#[test]
+fn invalid_packets_do_not_pass_by_the_proxy() {
+    for (flags, rule) in [
+        ("--disable-comments", "-I INPUT 1 -p tcp -m conntrack --ctstate INVALID -j DROP"),
+        ("--disable-comments --drop-invalid-packets", "-A PREROUTING -m conntrack --ctstate INVALID -j DROP"),
+    ] {
+        for family in [Family::V4, Family::V6] {
+            let text = rules(&settled(flags, &[], &[]).unwrap(), &machine(&[]), family).unwrap();
+            assert!(text.ends_with(&format!("* mangle\n{rule}\nCOMMIT\n")), "{text}");
+        }
     }
 }
 
