@@ -98,7 +98,7 @@ async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Problem> {
     if state.get(&mesh).is_none() || !latest_signing_key(&ring, secrets).is_err_and(|e| e.is_not_found()) {
         return Ok(());
     }
-    let put = mesh_defaults::signing_key(&mesh).await.map_err(|e| Problem::internal(TITLE, e))?;
+    let put = mesh_defaults::signing_key(call, &mesh).await.map_err(|e| Problem::internal(TITLE, e))?;
     let key = put.key.clone();
     let txn = Txn::new().require_present(mesh).require_absent(key.clone()).put_with(put);
     match call.api.store.commit(txn).await {
@@ -197,6 +197,7 @@ async fn state_with_key(call: &Call, ring: &KeyRing) -> Result<Snapshot, Problem
 /// Signs the token on a blocking thread, because RSA takes milliseconds.
 async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C, valid_for: SignedDuration) -> Answer {
     let state = state_with_key(&call, &ring).await?;
+    call.check_token(&state)?;
     let sign = move || {
         let secrets: Vec<_> = match &ring {
             KeyRing::User | KeyRing::Zone => state.of_kind(registry::GLOBAL_SECRET).collect(),

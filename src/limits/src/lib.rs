@@ -32,7 +32,7 @@ pub use log_limit::{LogLimit, limit_panic_messages, short_reason};
 pub use lookups::Lookups;
 pub use memory::Reservation;
 pub use open_calls::{OpenCall, OpenCalls};
-pub use parsing::ParsingRoom;
+pub use parsing::{INLINE_BYTES_MAX, ParsingRoom};
 pub use process::{container_memory, process_memory, raise_open_files};
 pub use shares::{Share, Shares, SharesByKey};
 pub use stream::LimitedStream;

@@ -11,7 +11,7 @@ use crate::gate::Client;
 use crate::shares::ByAddress;
 
 /// Documents up to this size, in bytes, are read or written at once. That takes about a millisecond.
-const INLINE_BYTES_MAX: usize = 32 << 10;
+pub const INLINE_BYTES_MAX: usize = 32 << 10;
 /// Number of large documents that are read or written at the same time.
 const AT_ONCE_MAX: usize = 2;
 

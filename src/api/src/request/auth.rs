@@ -1,5 +1,6 @@
 //! Authentication of requests, and checks of permissions.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
@@ -10,7 +11,8 @@ use http_server::{Connection, TlsServerName};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{Action, LocalRequest, User};
 use limits::LogLimit;
-use model::{Kind, Timestamp};
+use model::{Key, Kind, Timestamp};
+use store::{Snapshot, Txn};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
@@ -35,7 +37,7 @@ pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Option<Us
     }
     let authorization = request.headers().get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
     match authorization.and_then(|value| value.strip_prefix("Bearer ")) {
-        Some(token) => Ok((of_token(api, &api.store.snapshot(), token)?, Some(UserToken(token.into())))),
+        Some(token) => Ok((of_token(api, &api.store.snapshot(), token, &|_| {})?, Some(UserToken(token.into())))),
         None => Ok((User::anonymous(), None)),
     }
 }
@@ -51,7 +53,8 @@ fn local_admin(request: &Request) -> Option<User> {
     identity::local_admin(&LocalRequest { peer, host: &host, server_name, header: &values })
 }
 
-fn of_token(api: &ApiState, state: &store::State, token: &str) -> Result<User, Problem> {
+/// The user of a token. `reads` is told each Secret that decides about it.
+fn of_token(api: &ApiState, state: &store::State, token: &str, reads: &dyn Fn(&Key)) -> Result<User, Problem> {
     let settings = &api.settings;
     let validator = Validator {
         ring: KeyRing::User,
@@ -59,7 +62,10 @@ fn of_token(api: &ApiState, state: &store::State, token: &str) -> Result<User, P
         use_secrets: settings.validate_user_tokens_with_secrets,
         in_memory: settings.store_type == "memory",
     };
-    let secret = |key: &model::Key| state.get(key).and_then(|secret| secret_data(secret));
+    let secret = |key: &Key| {
+        reads(key);
+        state.get(key).and_then(|secret| secret_data(secret))
+    };
     match validator.validate::<UserClaims>(token, &secret, Timestamp::now()) {
         Ok(claims) => Ok(User { name: claims.name, groups: claims.groups.unwrap_or_default() }.authenticated()),
         Err(error) => {
@@ -107,17 +113,30 @@ impl Call {
         if self.token.is_none() {
             return Ok(());
         }
-        let state = match self.api.group {
-            Some(_) => self.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?,
+        self.check_token(&*self.acknowledged_state().await?)
+    }
+
+    /// A state with every write that the group of this replica has acknowledged.
+    pub(crate) async fn acknowledged_state(&self) -> Result<Snapshot, Problem> {
+        match self.api.group {
+            Some(_) => self.api.store.consistent().await.map_err(|e| Problem::from_read(&e)),
             // On Kubernetes a consistent read lists all objects.
-            None => self.api.store.snapshot(),
-        };
-        self.check_token(&state)
+            None => Ok(self.api.store.snapshot()),
+        }
+    }
+
+    /// Makes a transaction that of the user. It fails if his token is withdrawn before it is applied.
+    pub(crate) fn authorize(&self, txn: Txn) -> Result<Txn, Problem> {
+        let (state, read) = (self.api.store.snapshot(), RefCell::new(Vec::new()));
+        if let Some(UserToken(token)) = &self.token {
+            of_token(&self.api, &state, token, &|key| read.borrow_mut().push(key.clone()))?;
+        }
+        Ok(read.into_inner().into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key)).by(&self.user.name))
     }
 
     /// Returns an error if the user has a token that is not valid in this state.
     pub(crate) fn check_token(&self, state: &store::State) -> Result<(), Problem> {
-        self.token.as_ref().map_or(Ok(()), |UserToken(token)| of_token(&self.api, state, token).map(drop))
+        self.token.as_ref().map_or(Ok(()), |UserToken(token)| of_token(&self.api, state, token, &|_| {}).map(drop))
     }
 
     /// Returns an error if the user lacks the permission.

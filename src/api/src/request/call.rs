@@ -5,8 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
+use limits::{Client, ParsingRoom};
 use model::{Key, Kind, Resource, registry};
 use store::Snapshot;
+use tokio::task::JoinError;
 
 use crate::request::auth::UserToken;
 use crate::response::errors::Problem;
@@ -16,6 +18,7 @@ use crate::settings::{ApiState, Settings};
 #[derive(Clone)]
 pub(crate) struct Call {
     pub(crate) api: Arc<ApiState>,
+    pub(crate) client: Client,
     pub(crate) user: User,
     pub(crate) token: Option<UserToken>,
     /// The path of the route with its parameters in braces.
@@ -72,6 +75,17 @@ impl Call {
         let number = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text);
         let parsed = number.parse().map(Some);
         parsed.map_err(|_| Problem::bad_request("If-Match: expected the revision of the resource, as \"42\""))
+    }
+
+    /// Runs long work for a write on another thread, a few at a time. Addresses take turns, and administrators wait for nobody else.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        static OF_USERS: ParsingRoom = ParsingRoom::new();
+        static OF_ADMINISTRATORS: ParsingRoom = ParsingRoom::new();
+        let is_administrator = self.may_access(registry::SECRET).is_ok();
+        (if is_administrator { &OF_ADMINISTRATORS } else { &OF_USERS }).run_for(&self.client, work).await
     }
 
     /// The mesh in the path.

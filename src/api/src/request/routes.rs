@@ -164,6 +164,7 @@ async fn receive(
     let asked = parts.extensions.get::<OriginalUri>().map_or(&parts.uri, |uri| &uri.0);
     let host = auth::host(asked, &parts.headers).unwrap_or_default();
     let call = Call {
+        client: client.clone(),
         user,
         token: parts.extensions.get().cloned(),
         template,

@@ -1,24 +1,25 @@
 //! From the body of a write to a checked, typed document.
 
-use bytes::Bytes;
-use limits::ParsingRoom;
+use limits::INLINE_BYTES_MAX;
 use model::document::Submission;
 use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::{DecodeError, Document, Kind, registry};
 use xds::policies::mesh_proxy_patch;
 
+use crate::request::call::Call;
 use crate::response::errors::Problem;
 
 /// Title of errors in the body.
 pub(crate) const TITLE: &str = "Could not process a resource";
 
-static PARSING: ParsingRoom = ParsingRoom::new();
-
 /// Decodes and validates a body of this kind. Its metadata is not checked yet.
-pub(crate) async fn admit(kind: Kind, body: Bytes) -> Result<Submission, Problem> {
+pub(crate) async fn admit(call: &Call, kind: Kind) -> Result<Submission, Problem> {
     // Short texts of these kinds can stand for much YAML or for large regular expressions.
-    let len = if [registry::MESH_PROXY_PATCH, registry::MESH_METRIC].contains(&kind) { usize::MAX } else { body.len() };
-    let parsed = PARSING.run(len, move || parse(kind, &body)).await;
+    if call.body.len() <= INLINE_BYTES_MAX && ![registry::MESH_PROXY_PATCH, registry::MESH_METRIC].contains(&kind) {
+        return parse(kind, &call.body);
+    }
+    let body = call.body.clone();
+    let parsed = call.compute(move || parse(kind, &body)).await;
     parsed.map_err(|failed| Problem::internal(TITLE, failed))?
 }
 

@@ -7,6 +7,7 @@ use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
 
 use super::put::with_revision;
+use super::write::{self, Checked};
 use super::{rules, sources};
 use crate::meta;
 use crate::request::call::Call;
@@ -17,27 +18,27 @@ const TITLE: &str = "Could not delete a resource";
 
 /// `DELETE` of a resource. Permissions were already checked.
 pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
-    let state = call.api.store.snapshot();
-    if !call.param("mesh").is_empty() {
-        call.mesh(&state)?;
-    }
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
-    let stored = state.get(&key).ok_or_else(|| Problem::not_found(TITLE))?;
-    if let Some(fault) = rules::foreign_stored(&key, &stored.meta.labels, call.settings()) {
+    let (_, revision) = write::commit(&call, &key, |state| std::future::ready(checked(&call, &key, &state))).await?;
+    Ok(with_revision(meta::done(&[]), revision))
+}
+
+fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, Problem> {
+    if !call.param("mesh").is_empty() {
+        call.mesh(state)?;
+    }
+    let stored = state.get(key).ok_or_else(|| Problem::not_found(TITLE))?;
+    if let Some(fault) = rules::foreign_stored(key, &stored.meta.labels, call.settings()) {
         return Err(Problem::invalid_field(TITLE, "[\"kuma.io/origin\"]", fault));
     }
     if !call.settings().unsafe_delete {
-        check_unused(&state, stored)?;
+        check_unused(state, stored)?;
     }
-    if kind == registry::MESH && has_stored_secrets(&state, &key.name) {
+    if key.kind == registry::MESH && has_stored_secrets(state, &key.name) {
         call.may(Action::Write(registry::SECRET))?;
     }
-    sources::check_zone_egress(&call, &stored.spec)?;
-    let expected = call.expected_revision()?;
-    let txn = Txn::new().require_version(key.clone(), expected.unwrap_or(stored.meta.version)).delete(key.clone());
-    let committed = call.api.store.commit(txn.by(&call.user.name)).await;
-    let committed = committed.map_err(|e| Problem::from_commit(TITLE, &key, &e).of_precondition(expected))?;
-    Ok(with_revision(meta::done(&[]), committed.revision))
+    sources::check_zone_egress(call, &stored.spec)?;
+    Ok(Checked { txn: Txn::new().delete(key.clone()), title: TITLE, warnings: Vec::new(), existed: true })
 }
 
 /// Whether a mesh has Secrets that the control plane did not make. They would be deleted with it.

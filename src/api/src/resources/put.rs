@@ -7,8 +7,9 @@ use model::kinds::dataplane::{Dataplane, InboundState, Registration};
 use model::kinds::references::{authority_secrets, has_own_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
-use store::{Put, Revision, State, StatusChange, Txn};
+use store::{Put, Revision, Snapshot, State, StatusChange, Txn};
 
+use super::write::{self, Checked};
 use super::{admission, mesh_defaults, rules, sources};
 use crate::meta;
 use crate::request::call::Call;
@@ -23,35 +24,37 @@ const REVISION: HeaderName = HeaderName::from_static("kuma-revision");
 
 /// `PUT` of a resource. Permissions were already checked.
 pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
-    let state = call.api.store.snapshot();
     if !call.param("mesh").is_empty() {
-        call.mesh(&state)?;
+        call.mesh(&call.api.store.snapshot())?;
     }
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
-    let body = admission::admit(kind, call.body.clone()).await?;
-    let stored = state.get(&key).map(|stored| &**stored);
-    check(&call, &key, &body, stored)?;
+    // The client can make this take long, so it comes before all that is decided by the state.
+    let body = admission::admit(&call, kind).await?;
+    let (written, revision) = write::commit(&call, &key, |state| checked(&call, &key, &body, state)).await?;
+    let mut response = meta::done(&written.warnings);
+    *response.status_mut() = if written.existed { StatusCode::OK } else { StatusCode::CREATED };
+    Ok(with_revision(response, revision))
+}
+
+async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> Result<Checked, Problem> {
+    let stored = state.get(key).map(|stored| &**stored);
+    check(call, key, body, stored)?;
     let site = &call.settings().site;
-    let labels = compute_labels(&key, &body, stored, site)?;
+    let labels = compute_labels(key, body, stored, site)?;
     let title = if stored.is_some() { UPDATE } else { CREATE };
-    let named = rules::check_kind_name(&key, stored.is_none());
+    let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|faults| Problem::invalid(title, faults))?;
-    let spec = prepare(&key, body.spec, stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
+    let spec = prepare(key, body.spec.clone(), stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
-    let mut warnings = (kind.codec.warn)(&document);
-    warnings.extend(check_authority(&state, &key, &spec, site)?);
-    sources::check(&call, &key, &labels, &spec, &state)?;
+    let mut warnings = (key.kind.codec.warn)(&document);
+    warnings.extend(check_authority(&state, key, &spec, site)?);
+    sources::check(call, key, &labels, &spec, &state)?;
+    let namesakes = sources::namesakes(key, &labels, &spec);
     let status = status(stored).map_err(|e| Problem::internal(title, e))?;
-    let put = Put { key: key.clone(), labels, spec, status, owner: owner(&key), times: None };
-    let expected = call.expected_revision()?;
-    let txn = transaction(put, stored, expected, site).await.map_err(|why| Problem::internal(title, why))?;
-    let committed = call.api.store.commit(txn.by(&call.user.name)).await;
-    let committed = committed.map_err(|e| Problem::from_commit(title, &key, &e).of_precondition(expected))?;
-    let mut response = meta::done(&warnings);
-    // This replica may be behind and not know yet what the client has read from another one.
-    let is_update = stored.is_some() || expected.is_some();
-    *response.status_mut() = if is_update { StatusCode::OK } else { StatusCode::CREATED };
-    Ok(with_revision(response, committed.revision))
+    let put = Put { key: key.clone(), labels, spec, status, owner: owner(key), times: None };
+    let txn = transaction(call, put, stored).await.map_err(|why| Problem::internal(title, why))?;
+    let txn = namesakes.into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key));
+    Ok(Checked { txn, title, warnings, existed: stored.is_some() })
 }
 
 /// Adds the revision of the write, or of the last write to the resource that was read.
@@ -152,16 +155,12 @@ fn replaces_generated(stored: &Resource, spec: &Spec) -> bool {
 }
 
 /// The transaction of a write. A new mesh is created together with its default resources.
-async fn transaction(put: Put, stored: Option<&Resource>, expected: Option<u64>, site: &Site) -> Result<Txn, String> {
-    let key = put.key.clone();
-    let mut txn = match expected.or_else(|| stored.map(|stored| stored.meta.version)) {
-        Some(version) => Txn::new().require_version(key.clone(), version),
-        None => Txn::new().require_absent(key.clone()),
-    };
+async fn transaction(call: &Call, put: Put, stored: Option<&Resource>) -> Result<Txn, String> {
+    let (key, site, mut txn) = (put.key.clone(), &call.settings().site, Txn::new());
     if !key.mesh.is_empty() {
         txn = txn.require_present(Key::global(registry::MESH, &key.mesh));
     }
-    let creates_mesh = stored.is_none() && expected.is_none() && key.kind == registry::MESH;
+    let creates_mesh = stored.is_none() && call.if_match.is_none() && key.kind == registry::MESH;
     let spec = put.spec.clone();
     // It belongs to its writer now, and only a new resource gets an owner. On Kubernetes only the operator writes identities.
     if stored.is_some_and(|stored| replaces_generated(stored, &spec))
@@ -171,7 +170,7 @@ async fn transaction(put: Put, stored: Option<&Resource>, expected: Option<u64>,
     }
     txn = txn.put_with(put);
     if creates_mesh {
-        for put in mesh_defaults::of(&key, &spec, site).await? {
+        for put in mesh_defaults::of(call, &key, &spec).await? {
             txn = txn.put_with(put);
         }
     }

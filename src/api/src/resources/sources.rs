@@ -7,8 +7,10 @@ use identity::Action;
 use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
-use model::kinds::references::{Material, authority_secrets_of, has_own_authority, has_private_key, source_fields};
-use model::registry::{MESH_TRUST, SECRET};
+use model::kinds::references::{
+    Material, authority_secrets_of, has_own_authority, has_private_key, identity_of_authority_secret, source_fields,
+};
+use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
 use serde_json::Value;
 use store::State;
@@ -29,12 +31,26 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     check_zone_egress(call, spec)?;
     state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
-    let name = labels.get(labels::DISPLAY_NAME).map_or(&*key.name, String::as_str);
+    let name = display_name(key, labels);
     let is_of_another = |secret: &Key| state.get(secret).is_some_and(|secret| secret.meta.owner.as_ref() != Some(key));
     if has_own_authority(spec) && authority_secrets_of(&key.mesh, name).iter().any(is_of_another) {
         call.may(Action::ReferenceSecret("spec.provider.bundled.autogenerate"))?;
     }
     Ok(())
+}
+
+/// For a MeshIdentity, the Secrets that would have its generated authority. For a Secret, the MeshIdentity that would keep its
+/// authority there. Whether they exist decides about the write.
+pub(crate) fn namesakes(key: &Key, labels: &Labels, spec: &Spec) -> Vec<Key> {
+    if has_own_authority(spec) {
+        return authority_secrets_of(&key.mesh, display_name(key, labels)).into();
+    }
+    let identity = identity_of_authority_secret(&key.name).filter(|_| key.kind == SECRET);
+    identity.map(|name| Key::new(MESH_IDENTITY, &key.mesh, name)).into_iter().collect()
+}
+
+fn display_name<'a>(key: &'a Key, labels: &'a Labels) -> &'a str {
+    labels.get(labels::DISPLAY_NAME).map_or(&*key.name, String::as_str)
 }
 
 /// Refuses to write, replace or delete a zone egress for somebody who may not refer to Secrets.

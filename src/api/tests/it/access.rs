@@ -18,7 +18,7 @@ pub(crate) async fn with_user_key(server: &Server) {
 }
 
 /// The header `authorization` of a user who is no administrator.
-async fn bearer_of_john(server: &Server) -> String {
+pub(crate) async fn bearer_of_john(server: &Server) -> String {
     with_user_key(server).await;
     let user = json!({ "name": "john", "groups": ["team-a"], "validFor": "1h" });
     format!("Bearer {}", server.local("POST /tokens/user", Some(user)).await.text)

@@ -5,6 +5,7 @@
 mod access;
 mod admin;
 mod negotiation;
+mod races;
 mod raft_routes;
 mod reading;
 mod revoked_tokens;

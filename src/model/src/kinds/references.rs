@@ -157,8 +157,15 @@ pub fn authority_secrets(identity: &Resource) -> [Key; 2] {
 
 /// The same for a MeshIdentity with this display name.
 pub fn authority_secrets_of(mesh: &str, display_name: &str) -> [Key; 2] {
-    ["root-ca", "private-key"].map(|suffix| Key::new(SECRET, mesh, &format!("{display_name}-{suffix}")))
+    AUTHORITY_SUFFIXES.map(|suffix| Key::new(SECRET, mesh, &format!("{display_name}{suffix}")))
 }
+
+/// The display name of a MeshIdentity that would keep a part of its authority in a Secret with this name.
+pub fn identity_of_authority_secret(secret: &str) -> Option<&str> {
+    AUTHORITY_SUFFIXES.iter().find_map(|suffix| secret.strip_suffix(suffix))
+}
+
+const AUTHORITY_SUFFIXES: [&str; 2] = ["-root-ca", "-private-key"];
 
 /// Whether a spec is that of a MeshIdentity whose authority the control plane makes.
 pub fn has_own_authority(spec: &Spec) -> bool {

@@ -1,0 +1,61 @@
+//! Commits the write of a user. What its checks have read must still be true when it is applied.
+
+use model::{Key, registry};
+use store::{CommitError, GuardFailure, Revision, Snapshot, Txn};
+
+use crate::request::call::Call;
+use crate::response::errors::Problem;
+
+/// How often a write is checked while Secrets or identities that it depends on keep changing.
+const ATTEMPTS_MAX: usize = 4;
+
+/// A write that may be made in the state in which it was checked.
+pub(super) struct Checked {
+    pub(super) txn: Txn,
+    /// The title of its errors.
+    pub(super) title: &'static str,
+    pub(super) warnings: Vec<String>,
+    /// Whether the resource exists already.
+    pub(super) existed: bool,
+}
+
+/// Has `check` make the write of a resource from the newest state, and commits it.
+pub(super) async fn commit<F>(
+    call: &Call,
+    key: &Key,
+    check: impl Fn(Snapshot) -> F,
+) -> Result<(Checked, Revision), Problem>
+where
+    F: Future<Output = Result<Checked, Problem>>,
+{
+    let (mut state, expected) = (call.api.store.snapshot(), call.expected_revision()?);
+    // This replica may be behind, and not know yet what the client has read from another one.
+    if expected.is_some_and(|revision| revision > state.revision().0) {
+        state = call.acknowledged_state().await?;
+    }
+    let mut attempts = 1..ATTEMPTS_MAX;
+    loop {
+        let mut checked = check(state.clone()).await?;
+        let mut txn = Txn::new().require_as_in(&state, key.clone());
+        if let Some(revision) = expected {
+            txn = txn.require_version(key.clone(), revision);
+        }
+        txn.guards.append(&mut checked.txn.guards);
+        txn.ops.append(&mut checked.txn.ops);
+        match call.api.store.commit(call.authorize(txn)?).await {
+            Ok(committed) => return Ok((checked, committed.revision)),
+            Err(CommitError::Guard(failure)) if is_of_rights(&failure, key) && attempts.next().is_some() => {
+                state = call.acknowledged_state().await?;
+            }
+            Err(error) => return Err(Problem::from_commit(checked.title, key, &error).of_precondition(expected)),
+        }
+    }
+}
+
+/// Whether another resource has changed, which decides about the rights of the user.
+fn is_of_rights(failure: &GuardFailure, written: &Key) -> bool {
+    let (GuardFailure::Exists(key) | GuardFailure::Missing(key) | GuardFailure::Version { key, .. }) = failure else {
+        return false;
+    };
+    key != written && [registry::SECRET, registry::GLOBAL_SECRET, registry::MESH_IDENTITY].contains(&key.kind)
+}
