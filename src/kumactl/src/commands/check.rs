@@ -28,6 +28,8 @@ struct Facts {
     config: Value,
     /// `GET /faults`; null if the control plane does not answer that, as Kuma's.
     faults: Value,
+    /// Why `GET /faults` failed, if the control plane has it.
+    faults_error: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -72,8 +74,12 @@ pub(crate) async fn run(server: &ApiServer, client: &Client) -> Result<()> {
     };
     // The other checks work without this permission.
     let config = client.get_json("/config").await.unwrap_or_default();
-    let faults = client.get_json("/faults").await.unwrap_or_default();
-    let facts = Facts { server: server.clone(), index, user, config, faults };
+    let (faults, faults_error) = match client.get_json("/faults").await {
+        Ok(faults) => (faults, None),
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 404) => (Value::Null, None),
+        Err(error) => (Value::Null, Some(error.to_string())),
+    };
+    let facts = Facts { server: server.clone(), index, user, config, faults, faults_error };
     for finding in CHECKS.iter().filter_map(|check| check(&facts)) {
         println!("{finding}");
     }
@@ -168,6 +174,9 @@ fn volatile_store(facts: &Facts) -> Option<Finding> {
 
 fn faults(facts: &Facts) -> Option<Finding> {
     const SHOWN_MAX: usize = 5;
+    if let Some(error) = &facts.faults_error {
+        return warning(format!("the faults of proxies could not be read: {error:?}"), "run this check again");
+    }
     let all = facts.faults["items"].as_array()?;
     let silent = facts.faults["unknown"].as_array().map_or(0, Vec::len);
     if all.is_empty() && silent == 0 {
@@ -249,6 +258,8 @@ mod tests {
 
     #[test]
     fn faults_of_proxies_are_a_warning() {
+        let unread = faults(&Facts { faults_error: Some("timeout".to_owned()), ..Facts::default() });
+        assert!(matches!(unread, Some(Finding::Warning { .. })));
         let check = |faults_: Value| faults(&Facts { faults: faults_, ..Facts::default() });
         assert_eq!(check(Value::Null), None);
         assert!(matches!(check(json!({"items": []})), Some(Finding::Fine(_))));

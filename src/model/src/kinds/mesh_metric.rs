@@ -321,7 +321,13 @@ impl MetricBackend {
         match &self.kind {
             MetricBackendType::Prometheus => match &self.prometheus {
                 None => faults.add("prometheus", MUST_BE_DEFINED),
-                Some(prometheus) => rules::port(&mut faults, "port", prometheus.port.into()),
+                Some(prometheus) => {
+                    rules::port(&mut faults, "port", prometheus.port.into());
+                    let texts = [("path", &*prometheus.path), ("clientId", prometheus.client().unwrap_or_default())];
+                    for (field, _) in texts.into_iter().filter(|(_, text)| text.len() > PROMETHEUS_TEXT_LEN_MAX) {
+                        faults.add(field, format!("must have at most {PROMETHEUS_TEXT_LEN_MAX} bytes"));
+                    }
+                }
             },
             MetricBackendType::OpenTelemetry => match &self.open_telemetry {
                 None => faults.add("openTelemetry", MUST_BE_DEFINED),
@@ -336,6 +342,9 @@ impl MetricBackend {
         faults
     }
 }
+
+/// The length of the path and the client of a Prometheus backend, in bytes. Monitoring assignments repeat them for each Dataplane.
+const PROMETHEUS_TEXT_LEN_MAX: usize = 512;
 
 /// How many selectors each list of a profile may have.
 const SELECTORS_LEN_MAX: usize = 500;

@@ -43,7 +43,12 @@ fn edit(edit: &mut Edit<'_>) {
     let mut direct = Vec::new();
     for backend in backends {
         if let Some(prometheus) = backend.prometheus() {
-            serve(prometheus, edit.proxy, edit.set);
+            match lack_of_tls(prometheus, edit.proxy).filter(|_| edit.proxy.hardens_listeners) {
+                Some(why) => {
+                    edit.faults.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"))
+                }
+                None => serve(prometheus, edit.proxy, edit.set),
+            }
         }
         if let Some(otel) = backend.open_telemetry()
             && !is_piped(edit.proxy)
@@ -60,6 +65,18 @@ fn edit(edit: &mut Edit<'_>) {
 
 fn find(proxy: &ProxyTraits<'_>, otel: &OtelMetricBackend) -> Option<Collector> {
     Collector::find(proxy, otel.backend_ref.as_ref()?)
+}
+
+/// Why the proxy cannot have the TLS that the conf asks for. Kuma serves plain text then.
+fn lack_of_tls(conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Option<&'static str> {
+    let has_files = !proxy.metadata.metrics_cert_path.is_empty() && !proxy.metadata.metrics_key_path.is_empty();
+    match conf.tls.as_ref()?.mode.as_ref()? {
+        PrometheusTlsMode::Disabled => None,
+        PrometheusTlsMode::ProvidedTls => (!has_files).then_some(
+            "ProvidedTLS needs KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH and KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH for kuma-dp",
+        ),
+        _ => Some("its tls.mode is not supported, expected ProvidedTLS or Disabled"),
+    }
 }
 
 /// The listener for Prometheus. It forwards to kuma-dp.

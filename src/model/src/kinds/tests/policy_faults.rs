@@ -250,6 +250,11 @@ fn metrics_and_their_backends() {
                  spec.default.backends.backend[1].clientId: must differ from the clientId of backend[0]",
             ),
             (
+                json!({"default": {"backends": [{"type": "Prometheus", "prometheus": {"path": "/".repeat(513), "clientId": "a".repeat(513)}}]}}),
+                "spec.default.backends.backend[0].path: must have at most 512 bytes; \
+                 spec.default.backends.backend[0].clientId: must have at most 512 bytes",
+            ),
+            (
                 json!({"default": {"applications": [{"port": 0}],
                     "backends": [{"type": "Prometheus"}, {"type": "Prometheus", "prometheus": {"port": 70000}}, {"type": "OpenTelemetry", "openTelemetry": {}}],
                     "sidecar": {"profiles": {"exclude": [{"type": "Regex", "match": "("}]}}}}),
