@@ -332,8 +332,27 @@ impl Maker<'_> {
         include(chain, outbound, ("outbound", OUTBOUND_REDIRECT), "", all);
     }
 
+    /// Lets no connection begin at a redirect port. A caller can make conntrack forget his connection, and the next packet of the
+    /// proxy would begin it again in the other direction. Envoy would then take the address of the caller, which can be forged, for
+    /// the original destination, and pass the connection to the outbound with that address.
+    fn keep_direction_of_connections(&self, lines: &mut Vec<String>) {
+        let redirect = &self.config.redirect;
+        // With IPv6 a neighbour can send such a packet himself.
+        for name in ["PREROUTING", "OUTPUT"] {
+            let mut chain = self.chain(name, lines);
+            for port in [redirect.inbound.port, redirect.outbound.port] {
+                let rule =
+                    format!("-p tcp --sport {port} -m conntrack --ctstate NEW -m addrtype --src-type LOCAL -j DROP");
+                chain.insert(&rule, &format!("no connection begins at the port {port} of envoy"));
+            }
+        }
+    }
+
     fn mangle(&self) -> Vec<String> {
         let mut lines = Vec::new();
+        if !self.config.accept_routed_traffic {
+            self.keep_direction_of_connections(&mut lines);
+        }
         if self.config.drop_invalid_packets {
             let mut chain = self.chain("PREROUTING", &mut lines);
             chain.append("-m conntrack --ctstate INVALID -j DROP", "drop packets in invalid states");

@@ -101,7 +101,23 @@ fn invalid_packets_do_not_pass_by_the_proxy() {
     ] {
         for family in [Family::V4, Family::V6] {
             let text = rules(&settled(flags, &[], &[]).unwrap(), &machine(&[]), family).unwrap();
-            assert!(text.ends_with(&format!("* mangle\n{rule}\nCOMMIT\n")), "{text}");
+            assert!(text.split_once("* mangle\n").unwrap().1.lines().any(|line| line == rule), "{text}");
+        }
+    }
+}
+
+#[test]
+fn no_connection_begins_at_a_redirect_port() {
+    for family in [Family::V4, Family::V6] {
+        let text = rules(&settled("--disable-comments", &[], &[]).unwrap(), &machine(&[]), family).unwrap();
+        let mangle = text.split_once("* mangle\n").unwrap().1;
+        for (place, port) in
+            [("PREROUTING 1", 15006), ("PREROUTING 2", 15001), ("OUTPUT 1", 15006), ("OUTPUT 2", 15001)]
+        {
+            let rule = format!(
+                "-I {place} -p tcp --sport {port} -m conntrack --ctstate NEW -m addrtype --src-type LOCAL -j DROP"
+            );
+            assert!(mangle.contains(&rule), "{mangle}");
         }
     }
 }
