@@ -10,6 +10,7 @@ use store::{Observation, State};
 
 use crate::location::{Locations, ObjectId};
 use crate::object::StoredObject;
+use crate::progress::Progress;
 
 /// An object that is a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +36,7 @@ pub(crate) struct KnownObjects {
     waiting: Vec<(Kind, Sight<StoredObject>)>,
     /// Those that a list did not have in the meantime, with the version of that list.
     unlisted: BTreeMap<ObjectId, u64>,
+    progress: BTreeMap<Kind, Progress>,
 }
 
 impl KnownObjects {
@@ -46,11 +48,16 @@ impl KnownObjects {
             writing: BTreeSet::new(),
             waiting: Vec::new(),
             unlisted: BTreeMap::new(),
+            progress: BTreeMap::new(),
         }
     }
 
     pub(crate) fn get(&self, id: &ObjectId) -> Option<&KnownObject> {
         self.objects.get(id)
+    }
+
+    pub(crate) fn progress(&mut self, kind: Kind) -> &mut Progress {
+        self.progress.entry(kind).or_default()
     }
 
     /// Takes what a list or a watch tells, and gives what is new in it.

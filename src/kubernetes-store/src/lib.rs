@@ -8,6 +8,7 @@ mod lease;
 mod location;
 mod mirror;
 mod object;
+mod progress;
 mod store;
 
 pub use access::KubernetesStoreError;

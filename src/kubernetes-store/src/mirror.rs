@@ -19,6 +19,7 @@ pub(crate) struct Mirror {
     pub(crate) feed: Feed,
     known: Mutex<KnownObjects>,
     released: Notify,
+    locations: Locations,
 }
 
 impl Mirror {
@@ -26,22 +27,39 @@ impl Mirror {
     /// do not look alike, and grow from one process to the next.
     pub(crate) fn new(locations: Locations, lists: Vec<(Kind, ObjectList<StoredObject>)>) -> Self {
         let revision = Revision(u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default());
-        let (mut known, empty) = (KnownObjects::new(locations), State::new());
+        let (mut known, empty) = (KnownObjects::new(locations.clone()), State::new());
         let mut resources = Vec::new();
         for (kind, list) in lists {
-            let seen = known.see(&empty, kind, Sight::All(list));
+            let list = Sight::All(list);
+            known.progress(kind).takes_watched(&list);
+            let seen = known.see(&empty, kind, list);
             resources.extend(seen.into_iter().filter_map(|observation| observation.resource));
         }
         for resource in &mut resources {
             resource.meta.version = revision.0;
         }
-        Self { feed: Feed::new(State::restore(revision, resources)), known: Mutex::new(known), released: Notify::new() }
+        Self {
+            feed: Feed::new(State::restore(revision, resources)),
+            known: Mutex::new(known),
+            released: Notify::new(),
+            locations,
+        }
     }
 
-    /// Takes what a list or a watch tells.
+    /// Takes what the watcher of a kind tells.
     pub(crate) fn see(&self, kind: Kind, sight: Sight<StoredObject>) {
         let mut known = self.known();
-        self.publish_news(|state| known.see(state, kind, sight));
+        if known.progress(kind).takes_watched(&sight) {
+            self.publish_news(|state| known.see(state, kind, sight));
+        }
+    }
+
+    /// Takes a list that was made beside the watcher, unless newer objects are known.
+    pub(crate) fn catch_up(&self, kind: Kind, list: ObjectList<StoredObject>) {
+        let mut known = self.known();
+        if known.progress(kind).takes_list(&list.metadata.resource_version) {
+            self.publish_news(|state| known.see(state, kind, Sight::All(list)));
+        }
     }
 
     fn publish_news(&self, find: impl FnOnce(&State) -> Vec<Observation>) {
@@ -130,6 +148,7 @@ impl Writing<'_> {
         let at = Timestamp::now();
         let batch = (*self.mirror.feed.snapshot()).clone().apply(txn, at, term).map_err(PlanError::Guard)?;
         // A deletion also changes what the resource owns.
+        let batch = without_garbage(&batch, txn, &self.mirror.locations);
         if batch.changes.iter().any(|change| is_busy(&change.key)) {
             return Err(PlanError::Busy);
         }
@@ -144,6 +163,15 @@ impl Writing<'_> {
         let _known = self.mirror.known();
         written.map(|written| self.mirror.publish(&self.mirror.feed.snapshot(), written, self.at))
     }
+}
+
+/// Leaves it to Kubernetes to delete what a Mesh owns in the namespaces of users. They decide how long that takes.
+fn without_garbage(batch: &ChangeBatch, txn: &Txn, locations: &Locations) -> Arc<ChangeBatch> {
+    let namespace = |key: &Key| locations.split(&ObjectId::of(key)).ok().map(|(namespace, _)| namespace.to_owned());
+    let mut own: BTreeSet<_> = txn.ops.iter().map(|op| namespace(op.key())).collect();
+    own.extend([String::new(), locations.system_namespace.to_string()].map(Some));
+    let changes = batch.changes.iter().filter(|change| own.contains(&namespace(&change.key))).cloned().collect();
+    Arc::new(ChangeBatch { changes, ..*batch })
 }
 
 impl Drop for Writing<'_> {
@@ -165,23 +193,68 @@ impl Drop for Writing<'_> {
 mod tests {
     use futures::FutureExt;
     use model::Labels;
-    use model::registry::MESH;
-    use serde_json::json;
+    use model::registry::{MESH, MESH_TIMEOUT};
+    use serde_json::{from_value, json};
 
     use super::*;
 
+    fn mirror() -> Mirror {
+        Mirror::new(Locations { system_namespace: "kuma-system".into() }, Vec::new())
+    }
+
+    #[test]
+    fn no_older_list_or_event_brings_a_deleted_object_back() {
+        let mesh =
+            |version: u64| json!({"metadata": {"name": "a", "uid": "1", "resourceVersion": version.to_string()}});
+        let list = |version: u64, items| {
+            from_value(json!({"metadata": {"resourceVersion": version.to_string()}, "items": items})).unwrap()
+        };
+        let (mirror, object) = (mirror(), |version| from_value(mesh(version)).unwrap());
+        let count = || mirror.feed.snapshot().count(MESH);
+        mirror.see(MESH, Sight::Changed(object(1)));
+        mirror.see(MESH, Sight::Gone(object(3)));
+        mirror.catch_up(MESH, list(2, vec![mesh(1)]));
+        assert_eq!(count(), 0, "the list is older than the watch");
+        mirror.catch_up(MESH, list(5, vec![mesh(4)]));
+        assert_eq!(count(), 1);
+        mirror.catch_up(MESH, list(8, vec![]));
+        mirror.catch_up(MESH, list(6, vec![mesh(4)]));
+        mirror.see(MESH, Sight::Changed(object(4)));
+        assert_eq!(count(), 0, "both are older than the last list");
+        mirror.see(MESH, Sight::All(list(2, vec![mesh(1)])));
+        assert_eq!(count(), 1, "the cluster was restored");
+        mirror.see(MESH, Sight::Gone(object(3)));
+        assert_eq!(count(), 0);
+    }
+
+    #[test]
+    fn the_deletion_of_a_mesh_waits_for_no_object_of_a_user() {
+        let (mirror, mesh) = (mirror(), Key::global(MESH, "m"));
+        let mut txn = Txn::new().put(mesh.clone(), Labels::new(), MESH.codec.admit(json!({})).unwrap());
+        for name in ["a.kuma-system", "a.shop"] {
+            let spec = MESH_TIMEOUT.codec.admit(json!({})).unwrap();
+            txn = txn.put_owned(Key::new(MESH_TIMEOUT, "m", name), Labels::new(), spec, mesh.clone());
+        }
+        store(&mirror, &txn);
+        let plan = mirror.writing().plan(&Txn::new().delete(mesh), 1).unwrap();
+        let deleted: BTreeSet<_> = plan.changes.iter().map(|change| &*change.key.name).collect();
+        assert_eq!(deleted, ["a.kuma-system", "m"].into());
+    }
+
+    fn store(mirror: &Mirror, txn: &Txn) {
+        let mut state = State::new();
+        state.apply(txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+        let observed = state.iter().map(|it| Observation { key: it.key.clone(), resource: Some((**it).clone()) });
+        mirror.refresh(observed.collect());
+    }
+
     #[test]
     fn a_transaction_waits_only_for_the_objects_that_it_needs() {
-        let mirror = Mirror::new(Locations { system_namespace: "kuma-system".into() }, Vec::new());
+        let mirror = mirror();
         let key = |name: &str| Key::global(MESH, name);
         let spec = || MESH.codec.admit(json!({})).unwrap();
         let put = |name: &str| Txn::new().put(key(name), Labels::new(), spec());
-        let mut state = State::new();
-        let both = put("owner").put_owned(key("slow"), Labels::new(), spec(), key("owner"));
-        state.apply(&both, Timestamp::UNIX_EPOCH, 1).unwrap();
-        mirror.refresh(
-            state.iter().map(|it| Observation { key: it.key.clone(), resource: Some((**it).clone()) }).collect(),
-        );
+        store(&mirror, &put("owner").put_owned(key("slow"), Labels::new(), spec(), key("owner")));
 
         let mut slow = mirror.writing();
         slow.plan(&put("slow"), 1).unwrap();

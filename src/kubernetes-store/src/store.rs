@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use kubernetes_api::{KubernetesApi, Sight, Watcher};
+use kubernetes_api::{KubernetesApi, Watcher};
 use model::Kind;
 use model::registry::KINDS;
 use store::{
@@ -120,7 +120,7 @@ impl Store for KubernetesStore {
         });
         for list in join_all(lists).await {
             let (kind, list) = list.map_err(|error| ReadError::Unavailable(error.to_string()))?;
-            self.inner.mirror.see(kind, Sight::All(list));
+            self.inner.mirror.catch_up(kind, list);
         }
         Ok(self.snapshot())
     }

@@ -75,12 +75,13 @@ impl RefusedResources {
         }
         let is_written = usual.is_empty()
             || atomicity == Atomicity::Transaction && self.commit_together(usual.clone(), &mut commit).await?;
-        let written = if is_written { Written::All } else { self.commit_parts(usual, state, &mut commit).await? };
-        if is_due {
+        let written = if is_written { Ok(Written::All) } else { self.commit_parts(usual, state, &mut commit).await };
+        // Somebody can cause a conflict in every pass.
+        if is_due && matches!(written, Ok(_) | Err(CommitError::Guard(_))) {
             self.retry_at = now.saturating_add(RETRY_PAUSE).unwrap_or(now);
             self.retry(refused_before, state, commit).await?;
         }
-        Ok(written)
+        written
     }
 
     /// Returns whether the changes were written. If not, they have to be written resource by resource.
@@ -292,7 +293,8 @@ mod tests {
             (11, &all, &all, &[]),
             (20, &all, &["a"], &["b", "c", "a"]),
             (21, &["a", "b"], &["a"], &["b"]),
-            (30, &[], &[], &[]),
+            (30, &["a", "changing"], &["a"], &["changing", "a"]),
+            (40, &[], &[], &[]),
         ] {
             assert_eq!(pass(refused, second, names, large).await.1, expected, "second {second}");
         }

@@ -7,7 +7,7 @@ use http::HeaderValue;
 use identity::User;
 use limits::{Client, ParsingRoom};
 use model::{Key, Kind, Resource, registry};
-use store::Snapshot;
+use store::{Atomicity, Snapshot};
 use tokio::task::JoinError;
 
 use crate::request::auth::UserToken;
@@ -48,6 +48,11 @@ impl Call {
     /// write.
     pub(crate) async fn state(&self) -> Result<Snapshot, Problem> {
         if self.is_consistent() {
+            if self.api.store.atomicity() == Atomicity::Resource && !self.user.is_authenticated() {
+                return Err(Problem::access_denied(
+                    "consistent=true needs a token on Kubernetes, because all objects are read again".to_owned(),
+                ));
+            }
             let state = self.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
             return self.check_token(&state).map(|()| state);
         }
