@@ -67,6 +67,12 @@ impl PresentedToken {
         secrets.fold(txn, |txn, (key, _)| txn.require_as_in(state, key.clone()))
     }
 
+    /// Why the token would not be accepted again in this state, if it had not expired.
+    pub(crate) fn fault(&self, settings: &ActorSettings, state: &State, mesh: &str) -> Option<TokenError> {
+        // A key that cannot be read was stored by mistake. That must not end all streams of a mesh.
+        self.claims(settings, state, mesh).err().filter(|fault| !matches!(fault, TokenError::Key(_)))
+    }
+
     /// Its claims as a dataplane token of this mesh; `None` when proxies need no dataplane token.
     ///
     /// # Errors

@@ -180,19 +180,28 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, gr
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
     }
-    if shared.publisher(&id.mesh).has(&id.name) || shared.draining.is_cancelled() {
-        return;
+    // A replica that lags behind does not know that the proxy has connected to another one.
+    for _ in 0..ATTEMPTS_MAX {
+        let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
+        let Some(txn) = deregistration(&shared, &state, &id, &grants) else { return };
+        match shared.store.commit(txn).await {
+            Ok(committed) => return info!(proxy = %id, revision = %committed.revision, "deregistered"),
+            Err(CommitError::Guard(_)) => {}
+            Err(error) => return warn!(proxy = %id, %error, "could not deregister"),
+        }
     }
-    let state = shared.store.snapshot();
-    let Some(stored) = state.get(&id.dataplane()) else { return };
+    warn!(proxy = %id, "could not deregister: others keep writing the Dataplane or its insight");
+}
+
+pub(super) fn deregistration(shared: &SharedContext, state: &State, id: &ProxyId, grants: &Grants) -> Option<Txn> {
+    if shared.publisher(&id.mesh).has(&id.name) || shared.draining.is_cancelled() {
+        return None;
+    }
+    let stored = state.get(&id.dataplane())?;
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
-    if elsewhere || grants.check_stored(&state, &shared.settings, &id, stored).is_err() {
-        return;
+    if elsewhere || grants.check_stored(state, &shared.settings, id, stored).is_err() {
+        return None;
     }
-    let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).delete(id.dataplane());
-    match shared.store.commit(txn).await {
-        Ok(committed) => info!(proxy = %id, revision = %committed.revision, "deregistered"),
-        Err(error) => warn!(proxy = %id, %error, "could not deregister"),
-    }
+    Some(Txn::new().require_as_in(state, id.dataplane()).require_as_in(state, id.insight()).delete(id.dataplane()))
 }

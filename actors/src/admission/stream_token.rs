@@ -98,10 +98,7 @@ impl StreamToken {
 
     /// Why the token would not be accepted again, if it had not expired.
     fn fault(&self, shared: &SharedContext) -> Option<TokenError> {
-        let state = shared.store.snapshot();
-        let checked = self.token.claims(&shared.settings, &state, &self.id.mesh);
-        // A key that cannot be read was stored by mistake. That must not end all streams of a mesh.
-        checked.err().filter(|fault| !matches!(fault, TokenError::Key(_)))
+        self.token.fault(&shared.settings, &shared.store.snapshot(), &self.id.mesh)
     }
 
     /// Waits until the token has been expired for the grace period. Many proxies cannot get a new token before they

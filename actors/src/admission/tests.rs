@@ -199,6 +199,27 @@ async fn a_replica_that_is_behind_stores_nothing_for_a_revoked_proxy() {
 }
 
 #[tokio::test]
+async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected_elsewhere() {
+    LocalSet::new()
+        .run_until(async {
+            let (world, id) = (World::new().await, ProxyId::parse(WEB).unwrap());
+            world.put_dataplane(&document(&json!([]))).await;
+            let store = &world.shared.store;
+            let forwarded =
+                register::deregistration(&world.shared, &store.snapshot(), &id, &Grants::everything()).unwrap();
+            world
+                .put(
+                    id.insight(),
+                    Labels::new(),
+                    json!({"subscriptions": [{"id": "1", "controlPlaneInstanceId": "other"}]}),
+                )
+                .await;
+            store.commit(forwarded).await.unwrap_err();
+        })
+        .await;
+}
+
+#[tokio::test]
 async fn a_token_with_a_name_has_few_streams() {
     let world = World::new().await;
     let mut streams = Vec::new();

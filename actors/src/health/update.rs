@@ -80,6 +80,9 @@ pub(super) async fn update(
         if let Err(error) = reporter.check(shared, &state, stored) {
             return tracing::warn!(%error, "the report of a proxy does not count");
         }
+        if let Some(error) = reporter.token.fault(&shared.settings, &state, &id.mesh) {
+            return tracing::warn!(proxy = %id, %error, "the report of a proxy does not count");
+        }
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
         shared.budget(id).charge(CHANGE_COST.max(endpoints_cost(&stored.meta.labels, changed.inbounds().len())));
         let written = match Spec::of(changed) {

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use model::kinds::references::{authority_secrets, has_own_authority, is_stored_secret};
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
@@ -27,7 +29,7 @@ pub struct Restored {
     pub updated: usize,
     /// Resources that were deleted. Those deleted together with their owner are not counted.
     pub deleted: usize,
-    /// Secrets and MeshTrusts that differ from the backup, and were left as they are.
+    /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
 }
 
@@ -96,15 +98,31 @@ fn with_current_secrets(backup: &State, current: &State) -> State {
         let mesh = (!secret.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &secret.key.mesh));
         secret.meta.owner.clone().or(mesh).is_none_or(|owner| backup.get(&owner).is_some())
     };
-    let of_backup = backup.iter().filter(|old| !is_credential(&old.key));
-    let of_today = current.iter().filter(|new| is_credential(&new.key) && has_owner(new));
+    let is_kept = |key: &Key| is_credential(key) || would_take_secrets(key, backup, current);
+    let of_backup = backup.iter().filter(|old| !is_kept(&old.key));
+    let of_today = current.iter().filter(|new| is_kept(&new.key) && has_owner(new));
     State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
-/// The secrets that only one state has, or that have different values.
+/// Whether a MeshIdentity of the backup would find its authority in Secrets that an administrator has stored since. Its author may be
+/// somebody who may not use them, and a global control plane would send them to all zones.
+fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
+    let generates = |identity: &&Arc<Resource>| has_own_authority(&identity.spec);
+    let is_stored = |state: &State, secret: &Key| state.get(secret).is_some_and(|secret| is_stored_secret(secret));
+    let is_new = |secret: &Key| is_stored(current, secret) && !is_stored(backup, secret);
+    key.kind == registry::MESH_IDENTITY
+        && current.get(key).filter(generates).is_none()
+        && backup.get(key).filter(generates).is_some_and(|identity| authority_secrets(identity).iter().any(is_new))
+}
+
+/// The secrets and identities that only one state has, or that have different values.
 fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
-    let keys: BTreeSet<_> =
-        a.iter().chain(b.iter()).map(|resource| &resource.key).filter(|key| is_credential(key)).collect();
+    let keys: BTreeSet<_> = a
+        .iter()
+        .chain(b.iter())
+        .map(|resource| &resource.key)
+        .filter(|key| is_credential(key) || key.kind == registry::MESH_IDENTITY)
+        .collect();
     keys.into_iter().filter(|key| a.get(key).map(|old| &old.spec) != b.get(key).map(|new| &new.spec)).cloned().collect()
 }
 
@@ -214,6 +232,30 @@ mod tests {
     fn family(parent: &str, children: &[&str]) -> Txn {
         let txn = Txn::new().put(key(parent), Labels::new(), spec(parent));
         children.iter().fold(txn, |txn, child| txn.put_owned(key(child), Labels::new(), spec(child), key(parent)))
+    }
+
+    #[test]
+    fn a_restored_identity_takes_no_secret_that_was_stored_since() {
+        let put = |kind: model::Kind, name: &str, spec| {
+            Txn::new().put(Key::new(kind, "m", name), Labels::new(), kind.codec.admit(spec).unwrap())
+        };
+        let mesh = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
+        let bundled =
+            serde_json::json!({"provider": {"type": "Bundled", "bundled": {"autogenerate": {"enabled": true}}}});
+        let identity = put(registry::MESH_IDENTITY, "corp", bundled);
+        let secret = put(registry::SECRET, "corp-private-key", serde_json::json!({"data": "YQ=="}));
+        let all = [mesh.clone(), identity, secret.clone()];
+        let without_identity = state(&[mesh, secret]);
+        for (backup, current, is_restored) in [
+            (state(&all[..2]), &without_identity, false),
+            (state(&all), &without_identity, true),
+            (state(&all[..2]), &state(&all), true),
+            (state(&all[..2]), &state(&all[..1]), true),
+        ] {
+            let wanted = with_current_secrets(&backup, current);
+            let is_reported = differing_secrets(&backup, &wanted).iter().any(|key| key.kind == registry::MESH_IDENTITY);
+            assert_eq!((wanted.count(registry::MESH_IDENTITY) == 1, is_reported), (is_restored, !is_restored));
+        }
     }
 
     #[test]

@@ -104,6 +104,17 @@ pub trait Store: Send + Sync + 'static {
     /// A state with every write that was acknowledged anywhere before the call.
     async fn consistent(&self) -> Result<Snapshot, ReadError>;
 
+    /// The same as [`Store::consistent`] if that costs little, and else [`Store::snapshot`]. Kubernetes would list all objects.
+    ///
+    /// # Errors
+    /// Those of [`Store::consistent`].
+    async fn caught_up(&self) -> Result<Snapshot, ReadError> {
+        match self.atomicity() {
+            Atomicity::Transaction => self.consistent().await,
+            Atomicity::Resource => Ok(self.snapshot()),
+        }
+    }
+
     /// Applies all of a transaction or none of it, as far as [`Store::atomicity`] goes. It returns when the transaction
     /// is stored durably and this process has applied it, so a later [`Store::snapshot`] includes it.
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError>;

@@ -37,6 +37,7 @@ impl KdsZone {
     ) -> Result<Self, Status> {
         let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
         credential.throttle().await;
+        credential.confirm(&*context.store).await?;
         context.refuse_second(zone, insight::of_connection).await?;
         let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;
         slot.status.send_modify(|status| status.version.clone_from(&about.version.version));

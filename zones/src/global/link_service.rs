@@ -52,6 +52,7 @@ impl ZoneLink for LinkService {
         };
         check_introduction(hello.encoded_len())?;
         credential.throttle().await;
+        credential.confirm(&*context.store).await?;
         // Another replica of the zone may connect before the earlier connection has ended.
         if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
             context.refuse_second(&zone, insight::of_connection).await?;

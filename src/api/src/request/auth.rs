@@ -118,11 +118,7 @@ impl Call {
 
     /// A state with every write that the group of this replica has acknowledged.
     pub(crate) async fn acknowledged_state(&self) -> Result<Snapshot, Problem> {
-        match self.api.group {
-            Some(_) => self.api.store.consistent().await.map_err(|e| Problem::from_read(&e)),
-            // On Kubernetes a consistent read lists all objects.
-            None => Ok(self.api.store.snapshot()),
-        }
+        self.api.store.caught_up().await.map_err(|e| Problem::from_read(&e))
     }
 
     /// Makes a transaction that of the user. It fails if his token is withdrawn before it is applied.

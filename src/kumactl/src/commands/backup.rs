@@ -51,7 +51,9 @@ pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) ->
     );
     let kept: Vec<_> = restored["keptSecrets"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     if !kept.is_empty() {
-        println!("These secrets and trusts differ from the backup and were left as they are (see --with-secrets):");
+        println!(
+            "These secrets, trusts and identities differ from the backup and were left as they are (see --with-secrets):"
+        );
         kept.iter().for_each(|secret| println!("  {secret}"));
     }
     Ok(())

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use limits::{AuthenticatedStream, Budget, OpenCall};
 use model::registry::GLOBAL_SECRET;
 use store::{KindFilter, State, Store};
+use tonic::Status;
 
 use super::authentication::ZoneRefused;
 
@@ -33,6 +34,13 @@ impl ZoneCredential {
     pub(crate) async fn throttle(&self) {
         const CALL_COST: Duration = Duration::from_millis(200);
         self.budget.spend(CALL_COST).await;
+    }
+
+    /// Checks the token again, when this replica has caught up with its group. One that lags behind would let in a revoked token, and
+    /// send a zone older resources than it has.
+    pub(crate) async fn confirm(&self, store: &dyn Store) -> Result<(), Status> {
+        let state = store.caught_up().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        check(&self.zone, self.token.as_deref(), &state, Timestamp::now()).map_err(Status::from)
     }
 
     /// Waits until the token is no longer valid, and says why: it expired, it was revoked, or its key was deleted.
