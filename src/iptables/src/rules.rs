@@ -332,34 +332,51 @@ impl Maker<'_> {
         include(chain, outbound, ("outbound", OUTBOUND_REDIRECT), "", all);
     }
 
-    /// Lets no connection begin at a redirect port. A caller can make conntrack forget his connection, and the next packet of the
-    /// proxy would begin it again in the other direction. Envoy would then take the address of the caller, which can be forged, for
-    /// the original destination, and pass the connection to the outbound with that address.
-    fn keep_direction_of_connections(&self, lines: &mut Vec<String>) {
-        let redirect = &self.config.redirect;
-        // With IPv6 a neighbour can send such a packet himself.
-        for name in ["PREROUTING", "OUTPUT"] {
-            let mut chain = self.chain(name, lines);
-            for port in [redirect.inbound.port, redirect.outbound.port] {
-                let rule =
-                    format!("-p tcp --sport {port} -m conntrack --ctstate NEW -m addrtype --src-type LOCAL -j DROP");
-                chain.insert(&rule, &format!("no connection begins at the port {port} of envoy"));
-            }
+    /// The table `nat` sees only the first packet of what conntrack takes for a connection. A neighbour with raw packets can make
+    /// conntrack and TCP disagree about who has begun it, and so pass by the proxy in both directions. He can also choose what Envoy
+    /// reads as the original destination, and so reach its outbounds. These rules drop the packets for which the two disagree.
+    fn distrust_conntrack(&self, lines: &mut Vec<String>) {
+        const REPLY: &str = "-m conntrack --ctdir REPLY";
+        const NEW: &str = "-m conntrack --ctstate NEW";
+        const INVALID: &str = "-m conntrack --ctstate INVALID";
+        let ports = [self.config.redirect.inbound.port, self.config.redirect.outbound.port];
+        let rule = format!("! -i {} -p tcp {NEW} -m addrtype --src-type LOCAL -j DROP", self.machine.loopback);
+        self.chain("PREROUTING", lines)
+            .insert(&rule, "nobody else begins a connection from an address of this machine");
+
+        let mut input = self.chain("INPUT", lines);
+        input.insert(&format!("-p tcp {INVALID} -j DROP"), "drop inbound packets that would not be redirected");
+        input.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an inbound connection is no reply");
+        // With a SYN cookie, a connection begins without a SYN.
+        for port in ports {
+            input.insert(
+                &format!("-p tcp --dport {port} {REPLY} -j DROP"),
+                "envoy gets no replies at its redirect port",
+            );
+        }
+
+        let mut output = self.chain("OUTPUT", lines);
+        output.insert(
+            &format!("-p tcp --syn {INVALID} -j DROP"),
+            "drop outbound connections that would not be redirected",
+        );
+        output.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an outbound connection is no reply");
+        for port in ports {
+            output.insert(
+                &format!("-p tcp --sport {port} {NEW} -j DROP"),
+                "no connection begins at a redirect port of envoy",
+            );
         }
     }
 
     fn mangle(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if !self.config.accept_routed_traffic {
-            self.keep_direction_of_connections(&mut lines);
+        if !self.config.trust_conntrack {
+            self.distrust_conntrack(&mut lines);
         }
         if self.config.drop_invalid_packets {
             let mut chain = self.chain("PREROUTING", &mut lines);
             chain.append("-m conntrack --ctstate INVALID -j DROP", "drop packets in invalid states");
-        } else if self.config.redirect.inbound.enabled && !self.config.accept_invalid_inbound {
-            // The table `nat` does not see such packets, but TCP can make a connection of them. Routed ones are left alone.
-            let rule = "-p tcp -m conntrack --ctstate INVALID -j DROP";
-            self.chain("INPUT", &mut lines).insert(rule, "drop inbound TCP packets that would not be redirected");
         }
         lines
     }

@@ -63,10 +63,10 @@ pub struct TproxySettings {
     /// services with the identity of the proxy.
     #[serde(deserialize_with = "parsed", skip_serializing_if = "is_false")]
     pub accept_routed_traffic: bool,
-    /// Accept TCP packets for this machine that conntrack calls invalid, as Kuma does. They are not redirected, so a neighbour
-    /// can then connect to applications past the proxy.
+    /// Accept TCP packets that conntrack calls invalid or takes for replies, as Kuma does. They are not redirected, so a neighbour
+    /// can then pass by the proxy.
     #[serde(deserialize_with = "parsed", skip_serializing_if = "is_false")]
-    pub accept_invalid_inbound: bool,
+    pub trust_conntrack: bool,
     /// Log lines of iptables.
     #[serde(skip_serializing_if = "LogConfig::is_off")]
     pub log: LogConfig,
@@ -252,7 +252,7 @@ pub fn defaults() -> Value {
                 "resolvConfigPath": "/etc/resolv.conf"},
             "vnet": {"networks": []},
         },
-        "acceptRoutedTraffic": false, "acceptInvalidInbound": false,
+        "acceptRoutedTraffic": false, "trustConntrack": false,
         "dropInvalidPackets": false, "log": {"enabled": false, "level": 7}, "wait": 5, "waitInterval": 0,
         "retry": {"maxRetries": 4, "sleepBetweenRetries": "2s"}, "storeFirewalld": false,
         "iptablesExecutables": {}, "comments": {"disabled": false}, "verbose": false, "dryRun": false, "cniMode": false,

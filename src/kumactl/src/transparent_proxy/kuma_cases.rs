@@ -51,8 +51,7 @@ fn made(params: &str, family: Family) -> Vec<String> {
     let file = |name: &str| FILES.iter().find(|(file, _)| *file == name).map(|(_, text)| (*text).to_owned());
     let config = flags.settle(|name| file(name).ok_or_else(|| std::io::ErrorKind::NotFound.into()), |_| None).unwrap();
     // The one rule that Kuma does not have is left out.
-    let config =
-        transparent_proxy::TproxySettings { accept_routed_traffic: true, accept_invalid_inbound: true, ..config };
+    let config = transparent_proxy::TproxySettings { accept_routed_traffic: true, trust_conntrack: true, ..config };
     let machine = Machine {
         uid: "5678".to_owned(),
         loopback: "ifPlaceholder".to_owned(),

@@ -94,30 +94,23 @@ fn a_neighbour_does_not_reach_outbounds_by_a_route() {
 }
 
 #[test]
-fn invalid_packets_do_not_pass_by_the_proxy() {
-    for (flags, rule) in [
-        ("--disable-comments", "-I INPUT 1 -p tcp -m conntrack --ctstate INVALID -j DROP"),
-        ("--disable-comments --drop-invalid-packets", "-A PREROUTING -m conntrack --ctstate INVALID -j DROP"),
-    ] {
+fn packets_for_which_conntrack_and_tcp_disagree_are_dropped() {
+    let expected = "\
+-I PREROUTING 1 ! -i lo -p tcp -m conntrack --ctstate NEW -m addrtype --src-type LOCAL -j DROP
+-I INPUT 1 -p tcp -m conntrack --ctstate INVALID -j DROP
+-I INPUT 2 -p tcp --syn -m conntrack --ctdir REPLY -j DROP
+-I INPUT 3 -p tcp --dport 15006 -m conntrack --ctdir REPLY -j DROP
+-I INPUT 4 -p tcp --dport 15001 -m conntrack --ctdir REPLY -j DROP
+-I OUTPUT 1 -p tcp --syn -m conntrack --ctstate INVALID -j DROP
+-I OUTPUT 2 -p tcp --syn -m conntrack --ctdir REPLY -j DROP
+-I OUTPUT 3 -p tcp --sport 15006 -m conntrack --ctstate NEW -j DROP
+-I OUTPUT 4 -p tcp --sport 15001 -m conntrack --ctstate NEW -j DROP
+";
+    for flag in ["", "--drop-invalid-packets", "--redirect-inbound=false"] {
+        let config = settled(format!("--disable-comments {flag}").trim(), &[], &[]).unwrap();
         for family in [Family::V4, Family::V6] {
-            let text = rules(&settled(flags, &[], &[]).unwrap(), &machine(&[]), family).unwrap();
-            assert!(text.split_once("* mangle\n").unwrap().1.lines().any(|line| line == rule), "{text}");
-        }
-    }
-}
-
-#[test]
-fn no_connection_begins_at_a_redirect_port() {
-    for family in [Family::V4, Family::V6] {
-        let text = rules(&settled("--disable-comments", &[], &[]).unwrap(), &machine(&[]), family).unwrap();
-        let mangle = text.split_once("* mangle\n").unwrap().1;
-        for (place, port) in
-            [("PREROUTING 1", 15006), ("PREROUTING 2", 15001), ("OUTPUT 1", 15006), ("OUTPUT 2", 15001)]
-        {
-            let rule = format!(
-                "-I {place} -p tcp --sport {port} -m conntrack --ctstate NEW -m addrtype --src-type LOCAL -j DROP"
-            );
-            assert!(mangle.contains(&rule), "{mangle}");
+            let text = rules(&config, &machine(&[]), family).unwrap();
+            assert!(text.split_once("* mangle\n").unwrap().1.starts_with(expected), "{flag}: {text}");
         }
     }
 }
