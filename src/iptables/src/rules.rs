@@ -74,7 +74,7 @@ impl Chain<'_> {
 pub fn rules(config: &TproxySettings, machine: &Machine, family: Family) -> Result<String, BadExclusion> {
     let maker = Maker { config, machine, family };
     let mut text = String::new();
-    for (table, lines) in [("raw", maker.raw()), ("nat", maker.nat()?), ("mangle", maker.mangle())] {
+    for (table, lines) in [("raw", maker.raw()), ("nat", maker.nat()?), ("mangle", maker.mangle()?)] {
         if !lines.is_empty() {
             text.push_str(&format!("* {table}\n{}\nCOMMIT\n", lines.join("\n")));
         }
@@ -367,18 +367,42 @@ impl Maker<'_> {
                 "no connection begins at a redirect port of envoy",
             );
         }
+        // Otherwise the zones of conntrack keep queries apart from what a neighbour sends.
+        if self.redirects_dns() && self.raw().is_empty() {
+            let rule = format!("-p udp ! --sport {DNS_PORT} --dport {DNS_PORT} {REPLY} -j DROP");
+            output.insert(&rule, "a DNS query is no reply");
+        }
     }
 
-    fn mangle(&self) -> Vec<String> {
+    /// Drops a SYN for a port that is redirected, if it belongs to a connection that conntrack knows and has not redirected.
+    fn require_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
+        let inbound = &self.config.redirect.inbound;
+        lines.push(format!("-N {INBOUND}"));
+        let known = "-m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED";
+        let rule = format!("! -i {} -p tcp --syn {known} -j {INBOUND}", self.machine.loopback);
+        self.chain("INPUT", lines).insert(&rule, "check inbound connections that the table nat has not seen");
+        let mut chain = self.chain(INBOUND, lines);
+        for ip in excluded_ips(inbound, self.family)? {
+            chain.append(&format!("-s {ip} -j RETURN"), "skip further processing for configured IP address");
+        }
+        exclude_ports(&mut chain, inbound, "inbound");
+        include(&mut chain, inbound, ("inbound", "DROP"), "", "drop what would have been redirected");
+        Ok(())
+    }
+
+    fn mangle(&self) -> Result<Vec<String>, BadExclusion> {
         let mut lines = Vec::new();
         if !self.config.trust_conntrack {
             self.distrust_conntrack(&mut lines);
+            if self.config.redirect.inbound.enabled {
+                self.require_redirection(&mut lines)?;
+            }
         }
         if self.config.drop_invalid_packets {
             let mut chain = self.chain("PREROUTING", &mut lines);
             chain.append("-m conntrack --ctstate INVALID -j DROP", "drop packets in invalid states");
         }
-        lines
+        Ok(lines)
     }
 }
 

@@ -116,6 +116,21 @@ fn packets_for_which_conntrack_and_tcp_disagree_are_dropped() {
 }
 
 #[test]
+fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
+    let flags = "--disable-comments --exclude-inbound-ports 22 --redirect-dns --skip-dns-conntrack-zone-split";
+    let text = rules(&settled(flags, &[], &[]).unwrap(), &machine(&["10.0.0.2"]), Family::V4).unwrap();
+    let expected = "\
+-I OUTPUT 5 -p udp ! --sport 53 --dport 53 -m conntrack --ctdir REPLY -j DROP
+-N KUMA_MESH_INBOUND
+-I INPUT 1 ! -i lo -p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED -j KUMA_MESH_INBOUND
+-A KUMA_MESH_INBOUND -p tcp --dport 22 -j RETURN
+-A KUMA_MESH_INBOUND -j DROP
+COMMIT
+";
+    assert!(text.ends_with(expected), "{text}");
+}
+
+#[test]
 fn neighbours_and_containers_do_not_reach_loopback() {
     let flags = "--disable-comments --vnet docker0:172.17.0.0/16 --vnet docker0:fd00::/64";
     let config = settled(flags, &[], &[]).unwrap();
