@@ -18,6 +18,7 @@ use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::header_token::{HeaderToken, require_token_of_mesh};
 use super::inline_dataplane::InlineDataplane;
+use super::own_dataplane::OwnDataplane;
 use super::presented_token::PresentedToken;
 use super::register;
 use super::service_account::ReviewedAccount;
@@ -40,6 +41,8 @@ pub(crate) struct Admitted {
     pub(crate) raw_metadata: Arc<Map<String, Value>>,
     /// What its credential grants.
     pub(crate) grants: Grants,
+    /// Which Dataplane it may be served.
+    pub(crate) dataplane: OwnDataplane,
     /// Its credential. The stream ends when it is withdrawn.
     pub(crate) token: StreamToken,
 }
@@ -98,20 +101,21 @@ pub(crate) async fn admit(
         () = closed => return Err(AdmissionError::Closed),
     };
     // The proxy may have waited for the slot. What its token grants by now counts.
-    let grants = if let Some(inline) = &inline {
-        let grants = register::register(shared, inline, &credential).await?;
+    let (grants, dataplane) = if let Some(inline) = &inline {
+        let (grants, dataplane) = register::register(shared, inline, &credential).await?;
         slot.deregisters(grants.clone());
-        grants
+        (grants, dataplane)
     } else {
         let state = shared.store.snapshot();
         let account = account(shared, &state, &credential.text, &slot.id).await?;
         let presented = Credential { token: &credential, account: account.as_ref() };
         let grants = authenticate(shared, &state, &presented, Ok(&slot.id), None)?;
-        register::confirm_labels(shared, &state, &slot.id, &grants, &credential).await?;
-        grants
+        let dataplane = OwnDataplane::stored(&grants, credential.id());
+        dataplane.check(&state, &slot.id)?;
+        (grants, dataplane)
     };
     let token = StreamToken { id: slot.id.clone(), token: credential };
-    Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, token })
+    Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, dataplane, token })
 }
 
 async fn take_slot(

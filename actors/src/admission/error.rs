@@ -32,6 +32,15 @@ pub enum AdmissionError {
     /// The Dataplane has changed, and does not belong to the connected proxy any more.
     #[error("the Dataplane {0} has changed, and the credential of this stream is not valid for it: {1}")]
     Changed(ProxyId, String),
+    /// Another proxy has written the Dataplane.
+    #[error(
+        "the Dataplane {0} was registered by another proxy: give each proxy its own name, and start this one with its \
+         Dataplane or have a user store that"
+    )]
+    OtherProxy(ProxyId),
+    /// The Dataplane that the proxy has brought is gone.
+    #[error("the Dataplane {0} was deleted: connect again to register it")]
+    Deleted(ProxyId),
     /// A token without a name reports on a proxy that may have another one.
     #[error(
         "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
@@ -89,6 +98,12 @@ pub enum RegistrationError {
     /// The token does not belong to the stored Dataplane of this name.
     #[error("you are trying to override existing proxy to which you don't have an access.")]
     Override,
+    /// A token without a name would change the Dataplane of a user.
+    #[error(
+        "a user has stored another Dataplane with this name: start the proxy without a Dataplane, use a token with its \
+         name, or delete the stored one"
+    )]
+    OfUser,
     /// Others changed the Dataplane at the same time, on every attempt.
     #[error("attempt to concurently register deleted DPP resource, needs retry")]
     Contended,

@@ -143,6 +143,11 @@ impl Grants {
         if let Proof::Token(claims) = &self.proof { Some(&**claims).filter(|_| !self.as_kuma) } else { None }
     }
 
+    /// Whether the credential is a dataplane token, and the proxy is trusted no further than that.
+    pub(super) fn is_limited_by_token(&self) -> bool {
+        self.claims().is_some()
+    }
+
     /// Whether the credential is a token without a name.
     pub(crate) fn is_for_any_name(&self) -> bool {
         self.claims().is_some_and(|claims| claims.name.is_empty())

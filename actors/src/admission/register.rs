@@ -17,6 +17,7 @@ use super::authenticate::{Credential, check_claimant};
 use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::inline_dataplane::InlineDataplane;
+use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health};
 use super::presented_token::PresentedToken;
 use super::recent_workloads::WORKLOADS_MAX;
 use crate::context::{SharedContext, endpoints_cost};
@@ -25,14 +26,14 @@ use crate::proxy_id::ProxyId;
 /// How often a write is retried after a conflict.
 const ATTEMPTS_MAX: usize = 5;
 
-/// Stores the Dataplane, and returns what the token grants. The token must grant the Dataplane in the state that is
+/// Stores the Dataplane, and returns what the token grants and what was stored. The token must grant the Dataplane in the state that is
 /// changed. It must also belong to the Dataplane that is replaced: otherwise a token for a whole mesh could take over any
 /// name in it.
 pub(crate) async fn register(
     shared: &SharedContext,
     inline: &InlineDataplane,
     credential: &PresentedToken,
-) -> Result<Grants, AdmissionError> {
+) -> Result<(Grants, OwnDataplane), AdmissionError> {
     let settings = &shared.settings;
     let key = inline.id.dataplane();
     let mesh = Key::global(MESH, &inline.id.mesh);
@@ -46,6 +47,7 @@ pub(crate) async fn register(
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
         let grants = check_claimant(settings, &state, &presented, claimant)?;
         let spec = inline.stored_spec(settings, state.get(&key).map(|stored| &**stored))?;
+        let registered = |since| (grants.clone(), OwnDataplane::brought(&grants, labels.clone(), spec.clone(), since));
         // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
         // the proxy's own, and only a new resource gets an owner.
         let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
@@ -59,32 +61,33 @@ pub(crate) async fn register(
         let txn = match state.get(&key) {
             None => Txn::new().require_absent(key.clone()),
             Some(stored) => {
-                let claimant = Claimant::stored(&inline.id, stored);
-                grants.check(&state, settings, claimant).map_err(|_| RegistrationError::Override)?;
-                if stored.meta.labels == labels && stored.spec == spec && matches!(status, StatusChange::Keep) {
-                    return Ok(grants);
+                check_replacement(shared, &state, inline, &grants, stored)?;
+                let is_same =
+                    stored.meta.labels == labels && stored.spec == spec && matches!(status, StatusChange::Keep);
+                if is_same || is_protected_from(&grants, stored) {
+                    return Ok(registered(state.revision()));
                 }
                 Txn::new().require_version(key.clone(), stored.meta.version)
             }
         };
         // Another stream of the proxy may have changed the Dataplane, or used the budget, while this one waited for its slot.
         let cost = cost_of_change(inline, &labels, state.get(&key).map(Arc::as_ref));
-        let budget = ports_budget(shared, &inline.id);
-        if !cost.is_zero() && budget.is_used_up() {
-            return Err(RegistrationError::Throttled.into());
-        }
-        let chosen = labels.get(WORKLOAD).filter(|_| grants.binds_only_name());
-        if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, token_id, workload)) {
-            return Err(RegistrationError::Workloads(WORKLOADS_MAX).into());
-        }
+        check_rates(shared, inline, labels.get(WORKLOAD).filter(|_| grants.binds_only_name()), token_id, cost)?;
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };
         let owner = Some(mesh.clone());
-        let txn = txn.put_with(Put { key: key.clone(), labels: labels.clone(), spec, status, owner, times: None });
+        let txn = txn.put_with(Put {
+            key: key.clone(),
+            labels: labels.clone(),
+            spec: spec.clone(),
+            status,
+            owner,
+            times: None,
+        });
         match shared.store.commit(credential.guard(txn, &state)).await {
             Ok(committed) => {
-                budget.charge(cost);
+                ports_budget(shared, &inline.id).charge(cost);
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");
-                return Ok(grants);
+                return Ok(registered(committed.revision));
             }
             Err(CommitError::Guard(GuardFailure::NoTarget(_))) => {
                 return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
@@ -94,6 +97,40 @@ pub(crate) async fn register(
         }
     }
     Err(RegistrationError::Contended.into())
+}
+
+/// Refuses a proxy that has changed its ports too often, or the workload that it has `chosen`.
+fn check_rates(
+    shared: &SharedContext,
+    inline: &InlineDataplane,
+    chosen: Option<&String>,
+    token_id: String,
+    cost: Duration,
+) -> Result<(), RegistrationError> {
+    if !cost.is_zero() && ports_budget(shared, &inline.id).is_used_up() {
+        return Err(RegistrationError::Throttled);
+    }
+    if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, token_id, workload)) {
+        return Err(RegistrationError::Workloads(WORKLOADS_MAX));
+    }
+    Ok(())
+}
+
+/// Refuses a proxy that may not bring its Dataplane in place of the stored one.
+fn check_replacement(
+    shared: &SharedContext,
+    state: &State,
+    inline: &InlineDataplane,
+    grants: &Grants,
+    stored: &Resource,
+) -> Result<(), RegistrationError> {
+    let settings = &shared.settings;
+    grants.check(state, settings, Claimant::stored(&inline.id, stored)).map_err(|_| RegistrationError::Override)?;
+    if !is_protected_from(grants, stored) {
+        return Ok(());
+    }
+    let (labels, spec) = (inline.stored_labels(settings), inline.stored_spec(settings, Some(stored))?);
+    if is_same_but_for_health(stored, &labels, &spec) { Ok(()) } else { Err(RegistrationError::OfUser) }
 }
 
 /// Whether a user has stored the Dataplane with this spec, and no proxy has written it since.
@@ -109,28 +146,6 @@ fn status_change(stored: Option<&Resource>, registration: Registration) -> Resul
     Spec::of(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
 }
 
-/// For a proxy that brings no Dataplane. If it has registered one earlier, its token may now grant labels that were only claimed.
-pub(crate) async fn confirm_labels(
-    shared: &SharedContext,
-    state: &State,
-    id: &ProxyId,
-    grants: &Grants,
-    token: &PresentedToken,
-) -> Result<(), RegistrationError> {
-    let Some(stored) = state.get(&id.dataplane()) else { return Ok(()) };
-    let former = stored.status::<Registration>().filter(|former| !former.claimed_labels.is_empty());
-    let Some(former) = former else { return Ok(()) };
-    let claimed = grants.claimed_labels(state, &shared.settings, Claimant::stored(id, stored));
-    let registration = Registration { claimed_labels: &claimed & &former.claimed_labels, ..former.clone() };
-    let StatusChange::Set(status) = status_change(Some(stored), registration)? else { return Ok(()) };
-    let txn = Txn::new().require_version(id.dataplane(), stored.meta.version).put_status(id.dataplane(), status);
-    match shared.store.commit(token.guard(txn, state)).await {
-        Ok(_) => Ok(()),
-        Err(CommitError::Guard(_) | CommitError::Unknown) => Err(RegistrationError::Contended),
-        Err(error) => Err(RegistrationError::Store(error)),
-    }
-}
-
 /// Refuses a proxy that may not replace the stored Dataplane, and waits for the budget of one that may. This comes before it takes
 /// the connection slot of that name, so that it neither keeps another proxy out nor spends that one's budgets.
 pub(crate) async fn prepare(
@@ -141,8 +156,8 @@ pub(crate) async fn prepare(
     let cost = {
         let state = shared.store.snapshot();
         let stored = state.get(&inline.id.dataplane()).map(Arc::as_ref);
-        if let Some(claimant) = stored.map(|stored| Claimant::stored(&inline.id, stored)) {
-            grants.check(&state, &shared.settings, claimant).map_err(|_| RegistrationError::Override)?;
+        if let Some(stored) = stored {
+            check_replacement(shared, &state, inline, grants, stored)?;
         }
         cost_of_change(inline, &inline.stored_labels(&shared.settings), stored)
     };
@@ -200,7 +215,10 @@ pub(super) fn deregistration(shared: &SharedContext, state: &State, id: &ProxyId
     let stored = state.get(&id.dataplane())?;
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
-    if elsewhere || grants.check_stored(state, &shared.settings, id, stored).is_err() {
+    if elsewhere
+        || is_protected_from(grants, stored)
+        || grants.check_stored(state, &shared.settings, id, stored).is_err()
+    {
         return None;
     }
     Some(Txn::new().require_as_in(state, id.dataplane()).require_as_in(state, id.insight()).delete(id.dataplane()))

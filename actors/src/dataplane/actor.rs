@@ -28,7 +28,7 @@ use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
-use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, HeaderToken, check_node};
+use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, HeaderToken, OwnDataplane, check_node};
 use crate::ads::request::{WireRequest, delta_request};
 use crate::ads::response_body::Outgoing;
 use crate::context::SharedContext;
@@ -83,8 +83,9 @@ pub(crate) struct DataplaneActor {
     propagation_timer: PropagationTimer,
     /// What the proxy's token grants.
     grants: Grants,
-    /// The last Dataplane of a view that the grants were found to allow.
-    own_dataplane: Option<Arc<DataplaneEntry>>,
+    own_dataplane: OwnDataplane,
+    /// The last Dataplane of a view that was found to be that of the proxy.
+    checked_dataplane: Option<Arc<DataplaneEntry>>,
     /// When it is used up, the requests of the proxy wait.
     budget: Budget,
     /// Whether its next configuration waits for the budget.
@@ -142,7 +143,8 @@ impl DataplaneActor {
                 rejections: Nacks::default(),
                 propagation_timer: PropagationTimer::default(),
                 grants: admitted.grants,
-                own_dataplane: None,
+                own_dataplane: admitted.dataplane,
+                checked_dataplane: None,
                 budget,
                 offers_later: false,
                 is_diagnosing: Default::default(),
@@ -182,7 +184,10 @@ impl DataplaneActor {
             }
             None => {
                 debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
-                // The proxy keeps its configuration.
+                if self.offered.is_some() {
+                    let message = "the Dataplane was deleted, so the proxy keeps its configuration and gets no changed permissions";
+                    self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() }]);
+                }
                 self.session.pass(published.revision.0);
             }
         }

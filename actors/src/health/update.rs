@@ -1,10 +1,10 @@
 //! Writes the health of workloads into their Dataplanes.
 
-use model::kinds::dataplane::{Dataplane, Registration};
+use model::kinds::dataplane::Dataplane;
 use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
-use crate::admission::{AdmissionError, Grants, PresentedToken};
+use crate::admission::{AdmissionError, Grants, PresentedToken, registering_token};
 use crate::context::{CHANGE_COST, SharedContext, endpoints_cost};
 use crate::proxy_id::ProxyId;
 
@@ -60,11 +60,6 @@ impl<'a> Reporter<'a> {
             Ok(())
         }
     }
-}
-
-/// The id of the token that has registered a Dataplane, unless a user has written it since.
-fn registering_token(stored: &Resource) -> Option<&str> {
-    stored.status::<Registration>().map(|registration| &*registration.token_id).filter(|id| !id.is_empty())
 }
 
 /// Stores what `change` makes of the Dataplane, if it exists and changes. A failed write is logged.

@@ -163,14 +163,7 @@ async fn a_later_identity_lists_no_spiffe_id_that_was_not_granted() {
 
     let without_name = issue(claims(|c| (c.name, c.workload) = (String::new(), "payments".into())));
     let inline = [(RESOURCE, &*document)];
-    for (first_token, later_metadata) in [(&of_workload, &inline[..]), (&of_workload, &[]), (&without_name, &inline)] {
-        if *first_token == without_name {
-            // A user has stored the same labels, with other ports.
-            let key = Key::new(DATAPLANE, "default", "web");
-            let labels = world.store.snapshot().get(&key).unwrap().meta.labels.clone();
-            let spec = DATAPLANE.codec.admit(json!({"networking": {"address": "10.9.9.9", "inbound": [{"port": 9}]}}));
-            world.store.commit(Txn::new().delete(key.clone()).put(key, labels, spec.unwrap())).await.unwrap();
-        }
+    for first_token in [&of_workload, &without_name] {
         connect(first_token, &inline).await;
         world
             .put(MESH_IDENTITY, "selector", without_provider(json!({"app": "payments"}), "/bank/{{ .Workload }}"))
@@ -179,7 +172,7 @@ async fn a_later_identity_lists_no_spiffe_id_that_was_not_granted() {
         world.put(MESH_IDENTITY, "usual", without_provider(json!({}), "/of/{{ .Workload }}")).await;
         until_listed(&["/of/payments"]).await;
 
-        connect(&with_tag, later_metadata).await;
+        connect(&with_tag, &inline).await;
         until_listed(&["/app/payments", "/bank/payments", "/of/payments"]).await;
         for name in ["selector", "template", "usual"] {
             world.delete(MESH_IDENTITY, name).await;
@@ -356,13 +349,9 @@ async fn what_a_revoked_token_has_registered_is_deleted() {
     let _controllers = run_controllers(&world, settings);
     let [stolen, new] = [(); 2].map(|()| issue(claims(|c| c.name.clear())));
     world.dataplane("stored").await;
-    for (name, token, registers) in [
-        ("thief", &stolen, true),
-        ("thief", &stolen, false),
-        ("stored", &stolen, false),
-        ("renewed", &stolen, true),
-        ("renewed", &new, true),
-    ] {
+    for (name, token, registers) in
+        [("thief", &stolen, true), ("stored", &stolen, false), ("renewed", &stolen, true), ("renewed", &new, true)]
+    {
         let (node, document) = (format!("default.{name}"), dataplane_document(name, &[]));
         let metadata = registers.then_some((RESOURCE, &*document));
         let mut proxy = Proxy::with(world.channel().await, Some(&node), metadata.as_slice(), &[token]).await;
@@ -394,8 +383,9 @@ async fn a_stream_ends_when_its_dataplane_becomes_that_of_another_proxy() {
         let mut proxy = Proxy::with(channel, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
         proxy.begin().await;
         proxy.next_clusters().await;
-        world.delete(DATAPLANE, "web").await;
-        world.put_labelled(DATAPLANE, "web", labels, spec).await;
+        let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(spec).unwrap());
+        let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        world.store.commit(Txn::new().delete(key.clone()).put(key, labels, spec)).await.unwrap();
         let end = proxy.end().await;
         assert!(end.message().contains(why), "{end}");
         drop(proxy);

@@ -7,6 +7,7 @@ mod admission;
 mod grants;
 mod health;
 mod identity;
+mod own_dataplane;
 mod propagation;
 mod rejections;
 mod sources;

@@ -35,8 +35,10 @@ impl DataplaneActor {
     /// replica.
     fn check_dataplane(&self, state: &State) -> Result<(), AdmissionError> {
         let id = &self.slot.id;
-        let Some(dataplane) = state.get(&id.dataplane()) else { return Ok(()) };
-        self.grants.check_stored(state, &self.shared.settings, id, dataplane)
+        if let Some(dataplane) = state.get(&id.dataplane()) {
+            self.grants.check_stored(state, &self.shared.settings, id, dataplane)?;
+        }
+        self.own_dataplane.check(state, id)
     }
 
     /// Whether the Dataplane in a view is that of this proxy, or there is none, and the proxy has an identity if the view gives it one.
@@ -47,12 +49,13 @@ impl DataplaneActor {
         if self.identity.workload().is_none() && has_identity(view, &id.name) {
             return false;
         }
-        if self.own_dataplane.as_ref().is_some_and(|own| Arc::ptr_eq(own, entry)) {
+        if self.checked_dataplane.as_ref().is_some_and(|own| Arc::ptr_eq(own, entry)) {
             return true;
         }
         let (state, settings) = (self.shared.store.snapshot(), &self.shared.settings);
-        let is_own = self.grants.check_stored(&state, settings, id, &entry.resource).is_ok();
-        self.own_dataplane = is_own.then(|| Arc::clone(entry));
+        let is_own = self.own_dataplane.is(&entry.resource)
+            && self.grants.check_stored(&state, settings, id, &entry.resource).is_ok();
+        self.checked_dataplane = is_own.then(|| Arc::clone(entry));
         is_own
     }
 

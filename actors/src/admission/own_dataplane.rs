@@ -1,0 +1,70 @@
+//! Which Dataplane a stream may be served. Its Envoy opens the ports that the Dataplane names, so that must be the one that the proxy
+//! has brought, or one that a user has written. Another holder of a token can register the same name at another replica.
+
+use model::kinds::dataplane::{Dataplane, Registration};
+use model::{Labels, Resource, Spec};
+use store::{Revision, State};
+use xds::health::stopping;
+
+use super::error::AdmissionError;
+use super::grants::Grants;
+use crate::proxy_id::ProxyId;
+
+/// What a stream knows about its Dataplane.
+#[derive(Debug)]
+pub(crate) enum OwnDataplane {
+    /// Proxies are trusted, so every Dataplane of its name is its own.
+    Any,
+    /// The proxy has brought this one, which is stored since this revision.
+    Brought { labels: Labels, spec: Spec, since: Revision },
+    /// The proxy has brought none. If its token has a name, this is its id.
+    Stored { token_id: Option<String> },
+}
+
+impl OwnDataplane {
+    pub(super) fn brought(grants: &Grants, labels: Labels, spec: Spec, since: Revision) -> Self {
+        if grants.is_limited_by_token() { Self::Brought { labels, spec, since } } else { Self::Any }
+    }
+
+    pub(super) fn stored(grants: &Grants, token_id: String) -> Self {
+        let token_id = Some(token_id).filter(|_| !grants.is_for_any_name());
+        if grants.is_limited_by_token() { Self::Stored { token_id } } else { Self::Any }
+    }
+
+    /// Whether the stream may be served this Dataplane.
+    pub(crate) fn is(&self, stored: &Resource) -> bool {
+        registering_token(stored).is_none_or(|registered| match self {
+            Self::Any => true,
+            Self::Brought { labels, spec, .. } => is_same_but_for_health(stored, labels, spec),
+            Self::Stored { token_id } => token_id.as_deref() == Some(registered),
+        })
+    }
+
+    /// Checks the Dataplane in a state.
+    ///
+    /// # Errors
+    /// The stream must end. A proxy that has brought its Dataplane registers it again with the next one.
+    pub(crate) fn check(&self, state: &State, id: &ProxyId) -> Result<(), AdmissionError> {
+        match (self, state.get(&id.dataplane())) {
+            (Self::Brought { since, .. }, _) if state.revision() < *since => Ok(()),
+            (Self::Brought { .. }, None) => Err(AdmissionError::Deleted(id.clone())),
+            (_, Some(stored)) if !self.is(stored) => Err(AdmissionError::OtherProxy(id.clone())),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The id of the token that has registered a Dataplane, unless a user has written it since.
+pub(crate) fn registering_token(stored: &Resource) -> Option<&str> {
+    stored.status::<Registration>().map(|registration| &*registration.token_id).filter(|id| !id.is_empty())
+}
+
+/// Whether a token may neither change nor delete a Dataplane: it has no name, and a user has created and last written the Dataplane.
+pub(super) fn is_protected_from(grants: &Grants, stored: &Resource) -> bool {
+    grants.is_for_any_name() && stored.meta.owner.is_none() && registering_token(stored).is_none()
+}
+
+pub(super) fn is_same_but_for_health(stored: &Resource, labels: &Labels, spec: &Spec) -> bool {
+    let without_health = |spec: &Spec| spec.get::<Dataplane>().map(|it| stopping(it).unwrap_or_else(|| it.clone()));
+    stored.meta.labels == *labels && (stored.spec == *spec || without_health(&stored.spec) == without_health(spec))
+}

@@ -1,0 +1,103 @@
+//! A proxy runs the Dataplane that it has brought, or that of a user, whatever other holders of tokens register.
+
+use std::time::Duration;
+
+use actors::ActorSettings;
+use identity::token::DataplaneClaims;
+use model::kinds::dataplane::Registration;
+use model::registry::DATAPLANE;
+use model::{Key, Spec};
+use serde_json::json;
+use store::{Store, Txn};
+
+use crate::admission::{RESOURCE, world_with_tokens};
+use crate::world::{Proxy, World, dataplane_document, dataplane_spec, settings};
+
+fn claims(name: &str) -> DataplaneClaims {
+    DataplaneClaims { name: name.into(), mesh: "default".into(), ..Default::default() }
+}
+
+fn key() -> Key {
+    Key::new(DATAPLANE, "default", "web")
+}
+
+async fn connect(world: &World, token: &str, document: Option<&str>) -> Proxy {
+    let metadata = document.map(|document| (RESOURCE, document));
+    let mut proxy = Proxy::with(world.channel().await, Some("default.web"), metadata.as_slice(), &[token]).await;
+    proxy.begin().await;
+    proxy
+}
+
+/// Writes what another replica would for a proxy that adds an inbound to a port of loopback.
+async fn register_elsewhere(world: &World) {
+    let mut spec = dataplane_spec();
+    spec["networking"]["inbound"] = json!([{"port": 8080}, {"port": 9000, "servicePort": 5681}]);
+    let labels = world.store.snapshot().get(&key()).unwrap().meta.labels.clone();
+    let status = Spec::of(Registration { token_id: "thief".to_owned(), ..Registration::default() }).unwrap();
+    let txn = Txn::new().put(key(), labels, DATAPLANE.codec.admit(spec).unwrap()).put_status(key(), status);
+    world.store.commit(txn).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_proxy_is_served_the_dataplane_of_another_one() {
+    let document = dataplane_document("web", &[]);
+    for brought in [Some(&*document), None] {
+        let (world, issue) = world_with_tokens(settings()).await;
+        let token = issue(claims("web"));
+        world.dataplane("web").await;
+        let mut proxy = connect(&world, &token, brought).await;
+        proxy.next_clusters().await;
+        register_elsewhere(&world).await;
+        assert!(proxy.end().await.message().contains("registered by another proxy"));
+        drop(proxy);
+        let refusal = connect(&world, &token, brought).await.refused_or_served().await;
+        assert_eq!(refusal.is_none(), brought.is_some(), "only its own Dataplane replaces the other one");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_whose_dataplane_is_deleted_registers_again_or_has_a_fault() {
+    let (world, issue) =
+        world_with_tokens(ActorSettings { deregistration_delay: Duration::from_secs(600), ..settings() }).await;
+    let token = issue(claims("web"));
+    let mut proxy = connect(&world, &token, Some(&dataplane_document("web", &[]))).await;
+    proxy.next_clusters().await;
+    world.delete(DATAPLANE, "web").await;
+    assert!(proxy.end().await.message().contains("was deleted"));
+    drop(proxy);
+
+    world.dataplane("web").await;
+    let mut proxy = connect(&world, &token, None).await;
+    proxy.next_clusters().await;
+    world.delete(DATAPLANE, "web").await;
+    let says_so = |fault: &xds::PolicyFault| fault.message.contains("was deleted");
+    world.until(|control_plane| control_plane.proxies().iter().any(|proxy| proxy.faults.iter().any(says_so))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_user() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let (token, document) = (issue(claims("")), dataplane_document("web", &[]));
+    let registered = Key::new(DATAPLANE, "default", "later");
+    let mut proxy = connect(&world, &token, Some(&document)).await;
+    proxy.next_clusters().await;
+    let stored = world.store.snapshot().get(&key()).cloned().unwrap();
+    drop(proxy);
+    world.until_stored(|state| state.get(&key()).is_none()).await;
+    let of_user = Txn::new().put(key(), stored.meta.labels.clone(), stored.spec.clone());
+    let version = world.store.commit(of_user).await.unwrap().revision.0;
+
+    let refusal = connect(&world, &token, Some(&document.replace("8080", "9000"))).await.refused_or_served().await;
+    assert!(refusal.unwrap().message().contains("a user has stored another Dataplane"));
+    assert!(connect(&world, &token, Some(&document)).await.refused_or_served().await.is_none());
+    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    // This one is deregistered later.
+    let document = dataplane_document("later", &[]);
+    let mut later =
+        Proxy::with(world.channel().await, Some("default.later"), &[(RESOURCE, &document)], &[&token]).await;
+    later.begin().await;
+    later.next_clusters().await;
+    drop(later);
+    world.until_stored(|state| state.get(&registered).is_none()).await;
+    assert_eq!(world.store.snapshot().get(&key()).unwrap().meta.version, version);
+}
