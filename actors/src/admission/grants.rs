@@ -144,7 +144,7 @@ impl Grants {
     }
 
     /// Whether the credential is a dataplane token, and the proxy is trusted no further than that.
-    pub(super) fn is_limited_by_token(&self) -> bool {
+    pub(crate) fn is_limited_by_token(&self) -> bool {
         self.claims().is_some()
     }
 

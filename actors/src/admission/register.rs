@@ -47,7 +47,9 @@ pub(crate) async fn register(
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
         let grants = check_claimant(settings, &state, &presented, claimant)?;
         let spec = inline.stored_spec(settings, state.get(&key).map(|stored| &**stored))?;
-        let registered = |since| (grants.clone(), OwnDataplane::brought(&grants, labels.clone(), spec.clone(), since));
+        let registered = |since| {
+            (grants.clone(), OwnDataplane::brought(&grants, labels.clone(), spec.clone(), credential.id(), since))
+        };
         // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
         // the proxy's own, and only a new resource gets an owner.
         let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
@@ -75,15 +77,8 @@ pub(crate) async fn register(
         check_rates(shared, inline, labels.get(WORKLOAD).filter(|_| grants.binds_only_name()), token_id, cost)?;
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };
         let owner = Some(mesh.clone());
-        let txn = txn.put_with(Put {
-            key: key.clone(),
-            labels: labels.clone(),
-            spec: spec.clone(),
-            status,
-            owner,
-            times: None,
-        });
-        match shared.store.commit(credential.guard(txn, &state)).await {
+        let put = Put { key: key.clone(), labels: labels.clone(), spec: spec.clone(), status, owner, times: None };
+        match shared.store.commit(credential.guard(txn.put_with(put), &state)).await {
             Ok(committed) => {
                 ports_budget(shared, &inline.id).charge(cost);
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");

@@ -26,7 +26,7 @@ use xds::health::{after_report, has_probes, specifier};
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{AdmissionError, PresentedToken, admit_reporter, require_token};
+use crate::admission::{AdmissionError, PresentedToken, admit_reporter, require_token, with_address_of};
 use crate::ads::request::METADATA_FACTOR;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
 use crate::context::SharedContext;
@@ -196,7 +196,12 @@ async fn exchange(
             return Err(Status::unknown("the dataplane cannot be read"));
         };
         // A proxy without health checks is not asked to report.
-        if has_probes(dataplane) || sent.is_some() {
+        if (has_probes(dataplane) || sent.is_some()) && reporter.may_probe(&stored) {
+            // The view has an IP address in place of a host name. Until it has one, each report brings another look at it.
+            let view = shared.existing_publisher(&id.mesh).and_then(|publisher| publisher.newest());
+            let entry = view.as_ref().and_then(|published| published.view.dataplane(&id.name));
+            let resolved = entry.and_then(|entry| with_address_of(&stored.spec, &entry.resource));
+            let dataplane = resolved.as_ref().unwrap_or(dataplane);
             let wanted = specifier(dataplane, metadata, &shared.settings.health.unwrap_or_default());
             if sent.as_ref() != Some(&wanted) {
                 metrics::counter!("hds_generation").increment(1);

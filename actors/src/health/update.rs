@@ -32,6 +32,11 @@ impl<'a> Reporter<'a> {
         self.grants.is_for_any_name() && registering_token(stored).is_some_and(|id| id != self.token_id)
     }
 
+    /// Whether its Envoy may run the probes of a Dataplane. Those of another proxy would tell that one which ports are open here.
+    pub(super) fn may_probe(&self, stored: &Resource) -> bool {
+        !self.grants.is_limited_by_token() || registering_token(stored).is_none_or(|id| id == self.token_id)
+    }
+
     /// Only the next registration undoes the notice that a proxy stops. So a Dataplane that a user has written takes none.
     fn may_stop(&self, stored: &Resource) -> bool {
         if self.token_id.is_empty() && !self.grants.is_for_any_name() {

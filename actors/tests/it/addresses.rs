@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use actors::{ActorSettings, ControlPlane, DnsResolver};
 use futures::future::{BoxFuture, FutureExt, pending, ready};
+use identity::token::DataplaneClaims;
 use model::registry::{DATAPLANE, MESH_ZONE_ADDRESS};
 use serde_json::json;
 
-use crate::world::{World, settings};
+use crate::admission::{RESOURCE, world_with_tokens};
+use crate::world::{Proxy, World, dataplane_document, settings};
 
 /// What names stand for. Those that end in `.silent` get no answer.
 #[derive(Clone, Debug, Default)]
@@ -53,6 +55,23 @@ async fn names_are_replaced_by_their_addresses_and_followed() {
     book.write("web.example", "10.0.0.8");
     world.until(|cp| address(cp, "db").as_deref() == Some("10.0.0.9")).await;
     world.until(|cp| address(cp, "web").as_deref() == Some("10.0.0.8")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_is_served_with_a_host_name_and_with_each_new_token() {
+    let book = Book::default();
+    book.write("web.example", "10.0.0.7");
+    let deregistration_delay = Duration::from_secs(600);
+    let (world, issue) =
+        world_with_tokens(ActorSettings { names: Arc::new(book), deregistration_delay, ..settings() }).await;
+    for address in ["web.example", "web.example", "10.0.0.8", "10.0.0.8"] {
+        let token = issue(DataplaneClaims { mesh: "default".into(), ..Default::default() });
+        let document = dataplane_document("web", &[]).replace("127.0.0.1", address);
+        let mut proxy =
+            Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
+        proxy.begin().await;
+        proxy.next_clusters().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -76,12 +76,13 @@ pub fn specifier(dataplane: &Dataplane, metadata: &ProxyMetadata, settings: &Hea
     let probes = probed(dataplane).filter_map(|inbound| {
         let probe = inbound.service_probe.as_ref()?;
         let served = served.iter().find(|served| served.section == inbound.section_name())?;
+        // Envoy aborts if it gets a host name.
+        let ip: std::net::IpAddr = served.workload_address.parse().ok()?;
         let tcp = HealthChecker::TcpHealthCheck(TcpHealthCheck::default());
         let address = socket_address(&served.workload_address, served.workload_port);
         let name = probe_name(inbound);
         let mut cluster = cluster(name, address, check(probe, settings, tcp));
-        let ip: Option<std::net::IpAddr> = served.workload_address.parse().ok();
-        if let Some(ip) = ip.filter(|ip| is_redirected && !ip.is_loopback()) {
+        if is_redirected && !ip.is_loopback() {
             cluster.upstream_bind_config = Some(bind_to_passthrough_source(ip.is_ipv6()));
         }
         Some(cluster)
@@ -189,6 +190,16 @@ mod tests {
         serde_json::from_value(json!({"networking": {"address": "10.20.0.1", "inbound": [inbound],
             "transparentProxying": {"redirectPortInbound": 15006, "redirectPortOutbound": 15001}}}))
         .unwrap()
+    }
+
+    #[test]
+    fn no_host_name_is_sent_for_a_probe() {
+        let mut dataplane = dataplane(json!({"port": 80, "serviceProbe": {"tcp": {}}}));
+        for (address, checks) in [("10.0.0.1", 2), ("web.example", 1)] {
+            dataplane.networking.as_mut().unwrap().address = address.to_owned();
+            let sent = specifier(&dataplane, &ProxyMetadata::default(), &HealthSettings::default());
+            assert_eq!(sent.cluster_health_checks.len(), checks, "{address}");
+        }
     }
 
     fn report(clusters: &[(&str, HealthStatus)]) -> Vec<ClusterEndpointsHealth> {

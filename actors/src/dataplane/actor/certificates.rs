@@ -53,7 +53,7 @@ impl DataplaneActor {
             return true;
         }
         let (state, settings) = (self.shared.store.snapshot(), &self.shared.settings);
-        let is_own = self.own_dataplane.is(&entry.resource)
+        let is_own = self.own_dataplane.is_in_view(&entry.resource, &state)
             && self.grants.check_stored(&state, settings, id, &entry.resource).is_ok();
         self.checked_dataplane = is_own.then(|| Arc::clone(entry));
         is_own
