@@ -103,7 +103,7 @@ pub(crate) async fn admit(
     // The proxy may have waited for the slot. What its token grants by now counts.
     let (grants, dataplane) = if let Some(inline) = &inline {
         let (grants, dataplane) = register::register(shared, inline, &credential).await?;
-        slot.deregisters(grants.clone());
+        slot.deregisters(grants.clone(), credential.id());
         (grants, dataplane)
     } else {
         let state = shared.store.snapshot();

@@ -25,8 +25,8 @@ pub(crate) struct ConnectionSlot {
     pub(crate) offers: ViewReceiver,
     publisher: Arc<MeshPublisher>,
     shared: Arc<SharedContext>,
-    /// The grants with which it has registered its Dataplane.
-    registered: Option<Grants>,
+    /// The grants with which it has registered its Dataplane, and the id of its token.
+    registered: Option<(Grants, String)>,
 }
 
 impl ConnectionSlot {
@@ -52,8 +52,8 @@ impl ConnectionSlot {
     }
 
     /// Deletes the Dataplane some time after the stream ended.
-    pub(crate) fn deregisters(&mut self, grants: Grants) {
-        self.registered = Some(grants);
+    pub(crate) fn deregisters(&mut self, grants: Grants, token_id: String) {
+        self.registered = Some((grants, token_id));
     }
 }
 
@@ -61,8 +61,8 @@ impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.publisher.leave(&self.id.name, self.stream);
         self.shared.insights.disconnected(self.stream, Timestamp::now());
-        if let Some(grants) = self.registered.take() {
-            self.shared.spawn(deregister_later(Arc::clone(&self.shared), self.id.clone(), grants));
+        if let Some((grants, token_id)) = self.registered.take() {
+            self.shared.spawn(deregister_later(Arc::clone(&self.shared), self.id.clone(), grants, token_id));
         }
     }
 }

@@ -17,7 +17,7 @@ use super::authenticate::{Credential, check_claimant};
 use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::inline_dataplane::InlineDataplane;
-use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health};
+use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health, registering_token};
 use super::presented_token::PresentedToken;
 use super::recent_workloads::WORKLOADS_MAX;
 use crate::context::{SharedContext, endpoints_cost};
@@ -185,7 +185,7 @@ fn cost_of_change(inline: &InlineDataplane, labels: &Labels, stored: Option<&Res
 }
 
 /// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or it has become that of another proxy.
-pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, grants: Grants) {
+pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, grants: Grants, token_id: String) {
     tokio::select! {
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
@@ -193,7 +193,7 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, gr
     // A replica that lags behind does not know that the proxy has connected to another one.
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
-        let Some(txn) = deregistration(&shared, &state, &id, &grants) else { return };
+        let Some(txn) = deregistration(&shared, &state, &id, &grants, &token_id) else { return };
         match shared.store.commit(txn).await {
             Ok(committed) => return info!(proxy = %id, revision = %committed.revision, "deregistered"),
             Err(CommitError::Guard(_)) => {}
@@ -203,11 +203,18 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, gr
     warn!(proxy = %id, "could not deregister: others keep writing the Dataplane or its insight");
 }
 
-pub(super) fn deregistration(shared: &SharedContext, state: &State, id: &ProxyId, grants: &Grants) -> Option<Txn> {
+pub(super) fn deregistration(
+    shared: &SharedContext,
+    state: &State,
+    id: &ProxyId,
+    grants: &Grants,
+    token_id: &str,
+) -> Option<Txn> {
     if shared.publisher(&id.mesh).has(&id.name) || shared.draining.is_cancelled() {
         return None;
     }
-    let stored = state.get(&id.dataplane())?;
+    let stored =
+        state.get(&id.dataplane()).filter(|stored| registering_token(stored).is_none_or(|id| id == token_id))?;
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
     if elsewhere

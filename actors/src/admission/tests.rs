@@ -18,6 +18,7 @@ use http::header::AUTHORIZATION;
 use identity::RsaPrivateKey;
 use identity::token::{DataplaneClaims, SigningKey, issue, secret_spec};
 use jiff::SignedDuration;
+use model::kinds::dataplane::Registration;
 use model::registry::{DATAPLANE, MESH, SECRET};
 use model::{Key, Kind, Labels, Timestamp};
 use prost::Message;
@@ -206,7 +207,7 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
             world.put_dataplane(&document(&json!([]))).await;
             let store = &world.shared.store;
             let forwarded =
-                register::deregistration(&world.shared, &store.snapshot(), &id, &Grants::everything()).unwrap();
+                register::deregistration(&world.shared, &store.snapshot(), &id, &Grants::everything(), "own").unwrap();
             world
                 .put(
                     id.insight(),
@@ -215,6 +216,15 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
                 )
                 .await;
             store.commit(forwarded).await.unwrap_err();
+
+            // Its insight may not tell that yet, but its token does.
+            let registration = Registration { token_id: "other".to_owned(), ..Registration::default() };
+            let status = model::Spec::of(registration).unwrap();
+            store.commit(Txn::new().delete(id.insight()).put_status(id.dataplane(), status)).await.unwrap();
+            let grants = Grants::everything();
+            let deletes =
+                |token| register::deregistration(&world.shared, &store.snapshot(), &id, &grants, token).is_some();
+            assert_eq!(["own", "other"].map(deletes), [false, true]);
         })
         .await;
 }

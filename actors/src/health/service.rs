@@ -200,6 +200,7 @@ async fn exchange(
             // The view has an IP address in place of a host name. Until it has one, each report brings another look at it.
             let view = shared.existing_publisher(&id.mesh).and_then(|publisher| publisher.newest());
             let entry = view.as_ref().and_then(|published| published.view.dataplane(&id.name));
+            let entry = entry.filter(|entry| entry.resource.meta.version == stored.meta.version);
             let resolved = entry.and_then(|entry| with_address_of(&stored.spec, &entry.resource));
             let dataplane = resolved.as_ref().unwrap_or(dataplane);
             let wanted = specifier(dataplane, metadata, &shared.settings.health.unwrap_or_default());
