@@ -8,6 +8,7 @@ use http::HeaderMap;
 use identity::token::{DataplaneClaims, KeyRing, TokenError, Validator, secret_data, token_id};
 use model::{Key, Resource, Timestamp};
 use store::{State, Txn};
+use xds::ContentHash;
 
 use super::authenticate::Authentication;
 use super::error::AdmissionError;
@@ -53,10 +54,14 @@ impl PresentedToken {
         }
     }
 
-    /// Its id (`jti`); empty unless it was verified as a dataplane token.
+    /// Its id (`jti`); empty unless it was verified as a dataplane token. Other issuers can make tokens without one. A hash stands for
+    /// it then, so that what such a token registers does not pass for the Dataplane of a user.
     pub(crate) fn id(&self) -> String {
-        let is_verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_some();
-        if is_verified { token_id(&self.text) } else { String::new() }
+        if self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_none() {
+            return String::new();
+        }
+        let id = token_id(&self.text);
+        if id.is_empty() { format!("hash-{}", ContentHash::of(self.text.as_bytes())) } else { id }
     }
 
     /// Makes a transaction fail unless its key and the lists of revoked tokens are those of `state`. So the leader stores nothing

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use limits::Budget;
-use model::kinds::dataplane::{Dataplane, Registration};
+use model::kinds::dataplane::{Dataplane, Registration, registering_token};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::WORKLOAD;
 use model::registry::MESH;
@@ -17,7 +17,7 @@ use super::authenticate::{Credential, check_claimant};
 use super::error::{AdmissionError, RegistrationError};
 use super::grants::{Claimant, Grants};
 use super::inline_dataplane::InlineDataplane;
-use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health, registering_token};
+use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health};
 use super::presented_token::PresentedToken;
 use super::recent_workloads::WORKLOADS_MAX;
 use crate::context::{SharedContext, endpoints_cost};
@@ -60,21 +60,17 @@ pub(crate) async fn register(
         let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
         let has_no_status = replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
-        let txn = match state.get(&key) {
-            None => Txn::new().require_absent(key.clone()),
-            Some(stored) => {
-                check_replacement(shared, &state, inline, &grants, stored)?;
-                let is_same =
-                    stored.meta.labels == labels && stored.spec == spec && matches!(status, StatusChange::Keep);
-                if is_same || is_protected_from(&grants, stored) {
-                    return Ok(registered(state.revision()));
-                }
-                Txn::new().require_version(key.clone(), stored.meta.version)
+        if let Some(stored) = state.get(&key) {
+            check_replacement(shared, &state, inline, &grants, stored)?;
+            let is_same = stored.meta.labels == labels && stored.spec == spec && matches!(status, StatusChange::Keep);
+            if is_same || is_protected_from(&grants, stored) {
+                return Ok(registered(state.revision()));
             }
-        };
+        }
         // Another stream of the proxy may have changed the Dataplane, or used the budget, while this one waited for its slot.
         let cost = cost_of_change(inline, &labels, state.get(&key).map(Arc::as_ref));
         check_rates(shared, inline, labels.get(WORKLOAD).filter(|_| grants.binds_only_name()), token_id, cost)?;
+        let txn = Txn::new().require_as_in(&state, key.clone());
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };
         let owner = Some(mesh.clone());
         let put = Put { key: key.clone(), labels: labels.clone(), spec: spec.clone(), status, owner, times: None };
@@ -189,6 +185,9 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, gr
     tokio::select! {
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
+    }
+    if shared.publisher(&id.mesh).has(&id.name) {
+        return;
     }
     // A replica that lags behind does not know that the proxy has connected to another one.
     for _ in 0..ATTEMPTS_MAX {

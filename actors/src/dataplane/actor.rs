@@ -167,7 +167,7 @@ impl DataplaneActor {
         if !self.identity.may_generate() {
             return;
         }
-        let Some(published) = self.newest.clone().filter(|published| self.may_use(&published.view)) else { return };
+        let Some(published) = self.newest.clone().filter(|published| self.may_use(published)) else { return };
         let started = Instant::now();
         let former_identity = std::mem::replace(&mut self.inputs.identity, self.identity.workload().cloned());
         match self.exclusions.generate(&published.view, &self.inputs, &mut self.cache) {
@@ -183,14 +183,27 @@ impl DataplaneActor {
                 self.session.offer(published.revision.0, config);
             }
             None => {
-                debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
-                if self.offered.is_some() {
-                    let message = "the Dataplane was deleted, so the proxy keeps its configuration and gets no changed permissions";
-                    self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() }]);
-                }
-                self.session.pass(published.revision.0);
+                self.inputs.identity = former_identity;
+                self.close_to_callers(published.revision);
             }
         }
+    }
+
+    /// Without its Dataplane a proxy gets no changes, also none of permissions. So one with an identity stops taking connections.
+    /// Its callers have lost its endpoints anyway.
+    fn close_to_callers(&mut self, revision: Revision) {
+        debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
+        let Some((_, config)) = &mut self.offered else { return self.session.pass(revision.0) };
+        let closes = self.inputs.identity.is_some() && self.shared.settings.hardens_listeners;
+        match config.closed_to_callers().filter(|_| closes) {
+            Some(closed) => {
+                *config = Arc::new(closed);
+                self.session.offer(revision.0, Arc::clone(config));
+            }
+            None => self.session.pass(revision.0),
+        }
+        let message = "the Dataplane was deleted, or its host name is not resolved: the proxy gets no changes";
+        self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() }]);
     }
 
     /// Reports the faults of its policies, and why it gets no certificate.

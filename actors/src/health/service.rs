@@ -26,7 +26,7 @@ use xds::health::{after_report, has_probes, specifier};
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{AdmissionError, PresentedToken, admit_reporter, require_token, with_address_of};
+use crate::admission::{AdmissionError, PresentedToken, admit_reporter, require_token};
 use crate::ads::request::METADATA_FACTOR;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
 use crate::context::SharedContext;
@@ -201,8 +201,7 @@ async fn exchange(
             let view = shared.existing_publisher(&id.mesh).and_then(|publisher| publisher.newest());
             let entry = view.as_ref().and_then(|published| published.view.dataplane(&id.name));
             let entry = entry.filter(|entry| entry.resource.meta.version == stored.meta.version);
-            let resolved = entry.and_then(|entry| with_address_of(&stored.spec, &entry.resource));
-            let dataplane = resolved.as_ref().unwrap_or(dataplane);
+            let dataplane = entry.map_or(dataplane, |entry| &entry.spec);
             let wanted = specifier(dataplane, metadata, &shared.settings.health.unwrap_or_default());
             if sent.as_ref() != Some(&wanted) {
                 metrics::counter!("hds_generation").increment(1);

@@ -1,10 +1,10 @@
 //! Writes the health of workloads into their Dataplanes.
 
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, registering_token};
 use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
-use crate::admission::{AdmissionError, Grants, PresentedToken, registering_token};
+use crate::admission::{AdmissionError, Grants, PresentedToken};
 use crate::context::{CHANGE_COST, SharedContext, endpoints_cost};
 use crate::proxy_id::ProxyId;
 

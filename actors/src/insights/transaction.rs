@@ -32,10 +32,7 @@ pub(super) fn transaction(state: &State, batch: &[StreamInsight]) -> Txn {
             metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "equal").increment(1);
             continue;
         }
-        txn = match stored {
-            Some(stored) => txn.require_version(key.clone(), stored.meta.version),
-            None => txn.require_absent(key.clone()),
-        };
+        txn = txn.require_as_in(state, key.clone());
         let labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();
         txn = txn.put_owned(key, labels as Labels, spec, connection.id.dataplane());
     }

@@ -99,6 +99,7 @@ impl MeshActor {
         let rebuilt = self.verifier.as_ref().map(|shared| Arc::new(self.rebuilt(view, shared)));
         let published = Arc::new(PublishedView {
             view: Arc::clone(view),
+            with_host_names: self.addresses.named().clone(),
             rebuilt,
             number: self.publisher.newest().map_or(0, |newest| newest.number + 1),
             revision: folded.changes.revision,

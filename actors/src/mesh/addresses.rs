@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::ZONE;
@@ -34,7 +35,7 @@ pub(super) struct ResolvedNames {
     /// The host names in use, as of the last [`Self::take_new`].
     hosts: BTreeSet<HostName>,
     /// Stored resources that contain a host name.
-    named: BTreeMap<Key, Arc<Resource>>,
+    named: OrdMap<Key, Arc<Resource>>,
     /// Whether `named` has changed since then.
     has_changed: bool,
 }
@@ -43,6 +44,11 @@ impl ResolvedNames {
     /// The host names in use.
     pub(super) fn hosts(&self) -> &BTreeSet<HostName> {
         &self.hosts
+    }
+
+    /// The stored resources that contain a host name.
+    pub(super) fn named(&self) -> &OrdMap<Key, Arc<Resource>> {
+        &self.named
     }
 
     /// Updates [`Self::hosts`], and returns those that were not in use before; `None` when no resource with a host name has

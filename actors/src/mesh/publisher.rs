@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use model::{Key, Timestamp};
+use imbl::OrdMap;
+use model::{Key, Resource, Timestamp};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
@@ -18,6 +19,8 @@ use crate::proxy_id::ProxyId;
 #[derive(Debug)]
 pub(crate) struct PublishedView {
     pub(crate) view: Arc<MeshView>,
+    /// The stored form of the resources in which the view has replaced a host name by an IP address.
+    pub(crate) with_host_names: OrdMap<Key, Arc<Resource>>,
     /// The same view built from scratch, if views are verified.
     pub(crate) rebuilt: Option<Arc<MeshView>>,
     /// Number of the view in its mesh.
@@ -33,6 +36,13 @@ pub(crate) struct PublishedView {
     pub(crate) folded_at: Instant,
     /// Kind of the changed resource; `Mesh` when the whole mesh was read again.
     pub(crate) kind: &'static str,
+}
+
+impl PublishedView {
+    /// A resource of the view, as it is stored.
+    pub(crate) fn stored<'a>(&'a self, resource: &'a Resource) -> &'a Resource {
+        self.with_host_names.get(&resource.key).map_or(resource, Arc::as_ref)
+    }
 }
 
 /// Receives the newest view that affects one proxy.

@@ -13,6 +13,7 @@ use store::{Store, Txn};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::admission::{RESOURCE, world_with_tokens};
+use crate::own_dataplane::until_deregistrations_are_done;
 use crate::world::{Proxy, World, dataplane_document, dataplane_spec};
 
 const PAYMENTS: &[(&str, &str)] = &[("kuma.io/workload", "payments"), ("app", "payments")];
@@ -405,15 +406,7 @@ async fn a_token_of_the_mesh_neither_keeps_nor_deletes_a_dataplane_that_gets_an_
     world.put_labelled(DATAPLANE, "web", PAYMENTS, dataplane_spec()).await;
     assert!(proxy.end().await.message().contains("requires a workload-bound token"));
     drop(proxy);
-    world.until(|control_plane| control_plane.proxies().is_empty()).await;
-    // This one is deregistered later.
-    let document = dataplane_document("later", &[]);
-    let mut later =
-        Proxy::with(world.channel().await, Some("default.later"), &[(RESOURCE, &document)], &[&token]).await;
-    later.begin().await;
-    later.next_clusters().await;
-    drop(later);
-    world.until_stored(|state| state.get(&Key::new(DATAPLANE, "default", "later")).is_none()).await;
+    until_deregistrations_are_done(&world, &token).await;
     assert!(world.store.snapshot().get(&Key::new(DATAPLANE, "default", "web")).is_some());
 }
 

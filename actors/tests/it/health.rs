@@ -8,7 +8,7 @@ use envoy_types::pb::envoy::service::health::v3::{
     ClusterEndpointsHealth, EndpointHealth, EndpointHealthResponse, HealthCheckRequest,
     HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier, LocalityEndpointsHealth,
 };
-use identity::token::DataplaneClaims;
+use identity::token::{DataplaneClaims, token_id};
 use model::kinds::dataplane::{Dataplane, InboundState, Registration};
 use model::registry::{DATAPLANE, MESH};
 use model::{Key, Labels, Spec};
@@ -173,6 +173,21 @@ async fn a_token_without_a_name_reports_only_on_what_it_has_registered() {
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
     stops("default.web", &own).await.unwrap();
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::NotReady));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn envoy_runs_no_probes_that_another_token_has_registered() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let token = issue(DataplaneClaims { name: "web".into(), mesh: "default".into(), ..Default::default() });
+    let probed = |port: u16| json!({"port": port, "serviceProbe": {"tcp": {}}});
+    register(&world, probed(8080), &token_id(&token)).await;
+    let mut proxy = Reporter::open(&world, "default.web", &token).await;
+    assert_eq!(proxy.asked().await, ["system_envoy_admin", "localhost:8080"]);
+    register(&world, probed(22), "thief").await;
+    // The stream looks at the Dataplane again after each report, and ends after the last one.
+    proxy.report(HealthStatus::Healthy).await;
+    drop(proxy.requests);
+    assert_eq!(proxy.specifiers.message().await.unwrap(), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

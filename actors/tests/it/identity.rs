@@ -136,6 +136,32 @@ async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plainte
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_takes_no_callers_while_its_dataplane_is_deleted() {
+    const CLOSED: [&str; 3] = [
+        "self_inbound_dp_8080",
+        "self_transparentproxy_passthrough_inbound_ipv4",
+        "self_transparentproxy_passthrough_inbound_ipv6",
+    ];
+    let (world, authority) = world("24h").await;
+    store_authority(&world, &authority).await;
+    let mut proxy = connected(&world).await;
+    let mut next_listeners = async || loop {
+        let response = proxy.next().await;
+        proxy.answer(&response, None).await;
+        if response.type_url == ResourceType::Listener.type_url() {
+            return (response.resources.into_iter().map(|it| it.name).collect::<Vec<_>>(), response.removed_resources);
+        }
+    };
+    let (first, _) = next_listeners().await;
+    let closed: Vec<_> = first.into_iter().filter(|name| CLOSED.contains(&&**name)).collect();
+    assert!(closed.len() >= 2, "{closed:?}");
+    world.delete(DATAPLANE, "web").await;
+    assert_eq!(next_listeners().await, (Vec::new(), closed.clone()));
+    world.put_labelled(DATAPLANE, "web", &[("kuma.io/workload", "web")], dataplane_spec()).await;
+    assert_eq!(next_listeners().await, (closed, Vec::new()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn key_follows_the_authority_when_the_mesh_names_ciphers() {
     let (world, authority) = world("24h").await;
     store_authority(&world, &authority).await;

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use actors::ActorSettings;
-use identity::token::DataplaneClaims;
-use model::kinds::dataplane::Registration;
-use model::registry::DATAPLANE;
-use model::{Key, Spec};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use identity::RsaPrivateKey;
+use identity::token::{DataplaneClaims, secret_data};
+use model::kinds::dataplane::{Registration, registering_token};
+use model::registry::{DATAPLANE, SECRET};
+use model::{Key, Spec, Timestamp};
 use serde_json::json;
 use store::{Store, Txn};
 
@@ -26,6 +29,17 @@ async fn connect(world: &World, token: &str, document: Option<&str>) -> Proxy {
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), metadata.as_slice(), &[token]).await;
     proxy.begin().await;
     proxy
+}
+
+/// Waits until all proxies have disconnected, and until one that disconnects after them is deregistered.
+pub(crate) async fn until_deregistrations_are_done(world: &World, token: &str) {
+    world.until(|control_plane| control_plane.proxies().is_empty()).await;
+    let document = dataplane_document("later", &[]);
+    let mut later = Proxy::with(world.channel().await, Some("default.later"), &[(RESOURCE, &document)], &[token]).await;
+    later.begin().await;
+    later.next_clusters().await;
+    drop(later);
+    world.until_stored(|state| state.get(&Key::new(DATAPLANE, "default", "later")).is_none()).await;
 }
 
 /// Writes what another replica would for a proxy that adds an inbound to a port of loopback.
@@ -78,7 +92,6 @@ async fn a_proxy_whose_dataplane_is_deleted_registers_again_or_has_a_fault() {
 async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_user() {
     let (world, issue) = world_with_tokens(settings()).await;
     let (token, document) = (issue(claims("")), dataplane_document("web", &[]));
-    let registered = Key::new(DATAPLANE, "default", "later");
     let mut proxy = connect(&world, &token, Some(&document)).await;
     proxy.next_clusters().await;
     let stored = world.store.snapshot().get(&key()).cloned().unwrap();
@@ -90,14 +103,32 @@ async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_u
     let refusal = connect(&world, &token, Some(&document.replace("8080", "9000"))).await.refused_or_served().await;
     assert!(refusal.unwrap().message().contains("a user has stored another Dataplane"));
     assert!(connect(&world, &token, Some(&document)).await.refused_or_served().await.is_none());
-    world.until(|control_plane| control_plane.proxies().is_empty()).await;
-    // This one is deregistered later.
-    let document = dataplane_document("later", &[]);
-    let mut later =
-        Proxy::with(world.channel().await, Some("default.later"), &[(RESOURCE, &document)], &[&token]).await;
-    later.begin().await;
-    later.next_clusters().await;
-    drop(later);
-    world.until_stored(|state| state.get(&registered).is_none()).await;
+    until_deregistrations_are_done(&world, &token).await;
     assert_eq!(world.store.snapshot().get(&key()).unwrap().meta.version, version);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_is_served_when_only_its_token_is_new() {
+    let (world, issue) =
+        world_with_tokens(ActorSettings { deregistration_delay: Duration::from_secs(600), ..settings() }).await;
+    for address in ["127.0.0.1", "localhost"] {
+        let document = dataplane_document("web", &[]).replace("127.0.0.1", address);
+        for _ in 0..10 {
+            connect(&world, &issue(claims("web")), Some(&document)).await.next_clusters().await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_without_an_id_does_not_pass_for_a_user() {
+    let (world, _) = world_with_tokens(settings()).await;
+    let stored = world.store.snapshot().of_kind(SECRET).find_map(|secret| secret_data(secret)).unwrap();
+    let part = |json: serde_json::Value| URL_SAFE_NO_PAD.encode(json.to_string());
+    let claims = json!({"Name": "web", "Mesh": "default", "exp": Timestamp::now().as_second() + 3600});
+    let signed = format!("{}.{}", part(json!({"alg": "RS256", "kid": "1", "typ": "JWT"})), part(claims));
+    let signature = RsaPrivateKey::parse(&stored).unwrap().sign(signed.as_bytes()).unwrap();
+    let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature));
+    let mut proxy = connect(&world, &token, Some(&dataplane_document("web", &[]))).await;
+    proxy.next_clusters().await;
+    assert!(registering_token(world.store.snapshot().get(&key()).unwrap()).is_some());
 }

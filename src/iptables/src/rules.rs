@@ -290,12 +290,17 @@ impl Maker<'_> {
             return Ok(());
         }
         self.keep_loopback_closed(|rule, comment| chain.append(rule, comment));
+        self.select_inbound(chain, INBOUND_REDIRECT, "redirect all inbound traffic to the custom chain for processing")
+    }
+
+    /// Sends the inbound connections that are for the proxy to `target`.
+    fn select_inbound(&self, chain: &mut Chain<'_>, target: &str, comment: &str) -> Result<(), BadExclusion> {
+        let inbound = &self.config.redirect.inbound;
         for ip in excluded_ips(inbound, self.family)? {
             chain.append(&format!("-s {ip} -j RETURN"), "skip further processing for configured IP address");
         }
         exclude_ports(chain, inbound, "inbound");
-        let all = "redirect all inbound traffic to the custom chain for processing";
-        include(chain, inbound, ("inbound", INBOUND_REDIRECT), "-p tcp ", all);
+        include(chain, inbound, ("inbound", target), "-p tcp ", comment);
         Ok(())
     }
 
@@ -376,18 +381,11 @@ impl Maker<'_> {
 
     /// Drops a SYN for a port that is redirected, if it belongs to a connection that conntrack knows and has not redirected.
     fn require_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
-        let inbound = &self.config.redirect.inbound;
         lines.push(format!("-N {INBOUND}"));
         let known = "-m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED";
         let rule = format!("! -i {} -p tcp --syn {known} -j {INBOUND}", self.machine.loopback);
         self.chain("INPUT", lines).insert(&rule, "check inbound connections that the table nat has not seen");
-        let mut chain = self.chain(INBOUND, lines);
-        for ip in excluded_ips(inbound, self.family)? {
-            chain.append(&format!("-s {ip} -j RETURN"), "skip further processing for configured IP address");
-        }
-        exclude_ports(&mut chain, inbound, "inbound");
-        include(&mut chain, inbound, ("inbound", "DROP"), "", "drop what would have been redirected");
-        Ok(())
+        self.select_inbound(&mut self.chain(INBOUND, lines), "DROP", "drop what would have been redirected")
     }
 
     fn mangle(&self) -> Result<Vec<String>, BadExclusion> {

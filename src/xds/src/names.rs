@@ -48,6 +48,11 @@ pub fn controls_access(name: &str) -> bool {
     name.starts_with("self_") || name == TRUST_BUNDLE
 }
 
+/// Whether permissions decide who may use this listener.
+pub fn has_permissions(listener: &str) -> bool {
+    listener.starts_with(&inbound("")) || listener.starts_with(&zone_egress(""))
+}
+
 /// Makes a name valid in statistics: characters outside `[a-zA-Z0-9_-]` become `_`.
 pub fn stat_name(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() || matches!(c, '_' | '-') { c } else { '_' }).collect()

@@ -12,6 +12,8 @@ use model::Key;
 
 pub use layers::{LAYERS, Layer, TypeConfig};
 
+use crate::names;
+
 /// The served resource types, in the order in which new resources must reach Envoy (make before break).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ResourceType {
@@ -169,6 +171,19 @@ impl ProxyConfig {
 
     pub fn get(&self, ty: ResourceType, name: &str) -> Option<&VersionedResource> {
         self.of(ty).get(name)
+    }
+
+    /// The same without the listeners for which permissions decide, and without the passthrough that would get their connections.
+    /// `None` if it has no such listeners.
+    pub fn closed_to_callers(&self) -> Option<Self> {
+        let listeners = self.of(ResourceType::Listener);
+        listeners.iter().find(|listener| names::has_permissions(&listener.resource.name))?;
+        let passthrough = [4, 6].map(names::passthrough_inbound);
+        let stays = |name: &str| !names::has_permissions(name) && passthrough.iter().all(|closed| closed != name);
+        let mut closed = self.clone();
+        closed.types[ResourceType::Listener as usize] =
+            listeners.iter().filter(|listener| stays(&listener.resource.name)).cloned().collect();
+        Some(closed)
     }
 
     /// All resources, ordered by type and name.

@@ -163,12 +163,8 @@ fn transaction(
         return Ok(None);
     }
     let key = ZoneInsight::key(zone);
-    let stored = state.get(&key);
-    txn = match stored {
-        Some(stored) => txn.require_version(key.clone(), stored.meta.version),
-        None => txn.require_absent(key.clone()),
-    };
-    let mut insight = stored.and_then(|stored| stored.spec::<ZoneInsight>()).cloned().unwrap_or_default();
+    txn = txn.require_as_in(state, key.clone());
+    let mut insight = state.spec::<ZoneInsight>(&key).cloned().unwrap_or_default();
     change(&mut insight);
     Ok(Some(txn.put_owned(key, Labels::new(), Spec::of(insight)?, owner)))
 }

@@ -282,6 +282,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_refused_transaction_is_written_resource_by_resource() {
+        let txn = Txn::new().delete(key("large")).delete(key("web"));
+        let mut attempts = Vec::new();
+        let commit = |part: Txn| {
+            let names: Vec<_> = part.ops.iter().map(|op| &*op.key().name).collect();
+            attempts.push(names.join("+"));
+            std::future::ready(if names.contains(&"large") { Err(CommitError::Refused(String::new())) } else { Ok(()) })
+        };
+        let (mut refused, state) = (RefusedResources::default(), State::default());
+        refused.commit_pass(txn, &state, Timestamp::UNIX_EPOCH, Atomicity::Transaction, commit).await.unwrap();
+        assert_eq!(attempts, ["large+web", "large", "web"]);
+    }
+
+    #[tokio::test]
     async fn refused_resources_cost_one_attempt_in_ten_seconds() {
         let refused = &mut RefusedResources::default();
         let all = ["a", "b", "c"];

@@ -6,7 +6,6 @@ use actix::prelude::*;
 use model::registry::MESH_IDENTITY;
 use model::{Kri, Timestamp};
 use store::State;
-use xds::MeshView;
 use xds::view::DataplaneEntry;
 
 use super::DataplaneActor;
@@ -43,8 +42,8 @@ impl DataplaneActor {
 
     /// Whether the Dataplane in a view is that of this proxy, or there is none, and the proxy has an identity if the view gives it one.
     /// If not, a newer view is on its way.
-    pub(super) fn may_use(&mut self, view: &MeshView) -> bool {
-        let id = &self.slot.id;
+    pub(super) fn may_use(&mut self, published: &PublishedView) -> bool {
+        let (id, view) = (&self.slot.id, &published.view);
         let Some(entry) = view.dataplane(&id.name) else { return true };
         if self.identity.workload().is_none() && has_identity(view, &id.name) {
             return false;
@@ -53,8 +52,8 @@ impl DataplaneActor {
             return true;
         }
         let (state, settings) = (self.shared.store.snapshot(), &self.shared.settings);
-        let is_own = self.own_dataplane.is_in_view(&entry.resource, &state)
-            && self.grants.check_stored(&state, settings, id, &entry.resource).is_ok();
+        let stored = published.stored(&entry.resource);
+        let is_own = self.own_dataplane.is(stored) && self.grants.check_stored(&state, settings, id, stored).is_ok();
         self.checked_dataplane = is_own.then(|| Arc::clone(entry));
         is_own
     }

@@ -12,7 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use limits::{LogLimit, Lookups};
 use model::document::Submission;
-use model::kinds::dataplane::{Dataplane, Registration};
+use model::kinds::dataplane::{Dataplane, registering_token};
 use model::kinds::references::without_private_keys;
 use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH};
@@ -195,9 +195,8 @@ impl BootstrapService {
 
 fn stored(state: &Snapshot, request: &BootstrapRequest) -> Result<Subject, BootstrapError> {
     // One that a proxy has registered may be that of another proxy, and Envoy would keep its admin port until it restarts.
-    let is_of_user = |stored: &&Arc<Resource>| stored.status::<Registration>().is_none_or(|it| it.token_id.is_empty());
-    let resource = state.get(&Key::new(DATAPLANE, &request.mesh, &request.name)).filter(is_of_user);
-    let resource = resource.ok_or(BootstrapError::NotFound)?;
+    let resource = state.get(&Key::new(DATAPLANE, &request.mesh, &request.name));
+    let resource = resource.filter(|stored| registering_token(stored).is_none()).ok_or(BootstrapError::NotFound)?;
     Ok(Subject {
         dataplane: dataplane_of(resource)?,
         workload: resource.label(WORKLOAD).map(str::to_owned),

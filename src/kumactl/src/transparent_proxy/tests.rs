@@ -124,7 +124,7 @@ fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
 -N KUMA_MESH_INBOUND
 -I INPUT 1 ! -i lo -p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED -j KUMA_MESH_INBOUND
 -A KUMA_MESH_INBOUND -p tcp --dport 22 -j RETURN
--A KUMA_MESH_INBOUND -j DROP
+-A KUMA_MESH_INBOUND -p tcp -j DROP
 COMMIT
 ";
     assert!(text.ends_with(expected), "{text}");

@@ -16,7 +16,7 @@ mod transparent_proxying;
 
 pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
 pub use listener::{Listener, ListenerState, ListenerType};
-pub use registration::Registration;
+pub use registration::{Registration, registering_token};
 pub use transparent_proxying::{IpFamilyMode, ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Spec of a Dataplane.

@@ -43,11 +43,11 @@ fn edit(edit: &mut Edit<'_>) {
     let mut direct = Vec::new();
     for backend in backends {
         if let Some(prometheus) = backend.prometheus() {
-            match lack_of_tls(prometheus, edit.proxy).filter(|_| edit.proxy.hardens_listeners) {
-                Some(why) => {
+            match certificate(prometheus, edit.proxy) {
+                Err(why) if edit.proxy.hardens_listeners => {
                     edit.faults.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"))
                 }
-                None => serve(prometheus, edit.proxy, edit.set),
+                certificate => serve(prometheus, certificate.ok().flatten(), edit.proxy, edit.set),
             }
         }
         if let Some(otel) = backend.open_telemetry()
@@ -67,20 +67,29 @@ fn find(proxy: &ProxyTraits<'_>, otel: &OtelMetricBackend) -> Option<Collector> 
     Collector::find(proxy, otel.backend_ref.as_ref()?)
 }
 
-/// Why the proxy cannot have the TLS that the conf asks for. Kuma serves plain text then.
-fn lack_of_tls(conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Option<&'static str> {
-    let has_files = !proxy.metadata.metrics_cert_path.is_empty() && !proxy.metadata.metrics_key_path.is_empty();
-    match conf.tls.as_ref()?.mode.as_ref()? {
-        PrometheusTlsMode::Disabled => None,
-        PrometheusTlsMode::ProvidedTls => (!has_files).then_some(
+/// The certificate of kuma-dp, if the conf asks for TLS.
+///
+/// # Errors
+/// Why the proxy cannot have that TLS. Kuma serves plain text then.
+fn certificate(conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Result<Option<TlsCertificate>, &'static str> {
+    let (cert, key) = (&proxy.metadata.metrics_cert_path, &proxy.metadata.metrics_key_path);
+    let file = |path: &str| DataSource { specifier: Some(Specifier::Filename(path.to_owned())), ..Default::default() };
+    match conf.tls.as_ref().and_then(|tls| tls.mode.as_ref()) {
+        None | Some(PrometheusTlsMode::Disabled) => Ok(None),
+        Some(PrometheusTlsMode::ProvidedTls) if cert.is_empty() || key.is_empty() => Err(
             "ProvidedTLS needs KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH and KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH for kuma-dp",
         ),
-        _ => Some("its tls.mode is not supported, expected ProvidedTLS or Disabled"),
+        Some(PrometheusTlsMode::ProvidedTls) => Ok(Some(TlsCertificate {
+            certificate_chain: Some(file(cert)),
+            private_key: Some(file(key)),
+            ..Default::default()
+        })),
+        Some(_) => Err("its tls.mode is not supported, expected ProvidedTLS or Disabled"),
     }
 }
 
 /// The listener for Prometheus. It forwards to kuma-dp.
-fn serve(conf: &Prometheus, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) {
+fn serve(conf: &Prometheus, certificate: Option<TlsCertificate>, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) {
     let client = conf.client().unwrap_or("default-backend");
     let name = format!("system_meshmetric_prometheus_{}", clean_name(client));
     let hijacker = proxy.socket(&format!("kuma-mh-{}-{}", proxy.name, proxy.mesh));
@@ -97,20 +106,13 @@ fn serve(conf: &Prometheus, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) {
         ..Default::default()
     };
     let plain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path, Some("/meshmetric"))))]);
-    let chains = secured(plain, conf, proxy);
+    let chains = secured(plain, certificate);
     set.add_listener(ListenerResource::new(Origin::Prometheus, Protocol::Http, message, chains));
 }
 
-/// Adds TLS with the certificate of kuma-dp, if the conf requires it.
-fn secured(plain: Chain, conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Vec<Chain> {
-    let mode = conf.tls.as_ref().and_then(|tls| tls.mode.as_ref());
-    let (cert, key) = (&proxy.metadata.metrics_cert_path, &proxy.metadata.metrics_key_path);
-    if mode != Some(&PrometheusTlsMode::ProvidedTls) || cert.is_empty() || key.is_empty() {
-        return vec![plain];
-    }
-    let file = |path: &str| DataSource { specifier: Some(Specifier::Filename(path.to_owned())), ..Default::default() };
-    let certificate =
-        TlsCertificate { certificate_chain: Some(file(cert)), private_key: Some(file(key)), ..Default::default() };
+/// Adds TLS, if there is a certificate.
+fn secured(plain: Chain, certificate: Option<TlsCertificate>) -> Vec<Chain> {
+    let Some(certificate) = certificate else { return vec![plain] };
     let context = DownstreamTlsContext {
         common_tls_context: Some(CommonTlsContext { tls_certificates: vec![certificate], ..Default::default() }),
         ..Default::default()

@@ -97,10 +97,13 @@ impl<'a> Fold<'a> {
             (None, None) => true,
             _ => false,
         };
+        // The status says who has registered it, and so which proxy may be served it.
+        if !is_same || gone.as_ref().zip(entry.as_ref()).is_some_and(|(a, b)| a.resource.status != b.resource.status) {
+            self.touched.add(&key.name);
+        }
         if is_same {
             return;
         }
-        self.touched.add(&key.name);
         for entry in [&gone, &entry].into_iter().flatten() {
             self.stale.extend(self.view.destinations.candidates(&key.name, &entry.labels).cloned());
             self.are_egresses_stale |= entry.spec.is_zone_proxy();

@@ -4,6 +4,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use identity::x509::{GeneratedServer, KeyAlgorithm, generate_server};
+use model::kinds::dataplane::Registration;
 use model::kinds::mesh::Mesh;
 use model::{Labels, Spec, Timestamp};
 use serde_json::Value;
@@ -173,4 +174,13 @@ async fn no_request_is_read_for_a_method_that_checks_no_token() {
         let request = Request::post(format!("{health}/{method}")).body(Body::empty()).unwrap();
         assert_eq!(router.clone().oneshot(request).await.unwrap().status(), status, "{method}");
     }
+}
+
+#[tokio::test]
+async fn a_dataplane_that_a_proxy_has_registered_is_in_no_bootstrap() {
+    let (_dir, service) = service();
+    let status = Spec::of(Registration { token_id: "thief".to_owned(), ..Registration::default() }).unwrap();
+    service.store.commit(Txn::new().put_status(Key::new(DATAPLANE, "default", "web-1"), status)).await.unwrap();
+    let answer = service.bootstrap("localhost", request().to_string().into()).await;
+    assert!(matches!(answer, Err(BootstrapError::NotFound)));
 }

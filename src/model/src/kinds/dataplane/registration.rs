@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::meta::Labels;
+use crate::resource::Resource;
 
 /// The status of such a Dataplane. Kuma's Dataplanes have none, so neither the API nor other control planes see it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,4 +23,9 @@ impl Registration {
         let granted = labels.iter().filter(|(key, _)| !self.claimed_labels.contains(*key));
         granted.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
+}
+
+/// The id of the token that has registered a Dataplane, unless a user has written it since.
+pub fn registering_token(dataplane: &Resource) -> Option<&str> {
+    dataplane.status::<Registration>().map(|registration| &*registration.token_id).filter(|id| !id.is_empty())
 }
