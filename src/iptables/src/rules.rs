@@ -1,5 +1,7 @@
 //! The rules, in the format of `iptables-restore`.
 
+mod conntrack;
+
 use transparent_proxy::{DirectionConfig, TproxySettings};
 
 use crate::exclusions::{BadExclusion, Family, excluded_ips, uid_exclusions, virtual_networks};
@@ -12,6 +14,7 @@ const INBOUND: &str = "KUMA_MESH_INBOUND";
 const OUTBOUND: &str = "KUMA_MESH_OUTBOUND";
 const INBOUND_REDIRECT: &str = "KUMA_MESH_INBOUND_REDIRECT";
 const OUTBOUND_REDIRECT: &str = "KUMA_MESH_OUTBOUND_REDIRECT";
+const SKIP: &str = "skip further processing for configured IP addresses, ports and UIDs";
 const DNS_PORT: u16 = 53;
 /// A port on which nothing listens. The table `nat` cannot refuse a connection in another way.
 const CLOSED_PORT: u16 = 1;
@@ -228,18 +231,12 @@ impl Maker<'_> {
     }
 
     fn output(&self, chain: &mut Chain<'_>) -> Result<(), BadExclusion> {
-        const SKIP: &str = "skip further processing for configured IP addresses, ports and UIDs";
         let outbound = &self.config.redirect.outbound;
         if self.config.log.enabled {
             chain.insert(&format!("-j LOG --log-prefix OUTPUT: --log-level {}", self.config.log.level), "log");
         }
-        for excluded in uid_exclusions(outbound)? {
-            let (protocol, ports, uids) = (excluded.protocol, &excluded.ports, &excluded.uids);
-            let rule = format!("-m multiport -p {protocol} --dport {ports} -m owner --uid-owner {uids} -j RETURN");
+        for rule in self.outbound_exclusions()? {
             chain.insert(&rule, SKIP);
-        }
-        for ip in excluded_ips(outbound, self.family)? {
-            chain.insert(&format!("-d {ip} -j RETURN"), SKIP);
         }
         if self.redirects_dns() {
             self.output_dns(chain);
@@ -252,6 +249,17 @@ impl Maker<'_> {
             chain.append(&rule, comment);
         }
         Ok(())
+    }
+
+    /// The rules for configured users and addresses, whose connections and queries are not redirected.
+    fn outbound_exclusions(&self) -> Result<Vec<String>, BadExclusion> {
+        let outbound = &self.config.redirect.outbound;
+        let of_users = uid_exclusions(outbound)?.into_iter().map(|excluded| {
+            let (protocol, ports, uids) = (excluded.protocol, &excluded.ports, &excluded.uids);
+            format!("-m multiport -p {protocol} --dport {ports} -m owner --uid-owner {uids} -j RETURN")
+        });
+        let of_addresses = excluded_ips(outbound, self.family)?.into_iter().map(|ip| format!("-d {ip} -j RETURN"));
+        Ok(of_users.chain(of_addresses).collect())
     }
 
     fn output_dns(&self, chain: &mut Chain<'_>) {
@@ -337,64 +345,10 @@ impl Maker<'_> {
         include(chain, outbound, ("outbound", OUTBOUND_REDIRECT), "", all);
     }
 
-    /// The table `nat` sees only the first packet of what conntrack takes for a connection. A neighbour with raw packets can make
-    /// conntrack and TCP disagree about who has begun it, and so pass by the proxy in both directions. He can also choose what Envoy
-    /// reads as the original destination, and so reach its outbounds. These rules drop the packets for which the two disagree.
-    fn distrust_conntrack(&self, lines: &mut Vec<String>) {
-        const REPLY: &str = "-m conntrack --ctdir REPLY";
-        const NEW: &str = "-m conntrack --ctstate NEW";
-        const INVALID: &str = "-m conntrack --ctstate INVALID";
-        let ports = [self.config.redirect.inbound.port, self.config.redirect.outbound.port];
-        let rule = format!("! -i {} -p tcp {NEW} -m addrtype --src-type LOCAL -j DROP", self.machine.loopback);
-        self.chain("PREROUTING", lines)
-            .insert(&rule, "nobody else begins a connection from an address of this machine");
-
-        let mut input = self.chain("INPUT", lines);
-        input.insert(&format!("-p tcp {INVALID} -j DROP"), "drop inbound packets that would not be redirected");
-        input.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an inbound connection is no reply");
-        // With a SYN cookie, a connection begins without a SYN.
-        for port in ports {
-            input.insert(
-                &format!("-p tcp --dport {port} {REPLY} -j DROP"),
-                "envoy gets no replies at its redirect port",
-            );
-        }
-
-        let mut output = self.chain("OUTPUT", lines);
-        output.insert(
-            &format!("-p tcp --syn {INVALID} -j DROP"),
-            "drop outbound connections that would not be redirected",
-        );
-        output.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an outbound connection is no reply");
-        for port in ports {
-            output.insert(
-                &format!("-p tcp --sport {port} {NEW} -j DROP"),
-                "no connection begins at a redirect port of envoy",
-            );
-        }
-        // Otherwise the zones of conntrack keep queries apart from what a neighbour sends.
-        if self.redirects_dns() && self.raw().is_empty() {
-            let rule = format!("-p udp ! --sport {DNS_PORT} --dport {DNS_PORT} {REPLY} -j DROP");
-            output.insert(&rule, "a DNS query is no reply");
-        }
-    }
-
-    /// Drops a SYN for a port that is redirected, if it belongs to a connection that conntrack knows and has not redirected.
-    fn require_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
-        lines.push(format!("-N {INBOUND}"));
-        let known = "-m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED";
-        let rule = format!("! -i {} -p tcp --syn {known} -j {INBOUND}", self.machine.loopback);
-        self.chain("INPUT", lines).insert(&rule, "check inbound connections that the table nat has not seen");
-        self.select_inbound(&mut self.chain(INBOUND, lines), "DROP", "drop what would have been redirected")
-    }
-
     fn mangle(&self) -> Result<Vec<String>, BadExclusion> {
         let mut lines = Vec::new();
         if !self.config.trust_conntrack {
-            self.distrust_conntrack(&mut lines);
-            if self.config.redirect.inbound.enabled {
-                self.require_redirection(&mut lines)?;
-            }
+            self.distrust_conntrack(&mut lines)?;
         }
         if self.config.drop_invalid_packets {
             let mut chain = self.chain("PREROUTING", &mut lines);

@@ -15,23 +15,25 @@ const NEIGHBOUR: Ipv4Addr = Ipv4Addr::new(10, 88, 0, 2);
 /// The virtual address of a service that the machine may call.
 const SERVICE: Ipv4Addr = Ipv4Addr::new(241, 0, 0, 1);
 const APPLICATION_PORT: u16 = 8080;
-const PROXY_PORT: u16 = 15006;
 /// The neighbour's port in an attack.
 const ATTACK_PORT: u16 = 20000;
 /// A TCP option with a signature that nobody expects. TCP drops the packet without an answer, after conntrack has seen it.
 const SIGNATURE: &[u8; 20] = b"\x01\x01\x13\x120123456789abcdef";
 
-/// Who listens on the machine. The number is the time to live of its packets, by which the neighbour tells them apart.
+/// Who listens. The number is the time to live of its packets, by which they are told apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Listener {
     Application = 70,
     Proxy = 80,
+    Neighbour = 90,
 }
 
 /// A raw TCP socket. `UdpSocket` has the calls for single packets.
 struct Host {
     address: Ipv4Addr,
+    peer: Ipv4Addr,
     socket: UdpSocket,
+    _listeners: Vec<TcpListener>,
 }
 
 /// A SYN.
@@ -48,11 +50,16 @@ const CALL: Syn =
     Syn { from_port: ATTACK_PORT, to: (MACHINE, APPLICATION_PORT), sequence: 1000, options: &[], data: &[] };
 
 impl Host {
-    /// Opens the socket in the network namespace of the calling thread.
-    fn new(address: Ipv4Addr) -> Self {
+    /// Opens the sockets in the network namespace of the calling thread.
+    fn new(address: Ipv4Addr, peer: Ipv4Addr, ports: &[(Listener, u16)]) -> Self {
+        let listen = |&(who, port): &(Listener, u16)| {
+            let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).unwrap();
+            listener.set_ttl(who as u32).unwrap();
+            listener
+        };
         let socket = Socket::new(Domain::IPV4, Type::from(nix::libc::SOCK_RAW), Some(Protocol::TCP)).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        Self { address, socket: socket.into() }
+        Self { address, peer, socket: socket.into(), _listeners: ports.iter().map(listen).collect() }
     }
 
     fn send(&self, Syn { from_port, to, sequence, options, data }: Syn) {
@@ -65,12 +72,13 @@ impl Host {
         let sum: u32 = summed.chunks(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]]))).sum();
         let checksum = !u16::try_from(sum % 0xffff).unwrap();
         segment[16..18].copy_from_slice(&checksum.to_be_bytes());
-        self.socket.send_to(&segment, (to.0, 0)).unwrap();
+        // A rule that drops the packet makes this fail.
+        drop(self.socket.send_to(&segment, (to.0, 0)));
     }
 
     /// Who accepts a SYN. An ordinary one follows it, and the answer to that shows that no other will come.
     fn accepted_by(&self, syn: Syn) -> Option<Listener> {
-        let last = Syn { from_port: syn.from_port + 1, ..CALL };
+        let last = Syn { from_port: syn.from_port + 1, to: (self.peer, APPLICATION_PORT), ..CALL };
         self.send(syn);
         self.send(last);
         let (mut packet, mut accepted) = ([0; 1500], None);
@@ -81,7 +89,9 @@ impl Host {
                 return accepted;
             }
             if port == syn.from_port && flags == 0x12 {
-                accepted = [Listener::Application, Listener::Proxy].into_iter().find(|by| *by as u8 == ttl);
+                accepted = [Listener::Application, Listener::Proxy, Listener::Neighbour]
+                    .into_iter()
+                    .find(|by| *by as u8 == ttl);
             }
         }
     }
@@ -92,7 +102,6 @@ struct Network {
     machine: Host,
     neighbour: Host,
     settings: Value,
-    _listeners: [TcpListener; 2],
 }
 
 impl Network {
@@ -105,31 +114,26 @@ impl Network {
             ip(&format!("link add eth0 type veth peer name eth0 netns {machine}"))?;
             set_address(NEIGHBOUR)?;
             ip(&format!("route add {SERVICE} via {MACHINE}"))?;
-            Some(Host::new(NEIGHBOUR))
+            Some(Host::new(NEIGHBOUR, MACHINE, &[(Listener::Neighbour, APPLICATION_PORT)]))
         });
         let neighbour = neighbour.join().unwrap()?;
         set_address(MACHINE)?;
-        let _listeners =
-            [(Listener::Application, APPLICATION_PORT), (Listener::Proxy, PROXY_PORT)].map(|(who, port)| {
-                let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).unwrap();
-                listener.set_ttl(who as u32).unwrap();
-                listener
-            });
-        let network = Self { machine: Host::new(MACHINE), neighbour, settings, _listeners };
+        let ports = [(Listener::Application, APPLICATION_PORT), (Listener::Proxy, 15006), (Listener::Proxy, 15001)];
+        let network = Self { machine: Host::new(MACHINE, NEIGHBOUR, &ports), neighbour, settings };
         network.install(json!({}))?;
         let ordinary = network.neighbour.accepted_by(Syn { from_port: 30000, ..CALL });
         assert_eq!(ordinary, Some(Listener::Proxy));
         Some(network)
     }
 
-    /// Installs the rules, with further settings. The test runs as the user of the proxy.
+    /// Installs the rules, with further settings. The test runs as the user of an application.
     fn install(&self, further: Value) -> Option<()> {
         let mut settings = defaults();
         for over in [json!({"ipFamilyMode": "ipv4", "retry": {"maxRetries": 0}}), self.settings.clone(), further] {
             merge(&mut settings, over);
         }
         let (settings, programs) = (TproxySettings::read(&settings).unwrap(), find(&Value::Null).ok()?);
-        let rules = MachineRules::new(&settings, "0", Some(&programs), &|_| {}).unwrap();
+        let rules = MachineRules::new(&settings, "5678", Some(&programs), &|_| {}).unwrap();
         rules.apply(&programs, &settings, &|_| {}).ok()
     }
 }
@@ -140,6 +144,7 @@ fn ip(arguments: &str) -> Option<()> {
 
 fn set_address(address: Ipv4Addr) -> Option<()> {
     ip(&format!("address add {address}/24 dev eth0"))?;
+    ip("link set lo up")?;
     ip("link set eth0 up")
 }
 
@@ -169,6 +174,7 @@ fn a_syn_that_conntrack_finds_invalid_reaches_no_application() {
 #[test]
 fn a_syn_that_conntrack_takes_for_a_reply_reaches_no_application() {
     refused(Listener::Application, |network| {
+        network.install(json!({"redirect": {"outbound": {"excludePorts": [ATTACK_PORT]}}})).unwrap();
         let to = (NEIGHBOUR, ATTACK_PORT);
         network.machine.send(Syn { from_port: APPLICATION_PORT, to, options: SIGNATURE, ..CALL });
         network.neighbour.accepted_by(CALL)
@@ -182,5 +188,24 @@ fn a_syn_that_conntrack_knows_already_reaches_no_application() {
         network.neighbour.send(Syn { options: SIGNATURE, ..CALL });
         network.install(json!({})).unwrap();
         network.neighbour.accepted_by(CALL)
+    });
+}
+
+#[test]
+fn a_call_that_conntrack_knows_already_reaches_no_neighbour() {
+    refused(Listener::Neighbour, |network| {
+        let call = Syn { to: (NEIGHBOUR, APPLICATION_PORT), ..CALL };
+        // This leaves an entry behind, as a connection of the proxy does.
+        network.install(json!({"redirect": {"outbound": {"excludePorts": [APPLICATION_PORT]}}})).unwrap();
+        network.machine.send(Syn { options: SIGNATURE, ..call });
+        assert_eq!(
+            network.machine.accepted_by(call),
+            Some(Listener::Neighbour),
+            "an excluded port takes a repeated SYN"
+        );
+        let call = Syn { from_port: 25000, ..call };
+        network.machine.send(Syn { options: SIGNATURE, ..call });
+        network.install(json!({})).unwrap();
+        network.machine.accepted_by(call)
     });
 }

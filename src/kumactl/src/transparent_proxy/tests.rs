@@ -117,7 +117,8 @@ fn packets_for_which_conntrack_and_tcp_disagree_are_dropped() {
 
 #[test]
 fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
-    let flags = "--disable-comments --exclude-inbound-ports 22 --redirect-dns --skip-dns-conntrack-zone-split";
+    let flags = "--disable-comments --exclude-inbound-ports 22 --exclude-outbound-ports 25 --exclude-outbound-ips 10.1.0.0/16 \
+                 --redirect-dns --skip-dns-conntrack-zone-split";
     let text = rules(&settled(flags, &[], &[]).unwrap(), &machine(&["10.0.0.2"]), Family::V4).unwrap();
     let expected = "\
 -I OUTPUT 5 -p udp ! --sport 53 --dport 53 -m conntrack --ctdir REPLY -j DROP
@@ -125,6 +126,15 @@ fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
 -I INPUT 1 ! -i lo -p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED -j KUMA_MESH_INBOUND
 -A KUMA_MESH_INBOUND -p tcp --dport 22 -j RETURN
 -A KUMA_MESH_INBOUND -p tcp -j DROP
+-N KUMA_MESH_OUTBOUND
+-I OUTPUT 1 ! -o lo -p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED -j KUMA_MESH_OUTBOUND
+-I OUTPUT 2 -p udp --dport 53 -m conntrack --ctstatus CONFIRMED ! --ctreplsrcport 15053 -j KUMA_MESH_OUTBOUND
+-A KUMA_MESH_OUTBOUND -d 10.1.0.0/16 -j RETURN
+-A KUMA_MESH_OUTBOUND -m owner --uid-owner 5678 -j RETURN
+-A KUMA_MESH_OUTBOUND -p tcp --dport 53 -j RETURN
+-A KUMA_MESH_OUTBOUND -d 10.0.0.2 -p udp -j DROP
+-A KUMA_MESH_OUTBOUND -p tcp --dport 25 -j RETURN
+-A KUMA_MESH_OUTBOUND -p tcp -j DROP
 COMMIT
 ";
     assert!(text.ends_with(expected), "{text}");

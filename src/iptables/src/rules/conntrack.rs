@@ -1,0 +1,108 @@
+//! The table `nat` sees only the first packet of what conntrack takes for a connection. A neighbour with raw packets can make conntrack
+//! and TCP disagree about where a connection begins, and so pass by the proxy in both directions. He can also choose what Envoy reads as
+//! the original destination, and so reach its outbounds. These rules of the table `mangle` drop such packets.
+
+use super::{DNS_PORT, INBOUND, Maker, OUTBOUND, SKIP, exclude_ports, include};
+use crate::exclusions::BadExclusion;
+
+const REPLY: &str = "-m conntrack --ctdir REPLY";
+const NEW: &str = "-m conntrack --ctstate NEW";
+const INVALID: &str = "-m conntrack --ctstate INVALID";
+/// The start of a connection that conntrack knows already, and has not redirected.
+const KNOWN_SYN: &str = "-p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED";
+const NOT_REDIRECTED: &str = "drop what would have been redirected";
+
+impl Maker<'_> {
+    pub(super) fn distrust_conntrack(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
+        self.drop_disagreements(lines);
+        if self.config.redirect.inbound.enabled {
+            self.require_inbound_redirection(lines)?;
+        }
+        if self.config.redirect.outbound.enabled || self.has_dns_without_zones() {
+            self.require_outbound_redirection(lines)?;
+        }
+        Ok(())
+    }
+
+    /// Otherwise the zones of conntrack keep the queries of applications apart from all other packets.
+    fn has_dns_without_zones(&self) -> bool {
+        self.redirects_dns() && self.raw().is_empty()
+    }
+
+    fn drop_disagreements(&self, lines: &mut Vec<String>) {
+        let ports = [self.config.redirect.inbound.port, self.config.redirect.outbound.port];
+        let rule = format!("! -i {} -p tcp {NEW} -m addrtype --src-type LOCAL -j DROP", self.machine.loopback);
+        self.chain("PREROUTING", lines)
+            .insert(&rule, "nobody else begins a connection from an address of this machine");
+
+        let mut input = self.chain("INPUT", lines);
+        input.insert(&format!("-p tcp {INVALID} -j DROP"), "drop inbound packets that would not be redirected");
+        input.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an inbound connection is no reply");
+        // With a SYN cookie, a connection begins without a SYN.
+        for port in ports {
+            input.insert(
+                &format!("-p tcp --dport {port} {REPLY} -j DROP"),
+                "envoy gets no replies at its redirect port",
+            );
+        }
+
+        let mut output = self.chain("OUTPUT", lines);
+        output.insert(
+            &format!("-p tcp --syn {INVALID} -j DROP"),
+            "drop outbound connections that would not be redirected",
+        );
+        output.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an outbound connection is no reply");
+        for port in ports {
+            output.insert(
+                &format!("-p tcp --sport {port} {NEW} -j DROP"),
+                "no connection begins at a redirect port of envoy",
+            );
+        }
+        if self.has_dns_without_zones() {
+            let rule = format!("-p udp ! --sport {DNS_PORT} --dport {DNS_PORT} {REPLY} -j DROP");
+            output.insert(&rule, "a DNS query is no reply");
+        }
+    }
+
+    fn require_inbound_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
+        lines.push(format!("-N {INBOUND}"));
+        let rule = format!("! -i {} {KNOWN_SYN} -j {INBOUND}", self.machine.loopback);
+        self.chain("INPUT", lines).insert(&rule, "check inbound connections that the table nat has not seen");
+        self.select_inbound(&mut self.chain(INBOUND, lines), "DROP", NOT_REDIRECTED)
+    }
+
+    /// A connection or query of the proxy leaves an entry behind. That of an application with the same port and destination would use it.
+    fn require_outbound_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
+        let (outbound, dns) = (&self.config.redirect.outbound, &self.config.redirect.dns);
+        lines.push(format!("-N {OUTBOUND}"));
+        let mut output = self.chain("OUTPUT", lines);
+        if outbound.enabled {
+            let rule = format!("! -o {} {KNOWN_SYN} -j {OUTBOUND}", self.machine.loopback);
+            output.insert(&rule, "check outbound connections that the table nat has not seen");
+        }
+        if self.has_dns_without_zones() {
+            let known = format!("-m conntrack --ctstatus CONFIRMED ! --ctreplsrcport {}", dns.port);
+            let rule = format!("-p udp --dport {DNS_PORT} {known} -j {OUTBOUND}");
+            output.insert(&rule, "check DNS queries that the table nat has not seen");
+        }
+
+        let mut chain = self.chain(OUTBOUND, lines);
+        for rule in self.outbound_exclusions()? {
+            chain.append(&rule, SKIP);
+        }
+        chain.append(&format!("-m owner --uid-owner {} -j RETURN", self.machine.uid), "kuma-dp is not redirected");
+        if self.redirects_dns() {
+            chain.append(&format!("-p tcp --dport {DNS_PORT} -j RETURN"), "DNS queries over TCP are not redirected");
+        }
+        if self.has_dns_without_zones() && dns.capture_all {
+            chain.append("-p udp -j DROP", NOT_REDIRECTED);
+        } else if self.has_dns_without_zones() {
+            for server in &self.machine.dns_servers {
+                chain.append(&format!("-d {server} -p udp -j DROP"), NOT_REDIRECTED);
+            }
+        }
+        exclude_ports(&mut chain, outbound, "outbound");
+        include(&mut chain, outbound, ("outbound", "DROP"), "-p tcp ", NOT_REDIRECTED);
+        Ok(())
+    }
+}
