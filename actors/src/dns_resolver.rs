@@ -6,27 +6,47 @@ use std::sync::Arc;
 
 use futures::future::{BoxFuture, FutureExt};
 use limits::{Lookups, SharesByKey};
-use tokio::sync::Semaphore;
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 static LOOKUPS: Lookups = Lookups::at_most(128);
+
+/// Who has named a host.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum NameOrigin {
+    /// This zone, as one of its addresses.
+    Zone(Arc<str>),
+    /// A proxy with the token of this id, or else a user.
+    Dataplane(Option<Arc<str>>),
+}
 
 /// How many lookups may run at a time, in all meshes together.
 #[derive(Debug)]
 pub(crate) struct LookupShares {
-    dataplanes: Arc<Semaphore>,
+    all_dataplanes: Arc<Semaphore>,
+    tokens: SharesByKey<Option<Arc<str>>, 16>,
     zones: SharesByKey<Arc<str>, 4>,
 }
 
 impl Default for LookupShares {
     fn default() -> Self {
-        Self { dataplanes: Arc::new(Semaphore::new(32)), zones: SharesByKey::default() }
+        Self {
+            all_dataplanes: Arc::new(Semaphore::new(64)),
+            tokens: SharesByKey::default(),
+            zones: SharesByKey::default(),
+        }
     }
 }
 
 impl LookupShares {
-    /// The share for the addresses of a zone, or else for those of all Dataplanes.
-    pub(crate) fn of(&self, zone: Option<&Arc<str>>) -> Arc<Semaphore> {
-        zone.map_or_else(|| Arc::clone(&self.dataplanes), |zone| self.zones.of(zone))
+    /// Waits until a name may be looked up. The lookup keeps the result.
+    pub(crate) async fn acquire(&self, origin: &NameOrigin) -> Result<Vec<OwnedSemaphorePermit>, AcquireError> {
+        Ok(match origin {
+            NameOrigin::Zone(zone) => vec![self.zones.of(zone).acquire_owned().await?],
+            NameOrigin::Dataplane(token) => {
+                let own = self.tokens.of(token).acquire_owned().await?;
+                vec![own, Arc::clone(&self.all_dataplanes).acquire_owned().await?]
+            }
+        })
     }
 }
 

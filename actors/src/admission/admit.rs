@@ -103,14 +103,14 @@ pub(crate) async fn admit(
     // The proxy may have waited for the slot. What its token grants by now counts.
     let (grants, dataplane) = if let Some(inline) = &inline {
         let (grants, dataplane) = register::register(shared, inline, &credential).await?;
-        slot.deregisters(grants.clone(), credential.id());
+        slot.deregisters(grants.clone(), Arc::clone(&credential));
         (grants, dataplane)
     } else {
         let state = shared.store.snapshot();
         let account = account(shared, &state, &credential.text, &slot.id).await?;
         let presented = Credential { token: &credential, account: account.as_ref() };
         let grants = authenticate(shared, &state, &presented, Ok(&slot.id), None)?;
-        let dataplane = OwnDataplane::stored(&grants, credential.id());
+        let dataplane = OwnDataplane::stored(&grants);
         dataplane.check(&state, &slot.id)?;
         (grants, dataplane)
     };

@@ -6,6 +6,7 @@ use std::time::Duration;
 use model::Timestamp;
 
 use super::grants::Grants;
+use super::presented_token::PresentedToken;
 use super::register::deregister_later;
 use crate::context::SharedContext;
 use crate::mesh::publisher::{MeshPublisher, ViewReceiver};
@@ -25,8 +26,8 @@ pub(crate) struct ConnectionSlot {
     pub(crate) offers: ViewReceiver,
     publisher: Arc<MeshPublisher>,
     shared: Arc<SharedContext>,
-    /// The grants with which it has registered its Dataplane, and the id of its token.
-    registered: Option<(Grants, String)>,
+    /// The grants with which it has registered its Dataplane, and its token.
+    registered: Option<(Grants, Arc<PresentedToken>)>,
 }
 
 impl ConnectionSlot {
@@ -52,8 +53,8 @@ impl ConnectionSlot {
     }
 
     /// Deletes the Dataplane some time after the stream ended.
-    pub(crate) fn deregisters(&mut self, grants: Grants, token_id: String) {
-        self.registered = Some((grants, token_id));
+    pub(crate) fn deregisters(&mut self, grants: Grants, token: Arc<PresentedToken>) {
+        self.registered = Some((grants, token));
     }
 }
 
@@ -61,8 +62,8 @@ impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.publisher.leave(&self.id.name, self.stream);
         self.shared.insights.disconnected(self.stream, Timestamp::now());
-        if let Some((grants, token_id)) = self.registered.take() {
-            self.shared.spawn(deregister_later(Arc::clone(&self.shared), self.id.clone(), grants, token_id));
+        if let Some((grants, token)) = self.registered.take() {
+            self.shared.spawn(deregister_later(Arc::clone(&self.shared), self.id.clone(), grants, token));
         }
     }
 }

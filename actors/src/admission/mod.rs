@@ -21,7 +21,7 @@ pub(crate) use connection_slot::ConnectionSlot;
 pub use error::{AdmissionError, RegistrationError};
 pub(crate) use grants::{Claimant, Grants};
 pub(crate) use header_token::{HeaderToken, require_token};
-pub(crate) use own_dataplane::OwnDataplane;
+pub(crate) use own_dataplane::{OwnDataplane, is_same_but_for_health};
 pub(crate) use presented_token::PresentedToken;
 pub(crate) use recent_workloads::RecentWorkloads;
 pub use service_account::{ReviewError, ReviewedAccount, TokenReviewer};

@@ -17,8 +17,8 @@ pub(crate) enum OwnDataplane {
     Any,
     /// The proxy has brought this one with the token of this id. It is stored since this revision.
     Brought { labels: Labels, spec: Spec, token_id: String, since: Revision },
-    /// The proxy has brought none. If its token has a name, this is its id.
-    Stored { token_id: Option<String> },
+    /// The proxy has brought none. Whoever registers its name is somebody else, even with the same token.
+    Stored,
 }
 
 impl OwnDataplane {
@@ -26,9 +26,8 @@ impl OwnDataplane {
         if grants.is_limited_by_token() { Self::Brought { labels, spec, token_id, since } } else { Self::Any }
     }
 
-    pub(super) fn stored(grants: &Grants, token_id: String) -> Self {
-        let token_id = Some(token_id).filter(|_| !grants.is_for_any_name());
-        if grants.is_limited_by_token() { Self::Stored { token_id } } else { Self::Any }
+    pub(super) fn stored(grants: &Grants) -> Self {
+        if grants.is_limited_by_token() { Self::Stored } else { Self::Any }
     }
 
     /// Whether the stream may be served this Dataplane.
@@ -38,7 +37,7 @@ impl OwnDataplane {
             Self::Brought { labels, spec, token_id, .. } => {
                 token_id == registered && is_same_but_for_health(stored, labels, spec)
             }
-            Self::Stored { token_id } => token_id.as_deref() == Some(registered),
+            Self::Stored => false,
         })
     }
 
@@ -61,7 +60,7 @@ pub(super) fn is_protected_from(grants: &Grants, stored: &Resource) -> bool {
     grants.is_for_any_name() && stored.meta.owner.is_none() && registering_token(stored).is_none()
 }
 
-pub(super) fn is_same_but_for_health(stored: &Resource, labels: &Labels, spec: &Spec) -> bool {
+pub(crate) fn is_same_but_for_health(stored: &Resource, labels: &Labels, spec: &Spec) -> bool {
     let without_health = |spec: &Spec| spec.get::<Dataplane>().map(|it| stopping(it).unwrap_or_else(|| it.clone()));
     stored.meta.labels == *labels && (stored.spec == *spec || without_health(&stored.spec) == without_health(spec))
 }

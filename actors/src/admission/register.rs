@@ -181,7 +181,12 @@ fn cost_of_change(inline: &InlineDataplane, labels: &Labels, stored: Option<&Res
 }
 
 /// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or it has become that of another proxy.
-pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, grants: Grants, token_id: String) {
+pub(crate) async fn deregister_later(
+    shared: Arc<SharedContext>,
+    id: ProxyId,
+    grants: Grants,
+    token: Arc<PresentedToken>,
+) {
     tokio::select! {
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
@@ -192,7 +197,7 @@ pub(crate) async fn deregister_later(shared: Arc<SharedContext>, id: ProxyId, gr
     // A replica that lags behind does not know that the proxy has connected to another one.
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
-        let Some(txn) = deregistration(&shared, &state, &id, &grants, &token_id) else { return };
+        let Some(txn) = deregistration(&shared, &state, &id, &grants, &token) else { return };
         match shared.store.commit(txn).await {
             Ok(committed) => return info!(proxy = %id, revision = %committed.revision, "deregistered"),
             Err(CommitError::Guard(_)) => {}
@@ -207,13 +212,17 @@ pub(super) fn deregistration(
     state: &State,
     id: &ProxyId,
     grants: &Grants,
-    token_id: &str,
+    token: &PresentedToken,
 ) -> Option<Txn> {
     if shared.publisher(&id.mesh).has(&id.name) || shared.draining.is_cancelled() {
         return None;
     }
-    let stored =
-        state.get(&id.dataplane()).filter(|stored| registering_token(stored).is_none_or(|id| id == token_id))?;
+    let stored = state.get(&id.dataplane())?;
+    let txn = match registering_token(stored) {
+        Some(registered) => (registered == token.id()).then(Txn::new)?,
+        // Only a token that is still valid has a say about what a user has written.
+        None => token.fault(&shared.settings, state, &id.mesh).is_none().then(|| token.guard(Txn::new(), state))?,
+    };
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);
     if elsewhere
@@ -222,5 +231,5 @@ pub(super) fn deregistration(
     {
         return None;
     }
-    Some(Txn::new().require_as_in(state, id.dataplane()).require_as_in(state, id.insight()).delete(id.dataplane()))
+    Some(txn.require_as_in(state, id.dataplane()).require_as_in(state, id.insight()).delete(id.dataplane()))
 }

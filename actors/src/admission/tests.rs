@@ -205,9 +205,9 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
         .run_until(async {
             let (world, id) = (World::new().await, ProxyId::parse(WEB).unwrap());
             world.put_dataplane(&document(&json!([]))).await;
-            let store = &world.shared.store;
-            let forwarded =
-                register::deregistration(&world.shared, &store.snapshot(), &id, &Grants::everything(), "own").unwrap();
+            let (store, token, grants) = (&world.shared.store, world.token(), Grants::everything());
+            let deregistration = || register::deregistration(&world.shared, &store.snapshot(), &id, &grants, &token);
+            let forwarded = deregistration().unwrap();
             world
                 .put(
                     id.insight(),
@@ -217,14 +217,16 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
                 .await;
             store.commit(forwarded).await.unwrap_err();
 
-            // Its insight may not tell that yet, but its token does.
-            let registration = Registration { token_id: "other".to_owned(), ..Registration::default() };
-            let status = model::Spec::of(registration).unwrap();
-            store.commit(Txn::new().delete(id.insight()).put_status(id.dataplane(), status)).await.unwrap();
-            let grants = Grants::everything();
-            let deletes =
-                |token| register::deregistration(&world.shared, &store.snapshot(), &id, &grants, token).is_some();
-            assert_eq!(["own", "other"].map(deletes), [false, true]);
+            // Its insight may not tell that yet, but its token does. A revoked one deletes only what it has registered.
+            store.commit(Txn::new().delete(id.insight())).await.unwrap();
+            let deletes = async |token_id: &str| {
+                let status = model::Spec::of(Registration { token_id: token_id.to_owned(), ..Registration::default() });
+                store.commit(Txn::new().put_status(id.dataplane(), status.unwrap())).await.unwrap();
+                deregistration().is_some()
+            };
+            assert!(!deletes("other").await && deletes(&token.id()).await && deletes("").await);
+            world.revoke().await;
+            assert!(deletes(&token.id()).await && !deletes("").await);
         })
         .await;
 }

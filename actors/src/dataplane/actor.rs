@@ -193,11 +193,10 @@ impl DataplaneActor {
     /// Its callers have lost its endpoints anyway.
     fn close_to_callers(&mut self, revision: Revision) {
         debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
-        let Some((_, config)) = &mut self.offered else { return self.session.pass(revision.0) };
         let closes = self.inputs.identity.is_some() && self.shared.settings.hardens_listeners;
-        match config.closed_to_callers().filter(|_| closes) {
-            Some(closed) => {
-                *config = Arc::new(closed);
+        match self.offered.as_mut().filter(|_| closes) {
+            Some((_, config)) => {
+                *config = Arc::new(config.closed_to_callers());
                 self.session.offer(revision.0, Arc::clone(config));
             }
             None => self.session.pass(revision.0),

@@ -26,7 +26,7 @@ use xds::health::{after_report, has_probes, specifier};
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{AdmissionError, PresentedToken, admit_reporter, require_token};
+use crate::admission::{AdmissionError, PresentedToken, admit_reporter, is_same_but_for_health, require_token};
 use crate::ads::request::METADATA_FACTOR;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
 use crate::context::SharedContext;
@@ -199,8 +199,11 @@ async fn exchange(
         if (has_probes(dataplane) || sent.is_some()) && reporter.may_probe(&stored) {
             // The view has an IP address in place of a host name. Until it has one, each report brings another look at it.
             let view = shared.existing_publisher(&id.mesh).and_then(|publisher| publisher.newest());
-            let entry = view.as_ref().and_then(|published| published.view.dataplane(&id.name));
-            let entry = entry.filter(|entry| entry.resource.meta.version == stored.meta.version);
+            let entry = view.as_ref().and_then(|published| {
+                let entry = published.view.dataplane(&id.name)?;
+                is_same_but_for_health(published.stored(&entry.resource), &stored.meta.labels, &stored.spec)
+                    .then_some(entry)
+            });
             let dataplane = entry.map_or(dataplane, |entry| &entry.spec);
             let wanted = specifier(dataplane, metadata, &shared.settings.health.unwrap_or_default());
             if sent.as_ref() != Some(&wanted) {

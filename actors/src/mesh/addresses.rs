@@ -9,10 +9,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, registering_token};
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::ZONE;
 use model::{Change, Key, Resource, Spec, registry};
+
+use crate::dns_resolver::NameOrigin;
 
 /// So many host names of one zone are looked up. A port leads to no more addresses of a zone.
 const ZONE_NAMES_MAX: usize = 64;
@@ -20,8 +22,7 @@ const ZONE_NAMES_MAX: usize = 64;
 /// A host name and its origin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HostName {
-    /// The zone whose address it is; `None` for that of a Dataplane.
-    pub(super) zone: Option<Arc<str>>,
+    pub(super) origin: NameOrigin,
     pub(super) name: Arc<str>,
 }
 
@@ -57,17 +58,22 @@ impl ResolvedNames {
         if !std::mem::take(&mut self.has_changed) {
             return None;
         }
-        let mut by_zone: BTreeMap<Option<&str>, BTreeSet<&str>> = BTreeMap::new();
+        let mut by_origin: BTreeMap<NameOrigin, BTreeSet<&str>> = BTreeMap::new();
         for resource in self.named.values() {
             let is_of_zone = resource.key.kind == registry::MESH_ZONE_ADDRESS;
-            let names = by_zone.entry(is_of_zone.then(|| resource.label(ZONE).unwrap_or_default())).or_default();
+            let origin = match is_of_zone {
+                true => NameOrigin::Zone(resource.label(ZONE).unwrap_or_default().into()),
+                false => NameOrigin::Dataplane(registering_token(resource).map(Arc::from)),
+            };
+            let names = by_origin.entry(origin).or_default();
             if !is_of_zone || names.len() < ZONE_NAMES_MAX {
                 names.extend(name_of(resource));
             }
         }
-        self.known.retain(|name, _| by_zone.values().any(|names| names.contains(&**name)));
-        let hosts = by_zone.into_iter().flat_map(|(zone, names)| {
-            names.into_iter().map(move |name| HostName { zone: zone.map(Arc::from), name: name.into() })
+        let used: BTreeSet<_> = by_origin.values().flatten().copied().collect();
+        self.known.retain(|name, _| used.contains(&**name));
+        let hosts = by_origin.into_iter().flat_map(|(origin, names)| {
+            names.into_iter().map(move |name| HostName { origin: origin.clone(), name: name.into() })
         });
         let former = std::mem::replace(&mut self.hosts, hosts.collect());
         Some(self.hosts.difference(&former).cloned().collect())
@@ -182,7 +188,7 @@ mod tests {
 
         let absent = names.translated(&[put(&numbered), put(&named)]).unwrap();
         assert_eq!(addresses(&absent), [Some("10.0.0.1".to_owned()), None]);
-        let host = HostName { zone: None, name: "b.example".into() };
+        let host = HostName { origin: NameOrigin::Dataplane(None), name: "b.example".into() };
         assert_eq!(names.take_new(), Some(vec![host.clone()]));
         assert_eq!(names.take_new(), None, "names are new once");
 

@@ -8,8 +8,10 @@ use std::time::Duration;
 use actors::{ActorSettings, ControlPlane, DnsResolver};
 use futures::future::{BoxFuture, FutureExt, pending, ready};
 use identity::token::DataplaneClaims;
+use model::kinds::dataplane::Registration;
 use model::registry::{DATAPLANE, MESH_ZONE_ADDRESS};
 use serde_json::json;
+use store::{Store, Txn};
 
 use crate::admission::{RESOURCE, world_with_tokens};
 use crate::world::{Proxy, World, dataplane_document, settings};
@@ -100,4 +102,28 @@ async fn silent_names_of_a_zone_keep_no_other_name_and_no_first_view_back() {
     world.until(|cp| has(cp, "10.0.0.8")).await;
     let restarted = ControlPlane::start(Arc::clone(&world.store) as _, settings()).unwrap();
     world.until(|_| has(&restarted, "10.0.0.8")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn silent_names_of_one_token_keep_no_other_proxy_waiting() {
+    let book = Book::default();
+    book.write("web.example", "10.0.0.7");
+    let world = World::with(ActorSettings { names: Arc::new(book), ..settings() }).await;
+    let spec = |address: &str| json!({"networking": {"address": address, "inbound": [{"port": 80}]}});
+    let status = model::Spec::of(Registration { token_id: "evil".to_owned(), ..Registration::default() }).unwrap();
+    for number in 0..200 {
+        let key = model::Key::new(DATAPLANE, "default", &format!("evil-{number}"));
+        let spec = DATAPLANE.codec.admit(spec(&format!("h{number}.silent"))).unwrap();
+        let txn = Txn::new().put(key.clone(), [].into(), spec).put_status(key, status.clone());
+        world.store.commit(txn).await.unwrap();
+    }
+    let mut waiting = world.proxy("evil-0").await;
+    waiting.begin().await;
+    let says_why = |fault: &xds::PolicyFault| fault.message.contains("host name is not resolved");
+    world.until(|cp| cp.proxies().iter().any(|proxy| proxy.faults.iter().any(says_why))).await;
+
+    world.put(DATAPLANE, "web", spec("web.example")).await;
+    let mut proxy = world.proxy("web").await;
+    proxy.begin().await;
+    proxy.next_clusters().await;
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use actors::controllers;
 use envoy_types::pb::envoy::config::core::v3::DataSource;
 use envoy_types::pb::envoy::config::core::v3::data_source::Specifier;
+use envoy_types::pb::envoy::config::listener::v3::{FilterChain, Listener};
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{Secret, TlsCertificate, secret};
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use futures::FutureExt;
@@ -137,28 +138,23 @@ async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plainte
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_takes_no_callers_while_its_dataplane_is_deleted() {
-    const CLOSED: [&str; 3] = [
-        "self_inbound_dp_8080",
-        "self_transparentproxy_passthrough_inbound_ipv4",
-        "self_transparentproxy_passthrough_inbound_ipv6",
-    ];
     let (world, authority) = world("24h").await;
     store_authority(&world, &authority).await;
     let mut proxy = connected(&world).await;
-    let mut next_listeners = async || loop {
+    let mut next_inbound = async || loop {
         let response = proxy.next().await;
         proxy.answer(&response, None).await;
-        if response.type_url == ResourceType::Listener.type_url() {
-            return (response.resources.into_iter().map(|it| it.name).collect::<Vec<_>>(), response.removed_resources);
+        assert!(response.removed_resources.is_empty(), "another program could take the port of a listener");
+        let inbound = response.resources.into_iter().find(|resource| resource.name == "self_inbound_dp_8080");
+        if let Some(inbound) = inbound.filter(|_| response.type_url == ResourceType::Listener.type_url()) {
+            return Listener::decode(&*inbound.resource.unwrap().value).unwrap();
         }
     };
-    let (first, _) = next_listeners().await;
-    let closed: Vec<_> = first.into_iter().filter(|name| CLOSED.contains(&&**name)).collect();
-    assert!(closed.len() >= 2, "{closed:?}");
+    let open = next_inbound().await;
     world.delete(DATAPLANE, "web").await;
-    assert_eq!(next_listeners().await, (Vec::new(), closed.clone()));
+    assert_eq!(next_inbound().await, Listener { filter_chains: vec![FilterChain::default()], ..open.clone() });
     world.put_labelled(DATAPLANE, "web", &[("kuma.io/workload", "web")], dataplane_spec()).await;
-    assert_eq!(next_listeners().await, (closed, Vec::new()));
+    assert_eq!(next_inbound().await, open);
 }
 
 #[tokio::test(flavor = "multi_thread")]

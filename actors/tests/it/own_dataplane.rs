@@ -6,7 +6,7 @@ use actors::ActorSettings;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use identity::RsaPrivateKey;
-use identity::token::{DataplaneClaims, secret_data};
+use identity::token::{DataplaneClaims, secret_data, token_id};
 use model::kinds::dataplane::{Registration, registering_token};
 use model::registry::{DATAPLANE, SECRET};
 use model::{Key, Spec, Timestamp};
@@ -43,11 +43,11 @@ pub(crate) async fn until_deregistrations_are_done(world: &World, token: &str) {
 }
 
 /// Writes what another replica would for a proxy that adds an inbound to a port of loopback.
-async fn register_elsewhere(world: &World) {
+async fn register_elsewhere(world: &World, token_id: String) {
     let mut spec = dataplane_spec();
     spec["networking"]["inbound"] = json!([{"port": 8080}, {"port": 9000, "servicePort": 5681}]);
     let labels = world.store.snapshot().get(&key()).unwrap().meta.labels.clone();
-    let status = Spec::of(Registration { token_id: "thief".to_owned(), ..Registration::default() }).unwrap();
+    let status = Spec::of(Registration { token_id, ..Registration::default() }).unwrap();
     let txn = Txn::new().put(key(), labels, DATAPLANE.codec.admit(spec).unwrap()).put_status(key(), status);
     world.store.commit(txn).await.unwrap();
 }
@@ -55,13 +55,13 @@ async fn register_elsewhere(world: &World) {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_proxy_is_served_the_dataplane_of_another_one() {
     let document = dataplane_document("web", &[]);
-    for brought in [Some(&*document), None] {
+    for (brought, is_stolen) in [(Some(&*document), false), (Some(&*document), true), (None, false), (None, true)] {
         let (world, issue) = world_with_tokens(settings()).await;
         let token = issue(claims("web"));
         world.dataplane("web").await;
         let mut proxy = connect(&world, &token, brought).await;
         proxy.next_clusters().await;
-        register_elsewhere(&world).await;
+        register_elsewhere(&world, if is_stolen { token_id(&token) } else { "other".to_owned() }).await;
         assert!(proxy.end().await.message().contains("registered by another proxy"));
         drop(proxy);
         let refusal = connect(&world, &token, brought).await.refused_or_served().await;
@@ -105,18 +105,6 @@ async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_u
     assert!(connect(&world, &token, Some(&document)).await.refused_or_served().await.is_none());
     until_deregistrations_are_done(&world, &token).await;
     assert_eq!(world.store.snapshot().get(&key()).unwrap().meta.version, version);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_is_served_when_only_its_token_is_new() {
-    let (world, issue) =
-        world_with_tokens(ActorSettings { deregistration_delay: Duration::from_secs(600), ..settings() }).await;
-    for address in ["127.0.0.1", "localhost"] {
-        let document = dataplane_document("web", &[]).replace("127.0.0.1", address);
-        for _ in 0..10 {
-            connect(&world, &issue(claims("web")), Some(&document)).await.next_clusters().await;
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

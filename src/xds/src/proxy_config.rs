@@ -9,9 +9,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Key;
+use prost::Message as _;
 
 pub use layers::{LAYERS, Layer, TypeConfig};
 
+use crate::encode::encode;
+use crate::envoy::listener::{FilterChain, Listener};
 use crate::names;
 
 /// The served resource types, in the order in which new resources must reach Envoy (make before break).
@@ -173,17 +176,28 @@ impl ProxyConfig {
         self.of(ty).get(name)
     }
 
-    /// The same without the listeners for which permissions decide, and without the passthrough that would get their connections.
-    /// `None` if it has no such listeners.
-    pub fn closed_to_callers(&self) -> Option<Self> {
-        let listeners = self.of(ResourceType::Listener);
-        listeners.iter().find(|listener| names::has_permissions(&listener.resource.name))?;
-        let passthrough = [4, 6].map(names::passthrough_inbound);
-        let stays = |name: &str| !names::has_permissions(name) && passthrough.iter().all(|closed| closed != name);
+    /// The same, but the listeners for which permissions decide close each connection. They keep their ports, so that no other
+    /// program takes these.
+    #[must_use]
+    pub fn closed_to_callers(&self) -> Self {
+        let close = |open: &VersionedResource| {
+            let EncodedResource { ty, name, body, .. } = &*open.resource;
+            if !names::has_permissions(name) {
+                return Some(open.clone());
+            }
+            let listener = Listener {
+                filter_chains: vec![FilterChain::default()],
+                default_filter_chain: None,
+                filter_chain_matcher: None,
+                ..Listener::decode(&**body).ok()?
+            };
+            let resource = Arc::new(encode(*ty, name, &listener));
+            Some(VersionedResource { version: resource.hash, resource })
+        };
         let mut closed = self.clone();
         closed.types[ResourceType::Listener as usize] =
-            listeners.iter().filter(|listener| stays(&listener.resource.name)).cloned().collect();
-        Some(closed)
+            self.of(ResourceType::Listener).iter().filter_map(close).collect();
+        closed
     }
 
     /// All resources, ordered by type and name.

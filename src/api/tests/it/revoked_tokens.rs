@@ -8,7 +8,8 @@ use model::labels::Site;
 use model::{Key, registry};
 use serde_json::json;
 use store::{
-    CommitError, Committed, KindFilter, Leadership, MemoryStore, ReadError, Revision, Snapshot, Store, Txn, Watch,
+    Atomicity, CommitError, Committed, KindFilter, Leadership, MemoryStore, ReadError, Revision, Snapshot, Store, Txn,
+    Watch,
 };
 use tokio::sync::watch;
 
@@ -20,6 +21,7 @@ use crate::server::Server;
 struct Behind {
     own: Snapshot,
     group: Arc<MemoryStore>,
+    atomicity: Atomicity,
 }
 
 #[async_trait::async_trait]
@@ -43,6 +45,10 @@ impl Store for Behind {
     fn leadership(&self) -> watch::Receiver<Leadership> {
         self.group.leadership()
     }
+
+    fn atomicity(&self) -> Atomicity {
+        self.atomicity
+    }
 }
 
 /// A server, and the header `authorization` of its administrator.
@@ -63,7 +69,8 @@ async fn replace_key(server: &Server) {
 async fn a_replica_that_is_behind_gives_a_revoked_token_no_secret_and_no_write() {
     let (leader, bearer) = with_administrator().await;
     leader.mesh("m").await;
-    let behind = Behind { own: leader.store.snapshot(), group: Arc::clone(&leader.store) };
+    let behind =
+        Behind { own: leader.store.snapshot(), group: Arc::clone(&leader.store), atomicity: Atomicity::Transaction };
     let mut state = ApiState::new(Arc::new(behind), Settings::default());
     state.group = Some(Arc::new(Noted::default()));
     let replica = Server::of(Arc::clone(&leader.store), state);
@@ -87,6 +94,17 @@ async fn a_replica_that_is_behind_gives_a_revoked_token_no_secret_and_no_write()
         assert_eq!(replica.remote(request, body, &headers).await.status, 401, "{request}");
     }
     assert_eq!(replica.remote("GET /raft", None, &headers).await.status, 200, "this needs no leader");
+}
+
+#[tokio::test]
+async fn on_kubernetes_only_users_have_all_objects_read_again() {
+    let (cluster, bearer) = with_administrator().await;
+    let mirror =
+        Behind { own: cluster.store.snapshot(), group: Arc::clone(&cluster.store), atomicity: Atomicity::Resource };
+    let server = Server::of(Arc::clone(&cluster.store), ApiState::new(Arc::new(mirror), Settings::default()));
+    assert_eq!(server.remote("GET /meshes", None, &[]).await.status, 200);
+    assert_eq!(server.remote("GET /meshes?consistent=true", None, &[]).await.status, 403);
+    assert_eq!(server.remote("GET /meshes?consistent=true", None, &[("authorization", &bearer)]).await.status, 200);
 }
 
 #[tokio::test]
