@@ -156,7 +156,7 @@ impl KnownObjects {
         let owner = object.owner(&self.locations);
         let (uid, version) = (object.metadata.uid.clone(), version(&object));
         let has_annotations = object.metadata.annotations.is_some();
-        let mut resource = match object.into_resource(id.kind, &id) {
+        let mut resource = match object.into_resource(&id, &self.locations) {
             Ok(resource) => resource,
             Err(error) => {
                 tracing::warn!(object = %id, %error, "an object is invalid and is ignored");

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use kubernetes_api::Watched;
-use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, REGISTRATION};
+use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, REGISTRATION, concerns_zone};
+use model::labels::Namespace;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_SERVICE, SECRET};
 use model::{DecodeError, Form, Key, Kind, Labels, Meta, Resource, Scope, Timestamp, labels, registry};
 use serde::Deserialize;
@@ -60,6 +61,15 @@ struct FieldManager {
     time: Option<String>,
 }
 
+/// Why an object is no resource.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ObjectError {
+    #[error(transparent)]
+    Invalid(#[from] DecodeError),
+    #[error("it must be in the namespace of the control plane")]
+    Misplaced,
+}
+
 impl Watched for StoredObject {
     fn resource_version(&self) -> &str {
         &self.metadata.resource_version
@@ -80,7 +90,28 @@ impl StoredObject {
     }
 
     /// The resource that it is. Its owner is set by those who know all objects.
-    pub(crate) fn into_resource(self, kind: Kind, id: &ObjectId) -> Result<Resource, DecodeError> {
+    ///
+    /// It may have been written while the webhooks were not installed. So its namespace decides about its rights, and not its labels.
+    pub(crate) fn into_resource(self, id: &ObjectId, locations: &Locations) -> Result<Resource, ObjectError> {
+        let namespace = self.metadata.namespace.clone();
+        let mut resource = self.decode(id.kind, id)?;
+        if namespace.is_empty() || *namespace == *locations.system_namespace {
+            return Ok(resource);
+        }
+        if id.kind.system_namespace_only || concerns_zone(id.kind, &resource.spec) {
+            return Err(ObjectError::Misplaced);
+        }
+        if id.kind.is_policy {
+            let role = labels::role(&resource.spec, Some(Namespace { name: &namespace, is_system: false }));
+            resource.meta.labels.insert(labels::POLICY_ROLE.to_owned(), role.unwrap_or("consumer").to_owned());
+        }
+        if id.kind.is_policy || resource.meta.labels.contains_key(labels::NAMESPACE) {
+            resource.meta.labels.insert(labels::NAMESPACE.to_owned(), namespace);
+        }
+        Ok(resource)
+    }
+
+    fn decode(self, kind: Kind, id: &ObjectId) -> Result<Resource, DecodeError> {
         let mesh = self.mesh(kind);
         let Self { metadata, spec, status, mut data, .. } = self;
         let mut labels = metadata.labels;
@@ -148,6 +179,30 @@ impl StoredObject {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_object_that_no_webhook_has_seen_has_only_the_rights_of_its_namespace() {
+        let locations = Locations { system_namespace: "kuma-system".into() };
+        let read = |kind: Kind, namespace: &str, labels: &Value, spec: Value| {
+            let object = json!({"metadata": {"name": "a", "namespace": namespace, "labels": labels}, "spec": spec});
+            let object: StoredObject = serde_json::from_value(object).unwrap();
+            object.into_resource(&locations.id(kind, "a", namespace), &locations)
+        };
+        for given in [json!({}), json!({labels::POLICY_ROLE: "system", labels::NAMESPACE: "shop"})] {
+            let patch = read(registry::MESH_PROXY_PATCH, "evil", &given, json!({"default": {}})).unwrap();
+            assert_eq!(
+                [labels::POLICY_ROLE, labels::NAMESPACE].map(|key| patch.label(key)),
+                ["workload-owner", "evil"].map(Some)
+            );
+        }
+        let egress = json!({"networking": {"address": "10.0.0.1", "listeners": [{"type": "ZoneEgress", "port": 1}]}});
+        for (kind, spec) in
+            [(registry::MESH_TRUST, json!({})), (registry::MESH_ZONE_ADDRESS, json!({})), (DATAPLANE, egress)]
+        {
+            assert!(matches!(read(kind, "evil", &json!({}), spec.clone()), Err(ObjectError::Misplaced)), "{kind}");
+            read(kind, "kuma-system", &json!({}), spec).unwrap();
+        }
+    }
 
     #[test]
     fn a_secret_of_the_control_plane_owns_nothing_in_other_namespaces() {

@@ -5,8 +5,10 @@
 use serde_json::{Value, json};
 
 use crate::descriptor::{Form, Kind};
+use crate::kinds::dataplane::Dataplane;
 use crate::labels;
 use crate::registry::{self, KINDS};
+use crate::resource::Spec;
 use crate::schema::{self, Schema};
 
 /// The API group of all definitions.
@@ -31,6 +33,12 @@ pub fn path(kind: Kind, namespace: &str) -> String {
     } else {
         format!("/apis/{GROUP}/{VERSION}/namespaces/{namespace}/{plural}")
     }
+}
+
+/// Whether a resource decides where requests between zones and to external services go, and who gets the keys for them. Such objects
+/// belong into the system namespace.
+pub fn concerns_zone(kind: Kind, spec: &Spec) -> bool {
+    kind == registry::MESH_ZONE_ADDRESS || spec.get::<Dataplane>().is_some_and(Dataplane::is_zone_proxy)
 }
 
 /// Whether objects of a kind are in a namespace.

@@ -12,13 +12,14 @@ use rustls::ServerConfig;
 use tls_files::{ServedCertificate, TlsFileError, TlsFiles};
 use tokio_util::sync::CancellationToken;
 
-/// Limits of clients. The API servers of a cluster are few, and keep their connections.
+/// Limits of clients. An API server needs a connection for each review, and by default has up to 600 requests open. With a lower
+/// limit, the requests of one user would displace those of all others.
 const LIMITS: GateLimits = GateLimits {
-    connections: 512,
-    unauthenticated: 512,
-    unauthenticated_by_address: 128,
+    connections: 2048,
+    unauthenticated: 2048,
+    unauthenticated_by_address: 1024,
     authentication_timeout: None,
-    messages: 128,
+    messages: 512,
     message_bytes: 256 << 10,
     // No client has a token.
     user_bytes: 0,

@@ -1,7 +1,7 @@
 //! Who may write what. Most of it protects users from mistakes: what another control plane provides is overwritten by
 //! it, and what is written in the wrong place has no effect.
 
-use model::kinds::dataplane::{Dataplane, ListenerType};
+use model::crd::concerns_zone;
 use model::labels::{self, Namespace, Site};
 use model::{Form, KdsFlags, Kind, Violations, registry};
 
@@ -74,7 +74,9 @@ fn check_namespace(
         Site::Global => Err(Refusal::Denied(format!(
             "on Global CP the policy can be created only in the system namespace:{system}"
         ))),
-        Site::Zone { .. } if resource.kind.system_namespace_only || is_written && concerns_zone(resource) => {
+        Site::Zone { .. }
+            if resource.kind.system_namespace_only || is_written && concerns_zone(resource.kind, &resource.spec) =>
+        {
             Err(Refusal::Denied(format!(
                 "resource type {} can be created only in the system namespace:{system}",
                 resource.kind
@@ -112,14 +114,6 @@ fn has_addresses(request: &AdmissionRequest, resource: &ResourceObject) -> bool 
     // Any write can delay those of the control plane. An object that waits for its finalizers counts as deleted already.
     let is_harmless = old == new || keeps_content && !old["metadata"]["deletionTimestamp"].is_null();
     !is_harmless && (resource.kind == registry::DATAPLANE || resource.kind == registry::MESH_SERVICE && is_generated)
-}
-
-/// Whether a resource decides where requests between zones and to external services go, and who gets the keys for them.
-fn concerns_zone(resource: &ResourceObject) -> bool {
-    let is_zone_proxy = |dataplane: &Dataplane| {
-        [ListenerType::ZoneIngress, ListenerType::ZoneEgress].into_iter().any(|kind| dataplane.has_listener(kind))
-    };
-    resource.kind == registry::MESH_ZONE_ADDRESS || resource.spec.get::<Dataplane>().is_some_and(is_zone_proxy)
 }
 
 /// Where there is another control plane, labels say which one a resource belongs to.
