@@ -39,6 +39,14 @@ pub struct ResourceRule {
 }
 
 impl ResourceRule {
+    /// The rule without what the owner of the services in a namespace has written; `None` if he has written nothing.
+    pub fn without_producer(&self, namespace: &str) -> Option<Self> {
+        let is_his = |item: &RuleOrigin| item.policy.producer().is_some_and(|(_, own)| own == namespace);
+        self.origin.iter().find(|item| is_his(item))?;
+        let others = self.ranks.iter().copied().zip(self.origin.iter().cloned()).filter(|(_, item)| !is_his(item));
+        Some(build(Strategy::Patch, &self.resource, Arc::clone(&self.section), others.collect()))
+    }
+
     /// This rule and another one of the same policies as one: every item of both, in their order.
     fn with(&self, other: &Self) -> Self {
         let items = |rule: &Self| rule.ranks.iter().copied().zip(rule.origin.iter().cloned()).collect::<Vec<_>>();

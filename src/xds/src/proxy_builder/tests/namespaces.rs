@@ -1,8 +1,11 @@
 //! Proxies of different namespaces share caches, but not their policies.
 
+use prost::Message as _;
 use serde_json::{Value, json};
 
 use crate::ResourceType;
+use crate::envoy::listener::Listener;
+use crate::json::to_json;
 use crate::test_mesh::{World, dataplane, identity, service};
 
 fn named(name: &str) -> Value {
@@ -123,5 +126,42 @@ fn loggers_do_not_multiply_by_the_matches_of_a_passthrough() {
         let config = World::new(&[dataplane("web", "10.0.0.1"), passthrough, log]).config("web").unwrap();
         let len: usize = config.of(ResourceType::Listener).iter().map(|listener| listener.resource.body.len()).sum();
         assert_eq!((len > 1_000_000, config.faults.is_empty()), (is_logged, is_logged), "{len}");
+    }
+}
+
+#[test]
+fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
+    let of = |namespace: &str, mut document: Value| {
+        document["labels"][model::labels::NAMESPACE] = json!(namespace);
+        document
+    };
+    let to = |path: &str, name: &str, namespace: &str| {
+        let backend = of(namespace, named(name));
+        json!({"matches": [{"path": {"type": "Exact", "value": path}}], "default": {"backendRefs": [backend]}})
+    };
+    let rules = [to("/a", "bank", "shop"), to("/b", "cache", "evil")];
+    let retry = |name: &str, count: u32| {
+        json!({"type": "MeshRetry", "name": name, "labels": {"kuma.io/zone": "east"},
+            "spec": {"to": [{"targetRef": named("api"), "default": {"http": {"numRetries": count}}}]}})
+    };
+    let mut of_producer = of("evil", retry("producer", 100));
+    of_producer["labels"][model::labels::POLICY_ROLE] = json!("producer");
+    let mut world = World::new(&[
+        of("shop", dataplane("web", "10.0.0.1")),
+        of("evil", service("api", "api", "241.0.0.1")),
+        of("evil", service("cache", "cache", "241.0.0.2")),
+        of("shop", service("bank", "bank", "241.0.0.3")),
+        json!({"type": "MeshHTTPRoute", "name": "r", "spec": {"to": [{"targetRef": named("api"), "rules": rules}]}}),
+        retry("operator", 2),
+        of_producer,
+    ]);
+    let config = world.config("web").unwrap();
+    let listener = config.get(ResourceType::Listener, "kri_msvc_m_east_evil_api_http").unwrap();
+    let listener = to_json(&Listener::decode(&*listener.resource.body).unwrap()).unwrap();
+    let hcm = &listener["filterChains"][0]["filters"][0]["typedConfig"];
+    let routes = hcm["routeConfig"]["virtualHosts"][0]["routes"].as_array().unwrap();
+    for (path, expected) in [("/a", 2), ("/b", 100)] {
+        let route = routes.iter().rfind(|route| route["match"]["path"] == path).unwrap();
+        assert_eq!(route["route"]["retryPolicy"]["numRetries"], expected, "{path}");
     }
 }
