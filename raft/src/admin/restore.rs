@@ -50,7 +50,8 @@ pub enum RestoreError {
 impl RaftStore {
     /// Makes the resources equal to those in a backup. Resources that `stays` selects are only created if
     /// they are missing, never changed or deleted; it gets the key of a resource and the state of the
-    /// backup.
+    /// backup. Resources that `is_of_others` selects belong to other control planes: none of them comes back, and they are deleted only
+    /// together with their owner.
     ///
     /// Old secrets and MeshTrusts would make revoked tokens and replaced keys valid again. So unless `with_secrets` is set, none of
     /// them is created or changed, and they are deleted only together with their owner.
@@ -61,6 +62,7 @@ impl RaftStore {
         &self,
         backup: impl Into<PathBuf>,
         stays: impl Fn(&Key, &State) -> bool + Send + Sync,
+        is_of_others: impl Fn(&Resource) -> bool + Send + Sync,
         with_secrets: bool,
         author: &str,
     ) -> Result<Restored, RestoreError> {
@@ -69,7 +71,8 @@ impl RaftStore {
         loop {
             attempts += 1;
             let current = self.consistent().await?;
-            let wanted = if with_secrets { State::clone(&backup) } else { with_current_secrets(&backup, &current) };
+            let backup = with_current_copies(&backup, &current, &is_of_others);
+            let wanted = if with_secrets { backup.clone() } else { with_current_secrets(&backup, &current) };
             let (txn, mut restored) = difference(&current, &wanted, &stays);
             restored.kept_secrets = differing_secrets(&backup, &wanted);
             if txn.is_empty() {
@@ -92,15 +95,31 @@ fn is_credential(key: &Key) -> bool {
     is_secret(key.kind) || key.kind == registry::MESH_TRUST
 }
 
+/// Whether a state has the owner of a resource, or else its mesh.
+fn has_owner(state: &State, resource: &Resource) -> bool {
+    let mesh = (!resource.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &resource.key.mesh));
+    resource.meta.owner.clone().or(mesh).is_none_or(|owner| state.get(&owner).is_some())
+}
+
+/// The backup with what other control planes have sent until today. They would not notice older copies, and so not replace them.
+fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&Resource) -> bool) -> State {
+    let is_own =
+        |old: &&Arc<Resource>| !is_of_others(old) && !current.get(&old.key).is_some_and(|new| is_of_others(new));
+    let both = backup.iter().filter(is_own).chain(current.iter().filter(|new| is_of_others(new)));
+    let mut state = State::restore(backup.revision(), both.map(|resource| Resource::clone(resource)));
+    // A resource whose owner is left out can own others.
+    while state.iter().any(|resource| !has_owner(&state, resource)) {
+        let owned = state.iter().filter(|resource| has_owner(&state, resource));
+        state = State::restore(backup.revision(), owned.map(|resource| Resource::clone(resource)));
+    }
+    state
+}
+
 /// The backup with the secrets of today, as far as it has their owners.
 fn with_current_secrets(backup: &State, current: &State) -> State {
-    let has_owner = |secret: &Resource| {
-        let mesh = (!secret.key.mesh.is_empty()).then(|| Key::global(registry::MESH, &secret.key.mesh));
-        secret.meta.owner.clone().or(mesh).is_none_or(|owner| backup.get(&owner).is_some())
-    };
     let is_kept = |key: &Key| is_credential(key) || would_take_secrets(key, backup, current);
     let of_backup = backup.iter().filter(|old| !is_kept(&old.key));
-    let of_today = current.iter().filter(|new| is_kept(&new.key) && has_owner(new));
+    let of_today = current.iter().filter(|new| is_kept(&new.key) && has_owner(backup, new));
     State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
@@ -256,6 +275,14 @@ mod tests {
             let is_reported = differing_secrets(&backup, &wanted).iter().any(|key| key.kind == registry::MESH_IDENTITY);
             assert_eq!((wanted.count(registry::MESH_IDENTITY) == 1, is_reported), (is_restored, !is_restored));
         }
+    }
+
+    #[test]
+    fn a_restore_leaves_what_other_control_planes_have_sent() {
+        let backup = state(&[family("own", &["copy-old"]), family("copy-gone", &["orphan"])]);
+        let current = state(&[family("own", &["copy-new", "later"]), family("zone", &["copy-of-later-zone"])]);
+        let wanted = with_current_copies(&backup, &current, &|resource| resource.key.name.starts_with("copy"));
+        assert_eq!(contents(&wanted), contents(&state(&[family("own", &["copy-new"])])));
     }
 
     #[test]

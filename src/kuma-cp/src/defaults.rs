@@ -86,15 +86,17 @@ async fn ensure(
     leadership: Leadership,
     ready: &Part,
 ) -> Result<usize> {
-    let mut txn = Txn::new().require_term(leadership.term);
-    for zone in other_zones(&store.snapshot(), &settings.mode) {
-        tracing::info!(%zone, "deleting a former zone: this zone was renamed");
-        txn = txn.delete(zone);
+    /// Users can create more Zones than one transaction can delete.
+    const DELETIONS_MAX: usize = 1000;
+    let txn = || Txn::new().require_term(leadership.term);
+    let former = other_zones(&store.snapshot(), &settings.mode);
+    for zones in former.chunks(DELETIONS_MAX) {
+        zones.iter().for_each(|zone| tracing::info!(%zone, "deleting a former zone: this zone was renamed"));
+        store.commit(zones.iter().cloned().fold(txn(), Txn::delete)).await?;
     }
-    let needed = write(store, settings, ahead, txn, missing::that_is_needed).await?;
+    let needed = write(store, settings, ahead, txn(), missing::that_is_needed).await?;
     ready.set(true);
-    let txn = Txn::new().require_term(leadership.term);
-    Ok(needed + write(store, settings, ahead, txn, missing::that_may_wait).await?)
+    Ok(needed + write(store, settings, ahead, txn(), missing::that_may_wait).await?)
 }
 
 /// Adds the missing resources to a transaction, commits it and returns their number.

@@ -47,7 +47,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     } else {
         defaults::Keys::default()
     };
-    let open = crate::replica::store::open(&settings.store, &limits).await?;
+    let open = crate::replica::store::open(&settings.store, settings.site(), &limits).await?;
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
     if let Some(cluster) = &open.cluster {
         context.serve_webhooks(cluster.webhooks(&settings).await?, &settings)?;

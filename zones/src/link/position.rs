@@ -99,11 +99,18 @@ pub enum PositionError {
 }
 
 impl Position {
+    const KEY_PREFIX: &str = "zone-link-";
+
     /// The key under which the position in the store of a zone is kept; `None` for that of the global control
     /// plane.
     pub fn key(zone: Option<&str>) -> Key {
-        let name = zone.map_or_else(|| "zone-link-global".to_owned(), |zone| format!("zone-link-zone-{zone}"));
-        Key::global(CONFIG, &name)
+        let sender = zone.map_or_else(|| "global".to_owned(), |zone| format!("zone-{zone}"));
+        Key::global(CONFIG, &format!("{}{sender}", Self::KEY_PREFIX))
+    }
+
+    /// Whether a position is kept under this key.
+    pub fn is_key(key: &Key) -> bool {
+        key.kind == CONFIG && key.name.starts_with(Self::KEY_PREFIX)
     }
 }
 

@@ -12,12 +12,14 @@ use api::replica_admin::{
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use model::{Key, registry};
+use model::labels::Site;
+use model::{Key, Resource, registry};
 use raft::{
     AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, RestoreError, Role, Status,
 };
 use serde_json::Value;
 use store::{CommitError, State};
+use zones::link::Position;
 
 use crate::replica::gossip_payload::GossipPayload;
 
@@ -28,6 +30,7 @@ const TRANSFER_MAX: Duration = Duration::from_secs(3);
 pub(crate) struct RaftGroup {
     pub(crate) replica: RaftStore,
     pub(crate) data_dir: PathBuf,
+    pub(crate) site: Site,
 }
 
 impl RaftGroup {
@@ -83,11 +86,12 @@ impl Group for RaftGroup {
         with_secrets: bool,
         author: String,
     ) -> BoxFuture<'static, Result<RestoreSummary, GroupError>> {
-        let (replica, path) = (self.replica.clone(), self.file("restore"));
+        let (replica, path, site) = (self.replica.clone(), self.file("restore"), self.site.clone());
         Box::pin(async move {
             let failed = |error: std::io::Error| GroupError::Failed(error.to_string());
             tokio::fs::write(&path, &backup).await.map_err(failed)?;
-            let restored = replica.restore_online(&path, stays, with_secrets, &author).await;
+            let restored =
+                replica.restore_online(&path, stays, |it| is_of_others(it, &site), with_secrets, &author).await;
             tokio::fs::remove_file(&path).await.map_err(failed)?;
             let raft::Restored { revision, created, updated, deleted, kept_secrets } =
                 restored.map_err(|error| not_restored(error, &path))?;
@@ -149,6 +153,12 @@ async fn taken(replica: &RaftStore, path: PathBuf) -> Result<tokio::fs::File, Ba
 fn stays(key: &Key, backup: &State) -> bool {
     let is_of_proxies = key.kind == registry::DATAPLANE || key.kind.name.ends_with("Insight");
     is_of_proxies && (key.mesh.is_empty() || backup.get(&Key::global(registry::MESH, &key.mesh)).is_some())
+}
+
+/// Whether another control plane has sent a resource, or it says how much was received of that one.
+fn is_of_others(resource: &Resource, site: &Site) -> bool {
+    let has_others = !matches!(site, Site::Zone { federated: false, .. });
+    has_others && (!site.is_origin_of(&resource.meta.labels) || Position::is_key(&resource.key))
 }
 
 fn not_restored(error: RestoreError, file: &Path) -> GroupError {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use api::replica_admin::Group;
+use model::labels::Site;
 use raft::{Join, Peers, RaftStore};
 use store::{MemoryStore, Store};
 
@@ -37,7 +38,7 @@ pub(crate) fn is_new(settings: &StoreSettings) -> bool {
 ///
 /// # Errors
 /// If the data directory cannot be used.
-pub(crate) async fn open(settings: &StoreSettings, limits: &SharedLimits) -> Result<OpenStore> {
+pub(crate) async fn open(settings: &StoreSettings, site: Site, limits: &SharedLimits) -> Result<OpenStore> {
     match settings {
         StoreSettings::Memory => {
             tracing::warn!("store.type is memory: everything is lost when the process ends");
@@ -94,7 +95,7 @@ pub(crate) async fn open(settings: &StoreSettings, limits: &SharedLimits) -> Res
             if let Some(token) = replica.join_token() {
                 offer_token(data_dir, &token)?;
             }
-            let group = RaftGroup { replica: replica.clone(), data_dir: data_dir.clone() };
+            let group = RaftGroup { replica: replica.clone(), data_dir: data_dir.clone(), site };
             let store = Arc::new(replica.clone());
             Ok(OpenStore { store, replica: Some(replica), cluster: None, group: Some(Arc::new(group)) })
         }
