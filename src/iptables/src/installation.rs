@@ -9,7 +9,7 @@ use transparent_proxy::{FamilyMode, TproxySettings};
 use crate::exclusions::{BadExclusion, Family};
 use crate::machine::{can_have_ipv6, has_routed_ipv6, loopback, name_servers};
 use crate::programs::{Programs, ProgramsError, ProgramsOfFamilies};
-use crate::removal::replace;
+use crate::removal::{remove, replace};
 use crate::rules::{Machine, rules};
 
 /// The rules of this machine.
@@ -61,7 +61,12 @@ impl MachineRules {
         warn: &dyn Fn(&str),
     ) -> Result<(), ProgramsError> {
         apply(v4, &self.v4, config, warn)?;
-        let Some(rules) = self.v6.as_ref().filter(|_| can_have_ipv6()) else { return Ok(()) };
+        let Some(rules) = self.v6.as_ref().filter(|_| can_have_ipv6()) else {
+            if let Some(Err(error)) = v6.as_ref().map(|v6| remove(v6, (config.wait, config.wait_interval))) {
+                warn(&format!("former rules for IPv6 could not be removed: {error}"));
+            }
+            return Ok(());
+        };
         let programs = v6.as_ref().ok_or(ProgramsError::Missing);
         if let Err(error) = programs.and_then(|programs| apply(programs, rules, config, warn)) {
             if has_routed_ipv6() {

@@ -125,8 +125,16 @@ impl Maker<'_> {
         dns.enabled && (dns.capture_all || !self.machine.dns_servers.is_empty())
     }
 
-    /// Puts DNS connections of the proxy and of applications into different conntrack zones.
     fn raw(&self) -> Vec<String> {
+        let mut lines = self.dns_zones();
+        if !self.config.trust_conntrack {
+            self.drop_forged_sources(&mut lines);
+        }
+        lines
+    }
+
+    /// Puts DNS connections of the proxy and of applications into different conntrack zones.
+    fn dns_zones(&self) -> Vec<String> {
         let dns = &self.config.redirect.dns;
         let in_docker = dns.capture_all && self.machine.has_docker_output;
         if !self.redirects_dns() || dns.skip_conntrack_zone_split || in_docker {

@@ -1,9 +1,9 @@
 //! The table `nat` sees only the first packet of what conntrack takes for a connection. A neighbour with raw packets can make conntrack
 //! and TCP disagree about where a connection begins, and so pass by the proxy in both directions. He can also choose what Envoy reads as
-//! the original destination, and so reach its outbounds. These rules of the table `mangle` drop such packets.
+//! the original destination, and so reach its outbounds. These rules drop such packets.
 
 use super::{DNS_PORT, INBOUND, Maker, OUTBOUND, SKIP, exclude_ports, include};
-use crate::exclusions::BadExclusion;
+use crate::exclusions::{BadExclusion, Family};
 
 const REPLY: &str = "-m conntrack --ctdir REPLY";
 const NEW: &str = "-m conntrack --ctstate NEW";
@@ -13,8 +13,18 @@ const KNOWN_SYN: &str = "-p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --
 const NOT_REDIRECTED: &str = "drop what would have been redirected";
 
 impl Maker<'_> {
+    /// The rule for the table `raw`. Routing would drop some of these packets, but only after conntrack has believed them.
+    pub(super) fn drop_forged_sources(&self, lines: &mut Vec<String>) {
+        let rule = format!("! -i {} -p tcp -m addrtype --src-type LOCAL -j DROP", self.machine.loopback);
+        self.chain("PREROUTING", lines).insert(&rule, "nobody else sends from an address of this machine");
+    }
+
+    /// The rules for the table `mangle`.
     pub(super) fn distrust_conntrack(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
         self.drop_disagreements(lines);
+        if self.family == Family::V6 {
+            self.keep_on_loopback(lines);
+        }
         if self.config.redirect.inbound.enabled {
             self.require_inbound_redirection(lines)?;
         }
@@ -26,15 +36,12 @@ impl Maker<'_> {
 
     /// Otherwise the zones of conntrack keep the queries of applications apart from all other packets.
     fn has_dns_without_zones(&self) -> bool {
-        self.redirects_dns() && self.raw().is_empty()
+        self.redirects_dns() && self.dns_zones().is_empty()
     }
 
     fn drop_disagreements(&self, lines: &mut Vec<String>) {
         let ports = [self.config.redirect.inbound.port, self.config.redirect.outbound.port];
-        let rule = format!("! -i {} -p tcp {NEW} -m addrtype --src-type LOCAL -j DROP", self.machine.loopback);
-        self.chain("PREROUTING", lines)
-            .insert(&rule, "nobody else begins a connection from an address of this machine");
-
+        let (uid, loopback) = (&self.machine.uid, &self.machine.loopback);
         let mut input = self.chain("INPUT", lines);
         input.insert(&format!("-p tcp {INVALID} -j DROP"), "drop inbound packets that would not be redirected");
         input.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an inbound connection is no reply");
@@ -45,6 +52,9 @@ impl Maker<'_> {
                 "envoy gets no replies at its redirect port",
             );
         }
+        // A port of an application, whose connection conntrack may have forgotten. Servers with lower ports keep their sessions.
+        let rule = format!("! -i {loopback} -p tcp ! --syn --dport 1024:65535 {NEW} -j DROP");
+        input.insert(&rule, "a connection begins with a SYN");
 
         let mut output = self.chain("OUTPUT", lines);
         output.insert(
@@ -58,10 +68,21 @@ impl Maker<'_> {
                 "no connection begins at a redirect port of envoy",
             );
         }
+        let rule = format!("! -o {loopback} -p tcp -m owner ! --uid-owner {uid} {INVALID} -j DROP");
+        output.insert(&rule, "drop packets of applications that would not be redirected");
         if self.has_dns_without_zones() {
             let rule = format!("-p udp ! --sport {DNS_PORT} --dport {DNS_PORT} {REPLY} -j DROP");
             output.insert(&rule, "a DNS query is no reply");
         }
+    }
+
+    /// An address from a router advertisement can expire while an application talks with the proxy. Their packets would then go to whoever
+    /// claims it. The kernel prevents that only for IPv4.
+    fn keep_on_loopback(&self, lines: &mut Vec<String>) {
+        const COMMENT: &str = "packets between applications and envoy stay on this machine";
+        let loopback = &self.machine.loopback;
+        self.chain("INPUT", lines).insert(&format!("! -i {loopback} -d ::/96 -p tcp -j DROP"), COMMENT);
+        self.chain("POSTROUTING", lines).insert(&format!("! -o {loopback} -s ::/96 -p tcp -j DROP"), COMMENT);
     }
 
     fn require_inbound_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {

@@ -96,21 +96,24 @@ fn a_neighbour_does_not_reach_outbounds_by_a_route() {
 #[test]
 fn packets_for_which_conntrack_and_tcp_disagree_are_dropped() {
     let expected = "\
--I PREROUTING 1 ! -i lo -p tcp -m conntrack --ctstate NEW -m addrtype --src-type LOCAL -j DROP
 -I INPUT 1 -p tcp -m conntrack --ctstate INVALID -j DROP
 -I INPUT 2 -p tcp --syn -m conntrack --ctdir REPLY -j DROP
 -I INPUT 3 -p tcp --dport 15006 -m conntrack --ctdir REPLY -j DROP
 -I INPUT 4 -p tcp --dport 15001 -m conntrack --ctdir REPLY -j DROP
+-I INPUT 5 ! -i lo -p tcp ! --syn --dport 1024:65535 -m conntrack --ctstate NEW -j DROP
 -I OUTPUT 1 -p tcp --syn -m conntrack --ctstate INVALID -j DROP
 -I OUTPUT 2 -p tcp --syn -m conntrack --ctdir REPLY -j DROP
 -I OUTPUT 3 -p tcp --sport 15006 -m conntrack --ctstate NEW -j DROP
 -I OUTPUT 4 -p tcp --sport 15001 -m conntrack --ctstate NEW -j DROP
+-I OUTPUT 5 ! -o lo -p tcp -m owner ! --uid-owner 5678 -m conntrack --ctstate INVALID -j DROP
 ";
     for flag in ["", "--drop-invalid-packets", "--redirect-inbound=false"] {
         let config = settled(format!("--disable-comments {flag}").trim(), &[], &[]).unwrap();
         for family in [Family::V4, Family::V6] {
             let text = rules(&config, &machine(&[]), family).unwrap();
             assert!(text.split_once("* mangle\n").unwrap().1.starts_with(expected), "{flag}: {text}");
+            assert!(text.starts_with("* raw\n-I PREROUTING 1 ! -i lo -p tcp -m addrtype --src-type LOCAL -j DROP\n"));
+            assert_eq!(text.contains("-I POSTROUTING 1 ! -o lo -s ::/96 -p tcp -j DROP"), family == Family::V6);
         }
     }
 }
@@ -121,7 +124,7 @@ fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
                  --redirect-dns --skip-dns-conntrack-zone-split";
     let text = rules(&settled(flags, &[], &[]).unwrap(), &machine(&["10.0.0.2"]), Family::V4).unwrap();
     let expected = "\
--I OUTPUT 5 -p udp ! --sport 53 --dport 53 -m conntrack --ctdir REPLY -j DROP
+-I OUTPUT 6 -p udp ! --sport 53 --dport 53 -m conntrack --ctdir REPLY -j DROP
 -N KUMA_MESH_INBOUND
 -I INPUT 1 ! -i lo -p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED -j KUMA_MESH_INBOUND
 -A KUMA_MESH_INBOUND -p tcp --dport 22 -j RETURN
@@ -146,6 +149,7 @@ fn neighbours_and_containers_do_not_reach_loopback() {
     let config = settled(flags, &[], &[]).unwrap();
     for (family, network) in [(Family::V4, "127.0.0.0/8"), (Family::V6, "::/96")] {
         let text = rules(&config, &machine(&[]), family).unwrap();
+        let (_, text) = text.split_once("* nat\n").unwrap();
         for place in ["-A KUMA_MESH_INBOUND ", "-I PREROUTING 1 "] {
             let first = text.lines().find_map(|line| line.strip_prefix(place));
             assert_eq!(first, Some(&*format!("-d {network} -p tcp -j REDIRECT --to-ports 1")), "{text}");
