@@ -49,8 +49,8 @@ pub enum RestoreError {
 
 impl RaftStore {
     /// Makes the resources equal to those in a backup. Resources that `stays` selects are only created if
-    /// they are missing, never changed or deleted; it gets the key of a resource and the state of the
-    /// backup. Resources that `is_of_others` selects belong to other control planes: none of them comes back, and they are deleted only
+    /// they are missing, never changed or deleted; both functions get the state of the
+    /// backup too. Resources that `is_of_others` selects belong to other control planes: none of them comes back, and they are deleted only
     /// together with their owner.
     ///
     /// Old secrets and MeshTrusts would make revoked tokens and replaced keys valid again. So unless `with_secrets` is set, none of
@@ -62,7 +62,7 @@ impl RaftStore {
         &self,
         backup: impl Into<PathBuf>,
         stays: impl Fn(&Key, &State) -> bool + Send + Sync,
-        is_of_others: impl Fn(&Resource) -> bool + Send + Sync,
+        is_of_others: impl Fn(&Resource, &State) -> bool + Send + Sync,
         with_secrets: bool,
         author: &str,
     ) -> Result<Restored, RestoreError> {
@@ -71,7 +71,7 @@ impl RaftStore {
         loop {
             attempts += 1;
             let current = self.consistent().await?;
-            let backup = with_current_copies(&backup, &current, &is_of_others);
+            let backup = with_current_copies(&backup, &current, &|resource| is_of_others(resource, &backup));
             let wanted = if with_secrets { backup.clone() } else { with_current_secrets(&backup, &current) };
             let (txn, mut restored) = difference(&current, &wanted, &stays);
             restored.kept_secrets = differing_secrets(&backup, &wanted);

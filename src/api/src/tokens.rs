@@ -89,9 +89,9 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     signed(call, KeyRing::dataplane(&request.mesh), claims, valid_for.unwrap_or(TEN_YEARS)).await
 }
 
-/// Makes a key for a mesh that has none. A zone gets only the public halves of the keys of its global control
-/// plane, so it signs with a key of its own.
-async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Problem> {
+/// Makes a key for a mesh that has none: after a restore, and in a zone. That gets only the public halves of the keys of its global
+/// control plane, so it signs with a key of its own.
+pub(crate) async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Problem> {
     let state = call.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
     let (ring, mesh) = (KeyRing::dataplane(mesh), Key::global(registry::MESH, mesh));
     let secrets = state.in_mesh(registry::SECRET, &mesh.name).map(|secret| &**secret);

@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use reqwest::Url;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::Value;
 
 use crate::client::Client;
 
@@ -39,6 +40,18 @@ impl<'a> Page<'a> {
         self.next.as_deref().and_then(|next| Url::parse(next).ok())
     }
 
+    /// The query for the next page. With `after` no item is skipped, whatever was deleted meanwhile. Kuma ignores it.
+    fn next_query(&self) -> Option<String> {
+        let mut next = self.next()?;
+        let last: Value = self.items.last().and_then(|last| serde_json::from_str(last).ok()).unwrap_or_default();
+        if let Some(name) = last["name"].as_str() {
+            let others: Vec<_> = next.query_pairs().into_owned().filter(|(key, _)| key != "after").collect();
+            let after = format!("{}/{name}", last["mesh"].as_str().unwrap_or_default());
+            next.query_pairs_mut().clear().extend_pairs(others).append_pair("after", &after);
+        }
+        next.query().map(str::to_owned)
+    }
+
     /// The offset of the next page; `None` on the last page.
     pub(crate) fn next_offset(&self) -> Option<String> {
         self.next()?.query_pairs().find(|(name, _)| name == "offset").map(|(_, value)| value.into_owned())
@@ -56,7 +69,7 @@ pub(crate) async fn all(client: &Client, path: &str) -> Result<String> {
     loop {
         let body = client.get(&at).await?;
         // Only the query is used, because the server may see itself under another address.
-        let next = Page::read(&body)?.next().and_then(|next| Some(format!("{base}?{}", next.query()?)));
+        let next = Page::read(&body)?.next_query().map(|query| format!("{base}?{query}"));
         bodies.push(body);
         match next {
             Some(next) if next != at => at = next,

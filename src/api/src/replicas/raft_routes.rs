@@ -8,6 +8,7 @@ use axum::routing::MethodFilter;
 use bytes::{Bytes, BytesMut};
 use http::{HeaderValue, header};
 use identity::Action;
+use model::registry::MESH;
 use serde::{Deserialize, Serialize};
 use tokio::fs::File;
 use tokio::io::AsyncReadExt;
@@ -18,6 +19,7 @@ use crate::request::call::Call;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
+use crate::tokens::ensure_own_key;
 
 /// Size of the chunks in which a backup is read, in bytes.
 const CHUNK_LEN: usize = 64 << 10;
@@ -91,7 +93,15 @@ async fn vitals(call: Call) -> Answer {
 async fn restore(call: Call) -> Answer {
     let with_secrets = call.query.get("secrets") == Some("true");
     let restored = group(&call)?.restore(call.body.clone(), with_secrets, call.user.name.clone()).await;
-    Ok(json::response(&restored.map_err(|error| explain("Could not restore the backup", error))?))
+    let restored = restored.map_err(|error| explain("Could not restore the backup", error))?;
+    if !call.settings().is_federated_zone() {
+        let meshes: Vec<_> =
+            call.acknowledged_state().await?.of_kind(MESH).map(|mesh| Arc::clone(&mesh.key.name)).collect();
+        for mesh in meshes {
+            ensure_own_key(&call, &mesh).await?;
+        }
+    }
+    Ok(json::response(&restored))
 }
 
 /// Changes the group, and returns its new state.

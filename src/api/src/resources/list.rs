@@ -58,7 +58,13 @@ async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> Stri
         }
     };
     call.may_access(kind)?;
-    let query = Query { kind, mesh, offset: paging::offset(&call, TITLE)?, size };
+    let mut query = Query { kind, mesh, offset: paging::offset(&call, TITLE)?, size };
+    // An offset skips items when earlier ones are deleted between two pages.
+    if let Some(last) = call.query.get("after").and_then(|last| last.split_once('/')) {
+        let is_before =
+            |resource: &Resource| (&*resource.key.mesh, &*resource.key.name) <= last && filters.admit(resource);
+        query.offset = state.list(&Query { size: 0, ..query.clone() }, is_before).total;
+    }
     let page = state.list(&query, |resource| filters.admit(resource));
     let (mut items, mut len, mut next) = (Vec::new(), 0, page.next);
     for resource in &page.items {

@@ -31,6 +31,18 @@ async fn pages_are_walked_by_their_links() {
 }
 
 #[tokio::test]
+async fn a_page_after_an_item_skips_nothing_when_earlier_ones_are_deleted() {
+    let server = Server::new();
+    server.mesh("a").await;
+    for name in ["w", "x", "y", "z"] {
+        server.dataplane("a", name).await;
+    }
+    server.local("DELETE /meshes/a/dataplanes/w", None).await;
+    let page = server.local("GET /dataplanes?size=1&offset=2&after=a/x", None).await.json();
+    assert_eq!((&page["items"][0]["name"], &page["total"]), (&json!("y"), &json!(3)));
+}
+
+#[tokio::test]
 async fn lists_are_filtered() {
     let server = Server::new();
     server.mesh("default").await;

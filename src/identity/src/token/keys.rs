@@ -41,10 +41,10 @@ impl KeyRing {
         self.secret_named(&name)
     }
 
-    /// The secret in which a zone has the public half of a key of its global control plane. `None` for user tokens: those
-    /// of another control plane are not valid.
+    /// The secret in which a zone has the public half of a key of its global control plane. `None` for tokens of users
+    /// and zones: only the control plane that has issued them accepts them.
     pub fn public_half(&self, key_id: &str) -> Option<Key> {
-        if *self == Self::User {
+        if !matches!(self, Self::Dataplane { .. }) {
             return None;
         }
         let private = self.secret(key_id);

@@ -96,6 +96,15 @@ fn a_zone_takes_tokens_of_its_own_key_and_of_the_key_of_global_with_the_same_id(
     assert!(!accepts(&secrets, &issue(&claims, SignedDuration::from_hours(1), &stranger, now()).unwrap()));
 }
 
+#[test]
+fn no_public_half_keeps_a_zone_token_valid() {
+    let key = signing_key("1");
+    let half = Key::global(model::registry::GLOBAL_SECRET, "zone-token-signing-public-key-1");
+    let secrets = BTreeMap::from([(half, key.key.public_key().to_pem().into_bytes())]);
+    let token = issue(&ZoneClaims { zone: "east".to_owned(), scope: None }, SignedDuration::from_hours(1), &key, now());
+    validator(KeyRing::Zone).validate::<ZoneClaims>(&token.unwrap(), &stored(&secrets), now()).unwrap_err();
+}
+
 fn refusal(token: &str, at: Timestamp) -> String {
     let secrets = user_keys();
     validator(KeyRing::User).validate::<UserClaims>(token, &stored(&secrets), at).unwrap_err().to_string()

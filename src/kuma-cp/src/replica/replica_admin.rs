@@ -90,8 +90,9 @@ impl Group for RaftGroup {
         Box::pin(async move {
             let failed = |error: std::io::Error| GroupError::Failed(error.to_string());
             tokio::fs::write(&path, &backup).await.map_err(failed)?;
-            let restored =
-                replica.restore_online(&path, stays, |it| is_of_others(it, &site), with_secrets, &author).await;
+            let restored = replica
+                .restore_online(&path, stays, |it, backup| is_of_others(it, backup, &site), with_secrets, &author)
+                .await;
             tokio::fs::remove_file(&path).await.map_err(failed)?;
             let raft::Restored { revision, created, updated, deleted, kept_secrets } =
                 restored.map_err(|error| not_restored(error, &path))?;
@@ -155,10 +156,12 @@ fn stays(key: &Key, backup: &State) -> bool {
     is_of_proxies && (key.mesh.is_empty() || backup.get(&Key::global(registry::MESH, &key.mesh)).is_some())
 }
 
-/// Whether another control plane has sent a resource, or it says how much was received of that one.
-fn is_of_others(resource: &Resource, site: &Site) -> bool {
+/// Whether another control plane has sent a resource, it says how much was received of that one, or it is a zone that has joined since
+/// the backup.
+fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
+    let is_new_zone = resource.key.kind == registry::ZONE && backup.get(&resource.key).is_none();
     let has_others = !matches!(site, Site::Zone { federated: false, .. });
-    has_others && (!site.is_origin_of(&resource.meta.labels) || Position::is_key(&resource.key))
+    has_others && (!site.is_origin_of(&resource.meta.labels) || Position::is_key(&resource.key) || is_new_zone)
 }
 
 fn not_restored(error: RestoreError, file: &Path) -> GroupError {

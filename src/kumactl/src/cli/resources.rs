@@ -45,7 +45,7 @@ pub(crate) struct ExportFlags {
     /// namespace of the control plane; the kubernetes format exports only resources in it
     #[arg(short = 'n', long, default_value = "kuma-system")]
     pub(crate) system_namespace: String,
-    /// also export resources that only administrators may read
+    /// also export resources that only administrators may read; for a federation, the keys of the control plane
     #[arg(short = 'a', long)]
     pub(crate) include_admin: bool,
 }

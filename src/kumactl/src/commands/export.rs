@@ -1,8 +1,10 @@
 //! `kumactl export`: the resources that another control plane needs.
 
+mod federation;
+
 use anyhow::{Context, Result, bail};
 use model::registry::by_name;
-use model::{Form, Kind, Scope, labels};
+use model::{Form, Kind, Scope};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -117,14 +119,7 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
         resources.extend(listed.into_iter().map(|document| (kind, document)));
     }
     if profile.is_federation() {
-        let settings = client.get_json("/config").await.context("could not ask whether the control plane is global")?;
-        let count = resources.len();
-        resources.retain(|(_, document)| !is_of_other_zone(document, settings["mode"] == "global"));
-        if let left_out @ 1.. = count - resources.len() {
-            eprintln!(
-                "WARNING: {left_out} resources are not exported, because they belong to other control planes of zones."
-            );
-        }
+        federation::leave_out(&mut resources, flags.include_admin, client).await?;
     }
     for (kind, document) in ordered(resources) {
         let document = edited(profile, kind, document);
@@ -138,12 +133,6 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Whether a resource is a copy that a zone has sent. Without its origin it would get the rights of the administrator who applies it.
-fn is_of_other_zone(document: &Value, is_global: bool) -> bool {
-    let (origin, zone) = (&document["labels"][labels::ORIGIN], &document["labels"][labels::ZONE]);
-    if is_global { origin == labels::ORIGIN_ZONE } else { origin == labels::ORIGIN_GLOBAL && !zone.is_null() }
 }
 
 fn name_of(document: &Value) -> &str {
@@ -201,7 +190,7 @@ fn edited(profile: Profile, kind: Kind, mut document: Value) -> Value {
     if profile.is_federation()
         && let Some(Value::Object(labels)) = fields.get_mut("labels")
     {
-        labels.remove("kuma.io/origin");
+        federation::remove_origin(kind, labels);
         if labels.is_empty() {
             fields.remove("labels");
         }
@@ -233,7 +222,7 @@ async fn kubernetes(
         if profile.is_federation()
             && let Some(Value::Object(labels)) = metadata.get_mut("labels")
         {
-            labels.remove("kuma.io/origin");
+            federation::remove_origin(kind, labels);
         }
     }
     if kind.name == "Mesh" {
@@ -245,23 +234,4 @@ async fn kubernetes(
         object["spec"] = spec;
     }
     Ok(Some(object))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_a_zone_has_sent_is_not_exported_for_a_federation() {
-        for (origin, zone, is_global, is_left_out) in [
-            ("zone", Some("evil"), true, true),
-            ("global", None, true, false),
-            ("zone", Some("own"), false, false),
-            ("global", Some("evil"), false, true),
-            ("global", None, false, false),
-        ] {
-            let document = json!({"labels": {labels::ORIGIN: origin, labels::ZONE: zone}});
-            assert_eq!(is_of_other_zone(&document, is_global), is_left_out, "{document}");
-        }
-    }
 }

@@ -90,18 +90,19 @@ async fn kubernetes(dir: &Path, golden: &Path, args: &[&str]) -> Result<()> {
 #[test]
 fn export_prints_what_kuma_prints() {
     run("kumactl-export", FLOOR, async |dir, tally| {
+        // Kuma exports the keys of a control plane for a federation even without `-a`.
         for (file, args) in [
-            ("export.golden.yaml", &[][..]),
+            ("export.golden.yaml", &["-a"][..]),
             ("export-uni.golden.yaml", &["--format=universal", "--profile=all", "-a"]),
             ("export-no-dp.golden.yaml", &["--profile=no-dataplanes"]),
             (
                 "export-uni-federation-with-policies.golden.yaml",
-                &["--format=universal", "--profile=federation-with-policies"],
+                &["--format=universal", "--profile=federation-with-policies", "-a"],
             ),
             ("export-kube.golden.yaml", &["--format=kubernetes", "--profile=all", "-a"]),
             (
                 "export-kube-federation-with-policies.golden.yaml",
-                &["--format=kubernetes", "--profile=federation-with-policies"],
+                &["--format=kubernetes", "--profile=federation-with-policies", "-a"],
             ),
         ] {
             let golden = dir.join(file);

@@ -1,0 +1,124 @@
+//! What an export for a global control plane leaves out. Everything in it gets the rights of the administrator who applies it.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result};
+use model::kinds::references::authority_secrets_of;
+use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
+use model::{KdsFlags, Key, Kind, registry};
+use serde_json::{Map, Value};
+
+use super::name_of;
+use crate::client::Client;
+
+/// Leaves out what other zones have sent, and unless `with_keys` is set, the keys that the control plane has generated.
+///
+/// # Errors
+/// If the control plane does not tell its mode.
+pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: bool, client: &Client) -> Result<()> {
+    let settings = client.get_json("/config").await.context("could not ask whether the control plane is global")?;
+    let count = resources.len();
+    resources.retain(|(kind, document)| !is_of_other_zone(*kind, document, settings["mode"] == "global"));
+    if let left_out @ 1.. = count - resources.len() {
+        eprintln!("WARNING: {left_out} resources are not exported, because other zones have sent them.");
+    }
+    let keys = generated_keys(resources);
+    let names = keys.iter().map(Key::to_string).collect::<Vec<_>>().join(", ");
+    if keys.is_empty() {
+        return Ok(());
+    }
+    if with_keys {
+        eprintln!("WARNING: The export has these keys. Whoever has them here can then use them in all zones: {names}");
+    } else {
+        eprintln!(
+            "WARNING: These keys and trusts are not exported, because they would be valid in all zones (--include-admin exports them): {names}"
+        );
+        resources.retain(|(kind, document)| !keys.contains(&key_of(*kind, document)));
+    }
+    Ok(())
+}
+
+/// Removes the labels that tie a resource to this control plane. With its zone, a MeshIdentity would give all zones one trust domain.
+pub(super) fn remove_origin(kind: Kind, labels: &mut Map<String, Value>) {
+    labels.remove(ORIGIN);
+    if kind == registry::MESH_IDENTITY {
+        labels.remove(ZONE);
+    }
+}
+
+fn key_of(kind: Kind, document: &Value) -> Key {
+    Key::new(kind, document["mesh"].as_str().unwrap_or_default(), name_of(document))
+}
+
+fn is_of_other_zone(kind: Kind, document: &Value, is_global: bool) -> bool {
+    let labels = &document["labels"];
+    if is_global {
+        return labels[ORIGIN] == ORIGIN_ZONE;
+    }
+    let is_passed_on =
+        kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES) && (!kind.is_policy || labels[POLICY_ROLE] == "producer");
+    is_passed_on && labels[ORIGIN] == ORIGIN_GLOBAL && !labels[ZONE].is_null()
+}
+
+/// The keys that sign tokens, the token of the administrator, and generated certificate authorities with their MeshTrusts. Each zone would
+/// add its own authority to such a trust, which has the trust domain of this one.
+fn generated_keys(resources: &[(Kind, Value)]) -> BTreeSet<Key> {
+    let generates = |spec: &Value| spec["provider"]["bundled"]["autogenerate"]["enabled"] == true;
+    let identities = resources.iter().filter(|(kind, it)| *kind == registry::MESH_IDENTITY && generates(&it["spec"]));
+    let authorities: BTreeSet<_> = identities
+        .flat_map(|(kind, identity)| {
+            let name = identity["labels"][DISPLAY_NAME].as_str().unwrap_or_else(|| name_of(identity));
+            let own = key_of(*kind, identity);
+            let [certificate, key] = authority_secrets_of(&own.mesh, name);
+            [certificate, key, Key { kind: registry::MESH_TRUST, ..own }]
+        })
+        .collect();
+    let is_for_tokens = |name: &str| {
+        name == "admin-user-token"
+            || ["user", "zone", "dataplane"].iter().any(|of| name.starts_with(&format!("{of}-token-signing-")))
+    };
+    let keys = resources.iter().map(|(kind, document)| key_of(*kind, document));
+    keys.filter(|key| key.kind.admin_only && is_for_tokens(&key.name) || authorities.contains(key)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::registry::{GLOBAL_SECRET, MESH_IDENTITY, MESH_TIMEOUT, MESH_TRUST, SECRET};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_a_zone_has_sent_is_not_exported_for_a_federation() {
+        for (origin, zone, role, is_global, is_left_out) in [
+            ("zone", Some("evil"), "system", true, true),
+            ("global", None, "system", true, false),
+            ("zone", Some("own"), "producer", false, false),
+            ("global", Some("evil"), "producer", false, true),
+            ("global", Some("exported"), "system", false, false),
+        ] {
+            let document = json!({"labels": {ORIGIN: origin, ZONE: zone, POLICY_ROLE: role}});
+            assert_eq!(is_of_other_zone(MESH_TIMEOUT, &document, is_global), is_left_out, "{document}");
+        }
+    }
+
+    #[test]
+    fn generated_keys_are_not_exported_for_a_federation() {
+        let spec = json!({"provider": {"bundled": {"autogenerate": {"enabled": true}}}});
+        let identity = json!({"mesh": "m", "name": "all.kuma-system", "labels": {DISPLAY_NAME: "all"}, "spec": spec});
+        for (kind, mesh, name, is_key) in [
+            (SECRET, "m", "all-private-key", true),
+            (MESH_TRUST, "m", "all.kuma-system", true),
+            (MESH_TRUST, "m", "partner", false),
+            (SECRET, "other", "all-private-key", false),
+            (SECRET, "m", "dataplane-token-signing-key-m-1", true),
+            (SECRET, "m", "dataplane-token-revocations-m", false),
+            (GLOBAL_SECRET, "", "admin-user-token", true),
+            (GLOBAL_SECRET, "", "user-token-signing-key-1", true),
+            (GLOBAL_SECRET, "", "zone-token-signing-public-key-1", true),
+        ] {
+            let resources = [(MESH_IDENTITY, identity.clone()), (kind, json!({"mesh": mesh, "name": name}))];
+            assert_eq!(!generated_keys(&resources).is_empty(), is_key, "{mesh}/{name}");
+        }
+    }
+}
