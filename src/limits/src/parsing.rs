@@ -56,7 +56,7 @@ impl ParsingRoom {
         client: &Client,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let _turn = self.queues.of(client).acquire().await;
+        let _turn = self.queues.take(client, 1).await;
         self.on_thread(work).await
     }
 

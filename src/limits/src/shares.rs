@@ -1,30 +1,25 @@
 //! Semaphores of which one client cannot take all permits.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
 
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use crate::gate::{Client, lock};
 
-/// Number of queues for clients. Addresses share them by chance.
-const QUEUES: usize = 64;
-
-/// Assigns addresses to queues, in a way that clients cannot predict.
-static QUEUE_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-
 /// So many permits for each address.
 #[derive(Debug)]
-pub(crate) struct ByAddress<const PERMITS: usize>([Semaphore; QUEUES]);
+pub(crate) struct ByAddress<const PERMITS: usize>(SharesByKey<IpAddr, PERMITS>);
 
 impl<const PERMITS: usize> ByAddress<PERMITS> {
     pub(crate) const fn new() -> Self {
-        Self([const { Semaphore::const_new(PERMITS) }; QUEUES])
+        Self(SharesByKey::new())
     }
 
-    pub(crate) fn of(&self, client: &Client) -> &Semaphore {
-        &self.0[QUEUE_HASHER.hash_one(client.source()) as usize % QUEUES]
+    /// Waits for permits of the client's address. `None` does not occur: the semaphores are never closed.
+    pub(crate) async fn take(&self, client: &Client, count: u32) -> Option<OwnedSemaphorePermit> {
+        self.0.of(&client.address()).acquire_many_owned(count).await.ok()
     }
 }
 
@@ -38,7 +33,8 @@ pub struct Shares<const PERMITS: usize> {
 /// Permits that are given back when this is dropped.
 #[derive(Debug)]
 pub struct Share {
-    _permits: [Option<SemaphorePermit<'static>>; 2],
+    _own: Option<OwnedSemaphorePermit>,
+    _of_all: Option<SemaphorePermit<'static>>,
 }
 
 impl<const PERMITS: usize> Shares<PERMITS> {
@@ -49,9 +45,7 @@ impl<const PERMITS: usize> Shares<PERMITS> {
 
     /// Waits for permits: at most `PERMITS`.
     pub async fn take(&'static self, client: &Client, count: u32) -> Share {
-        // The semaphores are never closed.
-        let own = self.by_address.of(client).acquire_many(count).await.ok();
-        Share { _permits: [own, self.all.acquire_many(count).await.ok()] }
+        Share { _own: self.by_address.take(client, count).await, _of_all: self.all.acquire_many(count).await.ok() }
     }
 }
 
@@ -93,5 +87,13 @@ mod tests {
         let _all_of_its_own = SHARES.take(&client, 3).await;
         assert!(tokio::time::timeout(Duration::from_secs(1), SHARES.take(&client, 1)).await.is_err());
         assert_eq!(SHARES.all.available_permits(), 3);
+        let gate = crate::Gate::new("test", crate::GateLimits::default());
+        for last in 0..=255 {
+            let other = gate.admit((), [10, 0, 0, last].into()).unwrap();
+            assert!(
+                tokio::time::timeout(Duration::from_secs(1), SHARES.take(other.client(), 3)).await.is_ok(),
+                "{last}"
+            );
+        }
     }
 }

@@ -13,7 +13,7 @@ use axum::routing::post;
 use http_server::Json;
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
 use limits::{Client, LogLimit, ParsingRoom, short_reason};
-use model::registry::MESH_PROXY_PATCH;
+use model::registry::{MESH_METRIC, MESH_PROXY_PATCH};
 use serde_json::Value;
 
 use crate::body;
@@ -52,7 +52,7 @@ async fn receive(webhooks: Arc<Webhooks>, webhook: Webhook, request: Request) ->
             Ok(request) => request,
             Err(reason) => return Ok(refuse(webhook, StatusCode::BAD_REQUEST, reason)),
         };
-        let room = room(is_large || request.kind.kind == MESH_PROXY_PATCH.name);
+        let room = room(is_large || [MESH_PROXY_PATCH.name, MESH_METRIC.name].contains(&&*request.kind.kind));
         room.run_future_for(&client, async move { answer(&webhooks, webhook, &request).await }).await
     };
     // It runs to its end, also if the client disconnects: the API server goes on working on its questions.

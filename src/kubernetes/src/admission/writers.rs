@@ -75,7 +75,7 @@ fn check_namespace(
             "on Global CP the policy can be created only in the system namespace:{system}"
         ))),
         Site::Zone { .. }
-            if resource.kind.system_namespace_only || is_written && concerns_zone(resource.kind, &resource.spec) =>
+            if is_written && (resource.kind.system_namespace_only || concerns_zone(resource.kind, &resource.spec)) =>
         {
             Err(Refusal::Denied(format!(
                 "resource type {} can be created only in the system namespace:{system}",

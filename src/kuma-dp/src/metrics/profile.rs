@@ -1,7 +1,6 @@
 //! Profiles: which of Envoy's many metrics are told.
 
-use model::kinds::mesh_metric::metric_name_pattern;
-use regex::bytes::Regex;
+use model::kinds::mesh_metric::{NamePattern, metric_name_pattern};
 use serde::Deserialize;
 
 use super::exposition::Family;
@@ -162,7 +161,7 @@ fn is_internal(part: &str) -> bool {
 #[derive(Clone, Debug)]
 enum Matcher {
     Prefix(String),
-    Regex(Regex),
+    Regex(NamePattern),
     Exact(String),
     Contains(String),
 }
@@ -180,7 +179,7 @@ impl Matcher {
     fn matches(&self, name: &str) -> bool {
         match self {
             Self::Prefix(prefix) => name.starts_with(prefix),
-            Self::Regex(regex) => regex.is_match(name.as_bytes()),
+            Self::Regex(regex) => regex.is_match(name),
             Self::Exact(exact) => name == exact,
             Self::Contains(part) => name.contains(part),
         }

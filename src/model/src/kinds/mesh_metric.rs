@@ -19,7 +19,7 @@ use crate::violation::Violations;
 
 mod name_pattern;
 
-pub use name_pattern::{PatternError, metric_name_pattern};
+pub use name_pattern::{NamePattern, PatternError, metric_name_pattern};
 
 /// Spec of a MeshMetric.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{Key, Kri, Labels, Resource, labels, registry};
-use policy::{Conf, InboundRules, Policy, ResourceRule, Rules};
+use policy::{Conf, InboundRules, Policy, ResourceRule, ResourceRules, Rules};
 use serde::de::DeserializeOwned;
 
 use crate::bootstrap::ProxyMetadata;
+use crate::envoy::route::{Route, route::Action, route_action::ClusterSpecifier};
 use crate::envoy::tls::TlsParameters;
 use crate::generators::inbound::InboundListener;
 use crate::generators::internal_addresses::InternalAddresses;
@@ -146,4 +147,39 @@ pub struct Edit<'a> {
     pub set: &'a mut ResourceSet,
     /// What could not be applied.
     pub faults: &'a mut PolicyFaults,
+}
+
+/// Finds the rules for the routes of outbounds.
+pub(super) struct RouteRules<'a> {
+    rules: &'a ResourceRules,
+    /// The destinations of clusters, by their names.
+    backends: BTreeMap<String, Kri>,
+}
+
+impl<'a> RouteRules<'a> {
+    pub(super) fn new(rules: &'a ResourceRules, set: &mut ResourceSet) -> Self {
+        let backends = set.destination_clusters_mut().map(|(backend, cluster)| (cluster.name().to_owned(), backend));
+        Self { rules, backends: backends.collect() }
+    }
+
+    /// The rule of a route, if it is not that of its destination. The owner of a service has no say about requests that a route leads to the
+    /// service of somebody else.
+    pub(super) fn own(&self, route: &Route, destination: &Kri) -> Option<Arc<ResourceRule>> {
+        let named = route.name.parse::<Kri>().ok().and_then(|own| self.rules.for_route(&own, destination));
+        let is_of_others = |to: &Kri| (&to.zone, &to.namespace) != (&destination.zone, &destination.namespace);
+        if !clusters_of(route).into_iter().any(|cluster| self.backends.get(cluster).is_some_and(is_of_others)) {
+            return named;
+        }
+        let rule = named.as_ref().or_else(|| self.rules.for_destination(destination))?;
+        rule.without_producer(&destination.namespace).map(Arc::new).or(named)
+    }
+}
+
+fn clusters_of(route: &Route) -> Vec<&str> {
+    let Some(Action::Route(action)) = &route.action else { return Vec::new() };
+    match &action.cluster_specifier {
+        Some(ClusterSpecifier::Cluster(name)) => vec![name],
+        Some(ClusterSpecifier::WeightedClusters(weighted)) => weighted.clusters.iter().map(|it| &*it.name).collect(),
+        _ => Vec::new(),
+    }
 }

@@ -12,6 +12,7 @@ use model::kinds::mesh_load_balancing_strategy::{
 };
 use model::{Kri, registry};
 
+use super::edit::RouteRules;
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::common_lb_config::{LocalityConfigSpecifier, LocalityWeightedLbConfig};
@@ -102,9 +103,10 @@ fn endpoints(edit: &mut Edit<'_>) {
 }
 
 fn outbound_routes(edit: &mut Edit<'_>) {
+    let rules = RouteRules::new(&edit.rules.to, edit.set);
     for (destination, listener) in edit.set.outbound_listeners_mut() {
         for route in listener.routes_mut() {
-            let own = route.name.parse::<Kri>().ok().and_then(|own| edit.rules.to.for_route(&own, &destination));
+            let own = rules.own(route, &destination);
             if let Some(conf) =
                 edit.faults.to::<LoadBalancingConf>(own.as_ref().or(edit.rules.to.for_destination(&destination)))
             {

@@ -3,29 +3,21 @@
 
 mod retry_policy;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use model::kinds::mesh_retry::RetryConf;
-use model::{Kri, registry};
+use model::registry;
 
+use super::edit::RouteRules;
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::UInt32Value;
-use crate::envoy::route::{Route, route::Action, route_action::ClusterSpecifier};
+use crate::envoy::route::{Route, route::Action};
 use crate::protocol::Protocol;
 
 pub(super) const POLICY: PolicyPlugin =
     PolicyPlugin { kind: registry::MESH_RETRY, edits: &[(Part::Outbound, &[Reads::DestinationRules])], edit };
 
 fn edit(edit: &mut Edit<'_>) {
-    let clusters = edit.set.destination_clusters_mut();
-    let backends: BTreeMap<_, _> = clusters.map(|(backend, cluster)| (cluster.name().to_owned(), backend)).collect();
+    let rules = RouteRules::new(&edit.rules.to, edit.set);
     for (destination, listener) in edit.set.outbound_listeners_mut() {
-        let is_of_others = |cluster: &str| {
-            backends
-                .get(cluster)
-                .is_some_and(|to| (&to.zone, &to.namespace) != (&destination.zone, &destination.namespace))
-        };
         let protocol = listener.protocol;
         let of_service = edit.faults.to::<RetryConf>(edit.rules.to.for_destination(&destination));
         if let Some(attempts) = of_service.as_ref().and_then(|conf| conf.tcp.as_ref()?.max_connect_attempt) {
@@ -36,27 +28,12 @@ fn edit(edit: &mut Edit<'_>) {
         for host in listener.route_configs_mut().flat_map(|config| &mut config.virtual_hosts) {
             let mut routes = Vec::with_capacity(host.routes.len() * 2);
             for route in host.routes.drain(..) {
-                let own = route.name.parse::<Kri>().ok().and_then(|own| edit.rules.to.for_route(&own, &destination));
-                // The owner of a service repeats no request that a route leads to the service of somebody else.
-                let rule = own.as_ref().or_else(|| edit.rules.to.for_destination(&destination));
-                let elsewhere = rule.filter(|_| clusters_of(&route).into_iter().any(is_of_others));
-                let conf = match elsewhere.and_then(|rule| rule.without_producer(&destination.namespace)) {
-                    Some(of_others) => edit.faults.to::<RetryConf>(Some(&Arc::new(of_others))),
-                    None => edit.faults.to::<RetryConf>(own.as_ref()).or_else(|| of_service.clone()),
-                };
+                let own = rules.own(&route, &destination);
+                let conf = own.and_then(|rule| edit.faults.to::<RetryConf>(Some(&rule))).or_else(|| of_service.clone());
                 routes.extend(retried(route, conf.as_deref(), protocol));
             }
             host.routes = routes;
         }
-    }
-}
-
-fn clusters_of(route: &Route) -> Vec<&str> {
-    let Some(Action::Route(action)) = &route.action else { return Vec::new() };
-    match &action.cluster_specifier {
-        Some(ClusterSpecifier::Cluster(name)) => vec![name],
-        Some(ClusterSpecifier::WeightedClusters(weighted)) => weighted.clusters.iter().map(|it| &*it.name).collect(),
-        _ => Vec::new(),
     }
 }
 

@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use model::kinds::duration::GoDuration;
 use model::kinds::mesh_timeout::TimeoutConf;
-use model::{Kri, registry};
+use model::registry;
 use policy::{InboundRules, ResourceRule};
 
 use super::client_routes::forwarding;
+use super::edit::RouteRules;
 use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
 use crate::envoy::duration;
 use crate::envoy::route::Route;
@@ -162,12 +163,12 @@ fn destinations(edit: &mut Edit<'_>) {
         let protocol = cluster.protocol;
         timeouts(rules.for_destination(&destination), edit.faults).edit_cluster(cluster, protocol);
     }
+    let of_routes = RouteRules::new(rules, edit.set);
     for (destination, listener) in edit.set.outbound_listeners_mut() {
         let of_all = timeouts(rules.for_destination(&destination), edit.faults);
         listener.chains.iter_mut().for_each(|chain| of_all.edit_chain(chain));
         for route in listener.routes_mut() {
-            let own = route.name.parse::<Kri>().ok().and_then(|own| rules.for_route(&own, &destination));
-            if let Some(own) = own {
+            if let Some(own) = of_routes.own(route, &destination) {
                 timeouts(Some(&own), edit.faults).edit_route(route);
             }
         }

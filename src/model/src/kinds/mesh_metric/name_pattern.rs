@@ -1,6 +1,7 @@
 //! Regular expressions that select metrics by their names.
 
-use regex::bytes::{Regex, RegexBuilder};
+use regex_automata::meta::Regex;
+use regex_automata::util::syntax;
 use regex_syntax::ast::{self, Ast, Flag};
 
 /// Maximum length of an expression, in bytes. [`SIZE_MAX`] is checked only after the whole text is translated.
@@ -20,17 +21,36 @@ pub enum PatternError {
     TooLong,
 }
 
+/// A compiled expression.
+#[derive(Clone, Debug)]
+pub struct NamePattern(Regex);
+
+impl NamePattern {
+    /// Whether a part of the name matches.
+    pub fn is_match(&self, name: &str) -> bool {
+        self.0.is_match(name)
+    }
+}
+
 /// A regular expression for names of metrics. These are ASCII, and classes as `\w` are as well, as in Go.
 ///
 /// # Errors
 /// [`PatternError`].
-pub fn metric_name_pattern(text: &str) -> Result<Regex, PatternError> {
+pub fn metric_name_pattern(text: &str) -> Result<NamePattern, PatternError> {
     if text.len() > LEN_MAX {
         return Err(PatternError::TooLong);
     }
-    let syntax = ast::parse::Parser::new().parse(text).map_err(|_| PatternError::Invalid)?;
-    ast::visit(&syntax, WithoutUnicode)?;
-    RegexBuilder::new(text).unicode(false).size_limit(SIZE_MAX).build().map_err(|_| PatternError::Invalid)
+    let parsed = ast::parse::Parser::new().parse(text).map_err(|_| PatternError::Invalid)?;
+    ast::visit(&parsed, WithoutUnicode)?;
+    // The search for literals and the tables of automata can take milliseconds for a short text, and names are too short to gain from them.
+    let config = Regex::config()
+        .nfa_size_limit(Some(SIZE_MAX))
+        .utf8_empty(false)
+        .auto_prefilter(false)
+        .onepass(false)
+        .dfa(false);
+    let built = Regex::builder().configure(config).syntax(syntax::Config::new().unicode(false).utf8(false)).build(text);
+    built.map(NamePattern).map_err(|_| PatternError::Invalid)
 }
 
 /// Refuses the flag `u`, which Go does not have. With it, a class of a few characters takes kilobytes and milliseconds.
@@ -70,6 +90,7 @@ mod tests {
         for refused in ["((a{100}){100}){100}", "[", "(?u)a", "a(?iu:b)", "(?x)( ?u)a", r"\p{Any}"] {
             assert_eq!(metric_name_pattern(refused).err(), Some(PatternError::Invalid), "{refused}");
         }
+        assert!(!metric_name_pattern("envoy_[a-j]{2}").unwrap().0.is_accelerated(), "no literals are searched");
         assert_eq!(metric_name_pattern(&"a{0}".repeat(2000)).err(), Some(PatternError::TooLong));
     }
 }
