@@ -2,7 +2,7 @@
 //! and TCP disagree about where a connection begins, and so pass by the proxy in both directions. He can also choose what Envoy reads as
 //! the original destination, and so reach its outbounds. These rules drop such packets.
 
-use super::{DNS_PORT, INBOUND, Maker, OUTBOUND, SKIP, exclude_ports, include};
+use super::{CLOSED_PORT, DNS_PORT, INBOUND, Maker, OUTBOUND, SKIP, exclude_ports, include};
 use crate::exclusions::{BadExclusion, Family};
 
 const REPLY: &str = "-m conntrack --ctdir REPLY";
@@ -22,9 +22,7 @@ impl Maker<'_> {
     /// The rules for the table `mangle`.
     pub(super) fn distrust_conntrack(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {
         self.drop_disagreements(lines);
-        if self.family == Family::V6 {
-            self.keep_on_loopback(lines);
-        }
+        self.keep_on_machine(lines);
         if self.config.redirect.inbound.enabled {
             self.require_inbound_redirection(lines)?;
         }
@@ -70,19 +68,39 @@ impl Maker<'_> {
         }
         let rule = format!("! -o {loopback} -p tcp -m owner ! --uid-owner {uid} {INVALID} -j DROP");
         output.insert(&rule, "drop packets of applications that would not be redirected");
+        let data = "-p tcp --sport 1024:65535 --tcp-flags SYN,RST NONE -m owner --socket-exists";
+        let rule = format!("! -o {loopback} {data} {REPLY} ! --ctstatus ASSURED -j DROP");
+        output.insert(&rule, "data is no reply to a SYN whose handshake has not ended");
         if self.has_dns_without_zones() {
             let rule = format!("-p udp ! --sport {DNS_PORT} --dport {DNS_PORT} {REPLY} -j DROP");
             output.insert(&rule, "a DNS query is no reply");
         }
     }
 
-    /// An address from a router advertisement can expire while an application talks with the proxy. Their packets would then go to whoever
-    /// claims it. The kernel prevents that only for IPv4.
-    fn keep_on_loopback(&self, lines: &mut Vec<String>) {
+    /// An address of the machine can expire while conntrack or a socket still uses it. Packets between an application and the proxy would then
+    /// go to whoever claims it. For IPv4 the kernel prevents a part of that, unless `route_localnet` is set.
+    fn keep_on_machine(&self, lines: &mut Vec<String>) {
         const COMMENT: &str = "packets between applications and envoy stay on this machine";
-        let loopback = &self.machine.loopback;
-        self.chain("INPUT", lines).insert(&format!("! -i {loopback} -d ::/96 -p tcp -j DROP"), COMMENT);
-        self.chain("POSTROUTING", lines).insert(&format!("! -o {loopback} -s ::/96 -p tcp -j DROP"), COMMENT);
+        let (redirect, loopback) = (&self.config.redirect, &self.machine.loopback);
+        let (arriving, mut leaving) = match self.family {
+            Family::V6 => (Some("-d ::/96 -p tcp"), vec!["-s ::/96 -p tcp".to_owned()]),
+            Family::V4 if self.config.accept_routed_traffic => (None, Vec::new()),
+            // Docker masquerades connections from loopback to containers.
+            Family::V4 => (
+                Some("-d 127.0.0.0/8 -m conntrack ! --ctstate SNAT"),
+                vec![format!("-s 127.0.0.0/8 -p tcp {REPLY}"), format!("-s {} -p tcp", self.passthrough())],
+            ),
+        };
+        for port in [CLOSED_PORT, redirect.inbound.port, redirect.outbound.port] {
+            leaving.push(format!("-p tcp -m conntrack --ctstate DNAT --ctdir ORIGINAL --ctreplsrcport {port}"));
+        }
+        if let Some(packets) = arriving {
+            self.chain("INPUT", lines).insert(&format!("! -i {loopback} {packets} -j DROP"), COMMENT);
+        }
+        let mut postrouting = self.chain("POSTROUTING", lines);
+        for packets in leaving {
+            postrouting.insert(&format!("! -o {loopback} {packets} -j DROP"), COMMENT);
+        }
     }
 
     fn require_inbound_redirection(&self, lines: &mut Vec<String>) -> Result<(), BadExclusion> {

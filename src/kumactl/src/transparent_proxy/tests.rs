@@ -106,6 +106,7 @@ fn packets_for_which_conntrack_and_tcp_disagree_are_dropped() {
 -I OUTPUT 3 -p tcp --sport 15006 -m conntrack --ctstate NEW -j DROP
 -I OUTPUT 4 -p tcp --sport 15001 -m conntrack --ctstate NEW -j DROP
 -I OUTPUT 5 ! -o lo -p tcp -m owner ! --uid-owner 5678 -m conntrack --ctstate INVALID -j DROP
+-I OUTPUT 6 ! -o lo -p tcp --sport 1024:65535 --tcp-flags SYN,RST NONE -m owner --socket-exists -m conntrack --ctdir REPLY ! --ctstatus ASSURED -j DROP
 ";
     for flag in ["", "--drop-invalid-packets", "--redirect-inbound=false"] {
         let config = settled(format!("--disable-comments {flag}").trim(), &[], &[]).unwrap();
@@ -124,7 +125,13 @@ fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
                  --redirect-dns --skip-dns-conntrack-zone-split";
     let text = rules(&settled(flags, &[], &[]).unwrap(), &machine(&["10.0.0.2"]), Family::V4).unwrap();
     let expected = "\
--I OUTPUT 6 -p udp ! --sport 53 --dport 53 -m conntrack --ctdir REPLY -j DROP
+-I OUTPUT 7 -p udp ! --sport 53 --dport 53 -m conntrack --ctdir REPLY -j DROP
+-I INPUT 1 ! -i lo -d 127.0.0.0/8 -m conntrack ! --ctstate SNAT -j DROP
+-I POSTROUTING 1 ! -o lo -s 127.0.0.0/8 -p tcp -m conntrack --ctdir REPLY -j DROP
+-I POSTROUTING 2 ! -o lo -s 127.0.0.6/32 -p tcp -j DROP
+-I POSTROUTING 3 ! -o lo -p tcp -m conntrack --ctstate DNAT --ctdir ORIGINAL --ctreplsrcport 1 -j DROP
+-I POSTROUTING 4 ! -o lo -p tcp -m conntrack --ctstate DNAT --ctdir ORIGINAL --ctreplsrcport 15006 -j DROP
+-I POSTROUTING 5 ! -o lo -p tcp -m conntrack --ctstate DNAT --ctdir ORIGINAL --ctreplsrcport 15001 -j DROP
 -N KUMA_MESH_INBOUND
 -I INPUT 1 ! -i lo -p tcp --syn -m conntrack ! --ctstate DNAT,UNTRACKED --ctstatus CONFIRMED -j KUMA_MESH_INBOUND
 -A KUMA_MESH_INBOUND -p tcp --dport 22 -j RETURN
