@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::kinds::references::{authority_secrets, has_own_authority, is_stored_secret};
+use model::kinds::references::{authority_secrets, has_own_authority};
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
@@ -71,10 +71,10 @@ impl RaftStore {
         loop {
             attempts += 1;
             let current = self.consistent().await?;
-            let backup = with_current_copies(&backup, &current, &|resource| is_of_others(resource, &backup));
-            let wanted = if with_secrets { backup.clone() } else { with_current_secrets(&backup, &current) };
+            let whole = with_current_copies(&backup, &current, &|resource| is_of_others(resource, &backup));
+            let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &backup, &current) };
             let (txn, mut restored) = difference(&current, &wanted, &stays);
-            restored.kept_secrets = differing_secrets(&backup, &wanted);
+            restored.kept_secrets = differing_secrets(&whole, &wanted);
             if txn.is_empty() {
                 return Ok(Restored { revision: current.revision(), ..restored });
             }
@@ -107,28 +107,35 @@ fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&
         |old: &&Arc<Resource>| !is_of_others(old) && !current.get(&old.key).is_some_and(|new| is_of_others(new));
     let both = backup.iter().filter(is_own).chain(current.iter().filter(|new| is_of_others(new)));
     let mut state = State::restore(backup.revision(), both.map(|resource| Resource::clone(resource)));
+    // A copy can have arrived before its mesh.
+    let is_orphan = |state: &State, resource: &Resource| {
+        !has_owner(state, resource) && (!is_of_others(resource) || has_owner(current, resource))
+    };
     // A resource whose owner is left out can own others.
-    while state.iter().any(|resource| !has_owner(&state, resource)) {
-        let owned = state.iter().filter(|resource| has_owner(&state, resource));
+    while state.iter().any(|resource| is_orphan(&state, resource)) {
+        let owned = state.iter().filter(|resource| !is_orphan(&state, resource));
         state = State::restore(backup.revision(), owned.map(|resource| Resource::clone(resource)));
     }
     state
 }
 
-/// The backup with the secrets of today, as far as it has their owners.
-fn with_current_secrets(backup: &State, current: &State) -> State {
+/// The state that is made of a backup with the secrets of today, as far as it has their owners.
+fn with_current_secrets(state: &State, backup: &State, current: &State) -> State {
     let is_kept = |key: &Key| is_credential(key) || would_take_secrets(key, backup, current);
-    let of_backup = backup.iter().filter(|old| !is_kept(&old.key));
-    let of_today = current.iter().filter(|new| is_kept(&new.key) && has_owner(backup, new));
+    let of_backup = state.iter().filter(|old| !is_kept(&old.key));
+    let of_today =
+        current.iter().filter(|new| is_kept(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
     State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
-/// Whether a MeshIdentity of the backup would find its authority in Secrets that an administrator has stored since. Its author may be
+/// Whether a MeshIdentity of the backup would find its authority in Secrets that others have got since. Its author may be
 /// somebody who may not use them, and a global control plane would send them to all zones.
 fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
     let generates = |identity: &&Arc<Resource>| has_own_authority(&identity.spec);
-    let is_stored = |state: &State, secret: &Key| state.get(secret).is_some_and(|secret| is_stored_secret(secret));
-    let is_new = |secret: &Key| is_stored(current, secret) && !is_stored(backup, secret);
+    let is_new = |secret: &Key| {
+        let of_others = current.get(secret).filter(|new| new.meta.owner.as_ref() != Some(key));
+        of_others.is_some_and(|new| backup.get(secret).is_none_or(|old| old.spec != new.spec))
+    };
     key.kind == registry::MESH_IDENTITY
         && current.get(key).filter(generates).is_none()
         && backup.get(key).filter(generates).is_some_and(|identity| authority_secrets(identity).iter().any(is_new))
@@ -271,7 +278,9 @@ mod tests {
             (state(&all[..2]), &state(&all), true),
             (state(&all[..2]), &state(&all[..1]), true),
         ] {
-            let wanted = with_current_secrets(&backup, current);
+            // The Secret can be one that the global control plane has sent.
+            let whole = with_current_copies(&backup, current, &|resource| resource.key.kind == registry::SECRET);
+            let wanted = with_current_secrets(&whole, &backup, current);
             let is_reported = differing_secrets(&backup, &wanted).iter().any(|key| key.kind == registry::MESH_IDENTITY);
             assert_eq!((wanted.count(registry::MESH_IDENTITY) == 1, is_reported), (is_restored, !is_restored));
         }
@@ -337,7 +346,7 @@ mod tests {
             state(&[global("deleted", "old"), global("same", "old"), mesh("lost", "old"), mesh("rotated", "old")]);
         let current =
             state(&[global("revocations", "new"), global("same", "old"), mesh("later", "new"), mesh("rotated", "new")]);
-        let wanted = with_current_secrets(&backup, &current);
+        let wanted = with_current_secrets(&backup, &backup, &current);
         let lost = Txn::new().put(Key::global(registry::MESH, "lost"), Labels::new(), spec(""));
         let expected = [global("revocations", "new"), global("same", "old"), lost, mesh("rotated", "new")];
         assert_eq!(contents(&wanted), contents(&state(&expected)));

@@ -130,10 +130,10 @@ impl Query {
         self.0.iter().map(|(key, value)| (&**key, &**value))
     }
 
-    /// The query text with `name` set to `value`, sorted by key.
-    pub(crate) fn with(&self, name: &str, value: &str) -> String {
-        let mut pairs: Vec<_> = self.iter().filter(|(key, _)| *key != name).collect();
-        pairs.push((name, value));
+    /// The query text for the page that starts at `offset`, sorted by key.
+    pub(crate) fn at_offset(&self, offset: &str) -> String {
+        let mut pairs: Vec<_> = self.iter().filter(|(key, _)| !["offset", "after"].contains(key)).collect();
+        pairs.push(("offset", offset));
         pairs.sort_by_key(|(key, _)| *key);
         form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
     }
@@ -147,7 +147,7 @@ mod tests {
     fn the_next_query_is_sorted_and_encoded() {
         let query = Query::parse(Some("size=2&filter%5Blabels.a%2Fb%5D=x%20y&offset=1")).unwrap();
         assert_eq!(query.get("filter[labels.a/b]"), Some("x y"));
-        assert_eq!(query.with("offset", "3"), "filter%5Blabels.a%2Fb%5D=x+y&offset=3&size=2");
+        assert_eq!(query.at_offset("3"), "filter%5Blabels.a%2Fb%5D=x+y&offset=3&size=2");
     }
 
     #[test]

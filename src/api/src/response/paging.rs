@@ -48,7 +48,7 @@ pub(crate) fn next_url(call: &Call, offset: usize) -> String {
         "" => (&*call.origin, &*call.path),
         root => (root, call.path.strip_prefix(base_path).unwrap_or(&call.path)),
     };
-    format!("{base}{path}?{}", call.query.with("offset", &offset.to_string()))
+    format!("{base}{path}?{}", call.query.at_offset(&offset.to_string()))
 }
 
 /// A page of documents.

@@ -40,6 +40,7 @@ async fn a_page_after_an_item_skips_nothing_when_earlier_ones_are_deleted() {
     server.local("DELETE /meshes/a/dataplanes/w", None).await;
     let page = server.local("GET /dataplanes?size=1&offset=2&after=a/x", None).await.json();
     assert_eq!((&page["items"][0]["name"], &page["total"]), (&json!("y"), &json!(3)));
+    assert_eq!(page["next"], "http://localhost:5681/dataplanes?offset=2&size=1");
 }
 
 #[tokio::test]

@@ -156,12 +156,13 @@ fn stays(key: &Key, backup: &State) -> bool {
     is_of_proxies && (key.mesh.is_empty() || backup.get(&Key::global(registry::MESH, &key.mesh)).is_some())
 }
 
-/// Whether another control plane has sent a resource, it says how much was received of that one, or it is a zone that has joined since
+/// Whether another control plane has sent a resource, it describes the link to that one, or it is a zone that has joined since
 /// the backup.
 fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     let is_new_zone = resource.key.kind == registry::ZONE && backup.get(&resource.key).is_none();
     let has_others = !matches!(site, Site::Zone { federated: false, .. });
-    has_others && (!site.is_origin_of(&resource.meta.labels) || Position::is_key(&resource.key) || is_new_zone)
+    let is_of_link = resource.key.kind == registry::ZONE_INSIGHT || Position::is_key(&resource.key);
+    has_others && (!site.is_origin_of(&resource.meta.labels) || is_of_link || is_new_zone)
 }
 
 fn not_restored(error: RestoreError, file: &Path) -> GroupError {

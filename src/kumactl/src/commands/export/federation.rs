@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
-use model::kinds::references::authority_secrets_of;
-use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
+use model::kinds::data_source::DataSourceType;
+use model::kinds::references::{REFERRING_KINDS, identity_of_authority_secret, source_fields};
+use model::labels::{ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
 use model::{KdsFlags, Key, Kind, registry};
 use serde_json::{Map, Value};
 
@@ -31,7 +32,7 @@ pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: boo
         eprintln!("WARNING: The export has these keys. Whoever has them here can then use them in all zones: {names}");
     } else {
         eprintln!(
-            "WARNING: These keys and trusts are not exported, because they would be valid in all zones (--include-admin exports them): {names}"
+            "WARNING: These keys, trusts and lists of revoked tokens are not exported, because they would count in all zones (--include-admin exports them): {names}"
         );
         resources.retain(|(kind, document)| !keys.contains(&key_of(*kind, document)));
     }
@@ -60,25 +61,35 @@ fn is_of_other_zone(kind: Kind, document: &Value, is_global: bool) -> bool {
     is_passed_on && labels[ORIGIN] == ORIGIN_GLOBAL && !labels[ZONE].is_null()
 }
 
-/// The keys that sign tokens, the token of the administrator, and generated certificate authorities with their MeshTrusts. Each zone would
+/// What decides about the tokens of this control plane, and its generated certificate authorities with their MeshTrusts. Each zone would
 /// add its own authority to such a trust, which has the trust domain of this one.
+///
+/// The spec of a MeshIdentity does not tell whether it has generated them, because a user can change that for a moment.
 fn generated_keys(resources: &[(Kind, Value)]) -> BTreeSet<Key> {
-    let generates = |spec: &Value| spec["provider"]["bundled"]["autogenerate"]["enabled"] == true;
-    let identities = resources.iter().filter(|(kind, it)| *kind == registry::MESH_IDENTITY && generates(&it["spec"]));
-    let authorities: BTreeSet<_> = identities
-        .flat_map(|(kind, identity)| {
-            let name = identity["labels"][DISPLAY_NAME].as_str().unwrap_or_else(|| name_of(identity));
-            let own = key_of(*kind, identity);
-            let [certificate, key] = authority_secrets_of(&own.mesh, name);
-            [certificate, key, Key { kind: registry::MESH_TRUST, ..own }]
-        })
-        .collect();
+    let keys: BTreeSet<_> = resources.iter().map(|(kind, document)| key_of(*kind, document)).collect();
+    let referring = resources.iter().filter(|(kind, _)| REFERRING_KINDS.contains(kind));
+    let named: BTreeSet<_> = referring.flat_map(|(kind, document)| named_secrets(*kind, document)).collect();
     let is_for_tokens = |name: &str| {
         name == "admin-user-token"
-            || ["user", "zone", "dataplane"].iter().any(|of| name.starts_with(&format!("{of}-token-signing-")))
+            || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
     };
-    let keys = resources.iter().map(|(kind, document)| key_of(*kind, document));
-    keys.filter(|key| key.kind.admin_only && is_for_tokens(&key.name) || authorities.contains(key)).collect()
+    let is_generated = |key: &&Key| match key.kind {
+        kind if kind == registry::MESH_TRUST => {
+            keys.contains(&Key { kind: registry::MESH_IDENTITY, ..Key::clone(key) })
+        }
+        kind if kind == registry::SECRET && identity_of_authority_secret(&key.name).is_some() => !named.contains(key),
+        kind => kind.admin_only && is_for_tokens(&key.name),
+    };
+    keys.iter().filter(is_generated).cloned().collect()
+}
+
+/// The Secrets that a resource refers to. Only administrators can write such references.
+fn named_secrets(kind: Kind, document: &Value) -> Vec<Key> {
+    let Ok(spec) = (kind.codec.decode)(document["spec"].clone()) else { return Vec::new() };
+    let sources = source_fields(&spec).into_iter().map(|field| field.source);
+    let names =
+        sources.filter(|source| source.kind == DataSourceType::Secret).filter_map(|source| source.secret_ref.as_ref());
+    names.map(|secret| Key::new(registry::SECRET, &key_of(kind, document).mesh, &secret.name)).collect()
 }
 
 #[cfg(test)]
@@ -104,15 +115,19 @@ mod tests {
 
     #[test]
     fn generated_keys_are_not_exported_for_a_federation() {
-        let spec = json!({"provider": {"bundled": {"autogenerate": {"enabled": true}}}});
-        let identity = json!({"mesh": "m", "name": "all.kuma-system", "labels": {DISPLAY_NAME: "all"}, "spec": spec});
+        let source = |kind: &str, name: &str| json!({"type": kind, "secretRef": {"kind": "Secret", "name": name}});
+        let ca =
+            json!({"certificate": source("Secret", "corp-root-ca"), "privateKey": source("File", "all-private-key")});
+        let spec = json!({"provider": {"type": "Bundled", "bundled": {"ca": ca}}});
+        let identity = json!({"mesh": "m", "name": "all.kuma-system", "spec": spec});
         for (kind, mesh, name, is_key) in [
             (SECRET, "m", "all-private-key", true),
             (MESH_TRUST, "m", "all.kuma-system", true),
             (MESH_TRUST, "m", "partner", false),
-            (SECRET, "other", "all-private-key", false),
+            (SECRET, "m", "corp-root-ca", false),
             (SECRET, "m", "dataplane-token-signing-key-m-1", true),
-            (SECRET, "m", "dataplane-token-revocations-m", false),
+            (SECRET, "m", "dataplane-token-revocations-m", true),
+            (GLOBAL_SECRET, "", "user-token-revocations", true),
             (GLOBAL_SECRET, "", "admin-user-token", true),
             (GLOBAL_SECRET, "", "user-token-signing-key-1", true),
             (GLOBAL_SECRET, "", "zone-token-signing-public-key-1", true),
