@@ -38,6 +38,8 @@ pub struct GateLimits {
     /// How long strangers wait for each byte that one of them has sent; addresses that have sent much wait apart from others.
     /// `None` where they may use all CPU time that is left.
     pub stranger_byte_time: Option<Duration>,
+    /// Whether an IPv6 network with a 64-bit prefix counts as one address. In a cluster, Pods and API servers can share one.
+    pub groups_ipv6: bool,
 }
 
 impl Default for GateLimits {
@@ -52,6 +54,7 @@ impl Default for GateLimits {
             message_bytes: 256 * 1024,
             user_bytes: 64 << 20,
             stranger_byte_time: None,
+            groups_ipv6: true,
         }
     }
 }
@@ -188,7 +191,7 @@ impl Gate {
 
     fn client(&self, peer: IpAddr) -> Option<Client> {
         let Inner { limits, metrics, .. } = &*self.0;
-        let source = Source::from(peer);
+        let source = if limits.groups_ipv6 { Source::from(peer) } else { Source(peer.to_canonical()) };
         let mut connections = lock(&self.0.connections);
         let (of_source, count) = (connections.unauthenticated.count_of(source), connections.unauthenticated.count());
         let is_full = count >= limits.unauthenticated || count + connections.authenticated >= limits.connections;

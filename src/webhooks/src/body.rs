@@ -26,6 +26,8 @@ static LARGE: Shares<LARGE_AT_ONCE> = Shares::for_addresses(3);
 
 /// The memory for the parsed reviews of one address that wait for their answers, in bytes.
 static PARSED: Shares<{ PARSED_LEN_MAX as usize }> = Shares::for_addresses(3);
+/// The same for reviews that need more than a namespace has. One of them can take all of it.
+static PARSED_OF_LARGE: Shares<{ PARSED_LEN_MAX as usize }> = Shares::for_addresses(3);
 const PARSED_LEN_MAX: u32 = 16 << 20;
 /// What each review counts at least. That limits the questions to the API server to 32 at a time for an address.
 const PARSED_LEN_MIN: u32 = 512 << 10;
@@ -99,7 +101,8 @@ async fn reserve(client: &Client, body: &[u8]) -> Result<Reserved, BodyError> {
     let _waiting = client.reserve(body.len());
     // The semaphore is never closed.
     let of_namespace = PARSED_OF_NAMESPACES.of(&sender).acquire_many_owned(len.min(NAMESPACE_LEN_MAX)).await.ok();
-    Ok(Reserved { _open: open, _of_namespace: of_namespace, _of_address: PARSED.take(client, len).await })
+    let of_address = if len > NAMESPACE_LEN_MAX { &PARSED_OF_LARGE } else { &PARSED };
+    Ok(Reserved { _open: open, _of_namespace: of_namespace, _of_address: of_address.take(client, len).await })
 }
 
 /// Refuses an object that grows beyond half of a review, less what the control plane adds to it. Later reviews could not be read, so
@@ -150,6 +153,10 @@ mod tests {
         }
         assert!(matches!(reserve(&client, evil.as_bytes()).await, Err(BodyError::Busy)));
         let of_shop = review("shop", 10).to_string();
+        assert!(poll!(Box::pin(reserve(&client, of_shop.as_bytes()))).is_ready());
+        drop((_answered, waiting));
+        let longest = json!({"request": {"namespace": "evil", "object": "a".repeat(6 << 20)}}).to_string();
+        let _answered = reserve(&client, longest.as_bytes()).await.unwrap();
         assert!(poll!(Box::pin(reserve(&client, of_shop.as_bytes()))).is_ready());
     }
 }

@@ -24,6 +24,7 @@ const LIMITS: GateLimits = GateLimits {
     // No client has a token.
     user_bytes: 0,
     stranger_byte_time: None,
+    groups_ipv6: false,
 };
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -181,7 +181,7 @@ fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, chang
 /// proxy accepted.
 fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
     let mut in_force = in_force(view, inputs);
-    in_force.sort_by_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
+    in_force.sort_by_cached_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
     first_that_affects(view, inputs, refused, &in_force)
 }
 

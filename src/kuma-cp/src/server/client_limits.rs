@@ -110,6 +110,7 @@ impl SharedLimits {
             message_bytes: count(settings.message_bytes),
             user_bytes: if server == Server::Proxies { FIRST_REQUEST_BYTES } else { GateLimits::default().user_bytes },
             stranger_byte_time: (server == Server::Replicas).then_some(REPLICA_STRANGER_BYTE_TIME),
+            groups_ipv6: true,
         }
     }
 

@@ -169,7 +169,7 @@ impl Client {
         }
     }
 
-    /// Its address, for logs. Of an IPv6 address only the first 64 bits are known.
+    /// Its address, for logs. Of an IPv6 address only the first 64 bits are known, see [`GateLimits::groups_ipv6`].
     pub fn address(&self) -> IpAddr {
         self.source().0
     }

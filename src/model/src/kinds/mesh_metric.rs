@@ -348,6 +348,8 @@ const PROMETHEUS_TEXT_LEN_MAX: usize = 512;
 
 /// How many selectors each list of a profile may have.
 const SELECTORS_LEN_MAX: usize = 500;
+/// The length of their texts together, in bytes.
+const SELECTORS_TEXT_LEN_MAX: usize = 64 << 10;
 
 impl Profiles {
     fn faults(&self) -> Violations {
@@ -355,6 +357,11 @@ impl Profiles {
         for (name, selectors) in [("exclude", &self.exclude), ("include", &self.include)] {
             if selectors.as_ref().is_some_and(|selectors| selectors.len() > SELECTORS_LEN_MAX) {
                 faults.add(name, format!("must have at most {SELECTORS_LEN_MAX} items"));
+                continue;
+            }
+            if selectors.iter().flatten().map(|selector| selector.matched.len()).sum::<usize>() > SELECTORS_TEXT_LEN_MAX
+            {
+                faults.add(name, format!("must match by at most {SELECTORS_TEXT_LEN_MAX} bytes of text together"));
                 continue;
             }
             for (i, selector) in selectors.iter().flatten().enumerate() {

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bootstrap::ProxyMetadata;
 use crate::envoy::route::{Route, route::Action, route_action::ClusterSpecifier};
+use crate::envoy::tcp_proxy::{TcpProxy, tcp_proxy};
 use crate::envoy::tls::TlsParameters;
 use crate::generators::inbound::InboundListener;
 use crate::generators::internal_addresses::InternalAddresses;
@@ -166,8 +167,28 @@ impl<'a> RouteRules<'a> {
     /// service of somebody else.
     pub(super) fn own(&self, route: &Route, destination: &Kri) -> Option<Arc<ResourceRule>> {
         let named = route.name.parse::<Kri>().ok().and_then(|own| self.rules.for_route(&own, destination));
+        self.for_clusters(&clusters_of(route), named, destination)
+    }
+
+    /// The same for the connections of a TCP listener.
+    pub(super) fn of_tcp(&self, proxy: &TcpProxy, destination: &Kri) -> Option<Arc<ResourceRule>> {
+        let clusters = match proxy.cluster_specifier.as_ref()? {
+            tcp_proxy::ClusterSpecifier::Cluster(name) => vec![&**name],
+            tcp_proxy::ClusterSpecifier::WeightedClusters(weighted) => {
+                weighted.clusters.iter().map(|it| &*it.name).collect()
+            }
+        };
+        self.for_clusters(&clusters, None, destination)
+    }
+
+    fn for_clusters(
+        &self,
+        clusters: &[&str],
+        named: Option<Arc<ResourceRule>>,
+        destination: &Kri,
+    ) -> Option<Arc<ResourceRule>> {
         let is_of_others = |to: &Kri| (&to.zone, &to.namespace) != (&destination.zone, &destination.namespace);
-        if !clusters_of(route).into_iter().any(|cluster| self.backends.get(cluster).is_some_and(is_of_others)) {
+        if !clusters.iter().any(|cluster| self.backends.get(*cluster).is_some_and(is_of_others)) {
             return named;
         }
         let rule = named.as_ref().or_else(|| self.rules.for_destination(destination))?;

@@ -20,8 +20,10 @@ fn edit(edit: &mut Edit<'_>) {
     for (destination, listener) in edit.set.outbound_listeners_mut() {
         let protocol = listener.protocol;
         let of_service = edit.faults.to::<RetryConf>(edit.rules.to.for_destination(&destination));
-        if let Some(attempts) = of_service.as_ref().and_then(|conf| conf.tcp.as_ref()?.max_connect_attempt) {
-            for proxy in listener.tcp_proxies_mut() {
+        for proxy in listener.tcp_proxies_mut() {
+            let own = rules.of_tcp(proxy, &destination);
+            let conf = edit.faults.to::<RetryConf>(own.as_ref()).or_else(|| of_service.clone());
+            if let Some(attempts) = conf.and_then(|conf| conf.tcp.as_ref()?.max_connect_attempt) {
                 proxy.max_connect_attempts = Some(UInt32Value { value: attempts });
             }
         }

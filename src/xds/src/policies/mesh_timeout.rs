@@ -167,6 +167,11 @@ fn destinations(edit: &mut Edit<'_>) {
     for (destination, listener) in edit.set.outbound_listeners_mut() {
         let of_all = timeouts(rules.for_destination(&destination), edit.faults);
         listener.chains.iter_mut().for_each(|chain| of_all.edit_chain(chain));
+        for proxy in listener.tcp_proxies_mut() {
+            if let Some(own) = of_routes.of_tcp(proxy, &destination) {
+                proxy.idle_timeout = Some(duration(timeouts(Some(&own), edit.faults).idle.to_std()));
+            }
+        }
         for route in listener.routes_mut() {
             if let Some(own) = of_routes.own(route, &destination) {
                 timeouts(Some(&own), edit.faults).edit_route(route);

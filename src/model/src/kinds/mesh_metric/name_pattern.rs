@@ -2,10 +2,13 @@
 
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
-use regex_syntax::ast::{self, Ast, Flag};
+use regex_syntax::ast::RepetitionRange::{AtLeast, Bounded, Exactly};
+use regex_syntax::ast::{self, Ast, Flag, RepetitionKind};
 
 /// Maximum length of an expression, in bytes. [`SIZE_MAX`] is checked only after the whole text is translated.
 const LEN_MAX: usize = 4096;
+/// The same with all repetitions written out. The time to compile follows this, and not the memory of the result.
+const EXPANDED_LEN_MAX: usize = 8192;
 /// Memory of a compiled expression, in bytes. Short ones with repetitions would otherwise take megabytes, and
 /// milliseconds, each.
 const SIZE_MAX: usize = 64 << 10;
@@ -42,6 +45,9 @@ pub fn metric_name_pattern(text: &str) -> Result<NamePattern, PatternError> {
     }
     let parsed = ast::parse::Parser::new().parse(text).map_err(|_| PatternError::Invalid)?;
     ast::visit(&parsed, WithoutUnicode)?;
+    if expanded_len(&parsed) > EXPANDED_LEN_MAX {
+        return Err(PatternError::Invalid);
+    }
     // The search for literals and the tables of automata can take milliseconds for a short text, and names are too short to gain from them.
     let config = Regex::config()
         .nfa_size_limit(Some(SIZE_MAX))
@@ -51,6 +57,24 @@ pub fn metric_name_pattern(text: &str) -> Result<NamePattern, PatternError> {
         .dfa(false);
     let built = Regex::builder().configure(config).syntax(syntax::Config::new().unicode(false).utf8(false)).build(text);
     built.map(NamePattern).map_err(|_| PatternError::Invalid)
+}
+
+/// The parser limits the depth.
+fn expanded_len(part: &Ast) -> usize {
+    let sum = |parts: &[Ast]| parts.iter().map(expanded_len).fold(1, usize::saturating_add);
+    match part {
+        Ast::Alternation(either) => sum(&either.asts),
+        Ast::Concat(all) => sum(&all.asts),
+        Ast::Group(group) => expanded_len(&group.ast).saturating_add(1),
+        Ast::Repetition(repeated) => {
+            let times = match repeated.op.kind {
+                RepetitionKind::Range(Exactly(times) | AtLeast(times) | Bounded(_, times)) => times.max(1),
+                RepetitionKind::ZeroOrOne | RepetitionKind::ZeroOrMore | RepetitionKind::OneOrMore => 1,
+            };
+            expanded_len(&repeated.ast).saturating_mul(times as usize).saturating_add(1)
+        }
+        other => (other.span().end.offset - other.span().start.offset).max(1),
+    }
 }
 
 /// Refuses the flag `u`, which Go does not have. With it, a class of a few characters takes kilobytes and milliseconds.
@@ -87,7 +111,8 @@ mod tests {
         for usual in [r".*_rq_(time|total)$", r"^\w+_\d{1,3}\b", r"(\w{8}){12}", r"(?i)up[(?u)]", &names] {
             assert!(metric_name_pattern(usual).is_ok(), "{usual}");
         }
-        for refused in ["((a{100}){100}){100}", "[", "(?u)a", "a(?iu:b)", "(?x)( ?u)a", r"\p{Any}"] {
+        let repeated = format!("(?:{}bc){{300}}", "a|".repeat(100));
+        for refused in [&repeated, "((a{100}){100}){100}", "[", "(?u)a", "a(?iu:b)", "(?x)( ?u)a", r"\p{Any}"] {
             assert_eq!(metric_name_pattern(refused).err(), Some(PatternError::Invalid), "{refused}");
         }
         assert!(!metric_name_pattern("envoy_[a-j]{2}").unwrap().0.is_accelerated(), "no literals are searched");
