@@ -40,6 +40,10 @@ impl Maker<'_> {
     fn drop_disagreements(&self, lines: &mut Vec<String>) {
         let ports = [self.config.redirect.inbound.port, self.config.redirect.outbound.port];
         let (uid, loopback) = (&self.machine.uid, &self.machine.loopback);
+        // Conntrack also sees what a bridge passes on.
+        let rule = "-p tcp -m addrtype --dst-type LOCAL -j DROP";
+        self.chain("FORWARD", lines).insert(rule, "nothing for an address of this machine is forwarded");
+
         let mut input = self.chain("INPUT", lines);
         input.insert(&format!("-p tcp {INVALID} -j DROP"), "drop inbound packets that would not be redirected");
         input.insert(&format!("-p tcp --syn {REPLY} -j DROP"), "an inbound connection is no reply");
@@ -68,8 +72,9 @@ impl Maker<'_> {
         }
         let rule = format!("! -o {loopback} -p tcp -m owner ! --uid-owner {uid} {INVALID} -j DROP");
         output.insert(&rule, "drop packets of applications that would not be redirected");
-        let data = "-p tcp --sport 1024:65535 --tcp-flags SYN,RST NONE -m owner --socket-exists";
-        let rule = format!("! -o {loopback} {data} {REPLY} ! --ctstatus ASSURED -j DROP");
+        let data = "-p tcp --sport 1024:65535 --tcp-flags SYN,RST NONE";
+        let unanswered = "! --ctstate DNAT,UNTRACKED,INVALID ! --ctstatus ASSURED";
+        let rule = format!("! -o {loopback} {data} {REPLY} {unanswered} -j DROP");
         output.insert(&rule, "data is no reply to a SYN whose handshake has not ended");
         if self.has_dns_without_zones() {
             let rule = format!("-p udp ! --sport {DNS_PORT} --dport {DNS_PORT} {REPLY} -j DROP");

@@ -96,6 +96,7 @@ fn a_neighbour_does_not_reach_outbounds_by_a_route() {
 #[test]
 fn packets_for_which_conntrack_and_tcp_disagree_are_dropped() {
     let expected = "\
+-I FORWARD 1 -p tcp -m addrtype --dst-type LOCAL -j DROP
 -I INPUT 1 -p tcp -m conntrack --ctstate INVALID -j DROP
 -I INPUT 2 -p tcp --syn -m conntrack --ctdir REPLY -j DROP
 -I INPUT 3 -p tcp --dport 15006 -m conntrack --ctdir REPLY -j DROP
@@ -106,7 +107,7 @@ fn packets_for_which_conntrack_and_tcp_disagree_are_dropped() {
 -I OUTPUT 3 -p tcp --sport 15006 -m conntrack --ctstate NEW -j DROP
 -I OUTPUT 4 -p tcp --sport 15001 -m conntrack --ctstate NEW -j DROP
 -I OUTPUT 5 ! -o lo -p tcp -m owner ! --uid-owner 5678 -m conntrack --ctstate INVALID -j DROP
--I OUTPUT 6 ! -o lo -p tcp --sport 1024:65535 --tcp-flags SYN,RST NONE -m owner --socket-exists -m conntrack --ctdir REPLY ! --ctstatus ASSURED -j DROP
+-I OUTPUT 6 ! -o lo -p tcp --sport 1024:65535 --tcp-flags SYN,RST NONE -m conntrack --ctdir REPLY ! --ctstate DNAT,UNTRACKED,INVALID ! --ctstatus ASSURED -j DROP
 ";
     for flag in ["", "--drop-invalid-packets", "--redirect-inbound=false"] {
         let config = settled(format!("--disable-comments {flag}").trim(), &[], &[]).unwrap();
