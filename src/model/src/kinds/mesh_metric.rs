@@ -19,6 +19,7 @@ use crate::violation::Violations;
 
 mod name_pattern;
 
+use name_pattern::written_out_len;
 pub use name_pattern::{NamePattern, PatternError, metric_name_pattern};
 
 /// Spec of a MeshMetric.
@@ -362,6 +363,13 @@ impl Profiles {
             if selectors.iter().flatten().map(|selector| selector.matched.len()).sum::<usize>() > SELECTORS_TEXT_LEN_MAX
             {
                 faults.add(name, format!("must match by at most {SELECTORS_TEXT_LEN_MAX} bytes of text together"));
+                continue;
+            }
+            let expressions = selectors.iter().flatten().filter(|selector| selector.kind == SelectorType::Regex);
+            if expressions.map(|selector| written_out_len(&selector.matched)).sum::<usize>() > SELECTORS_TEXT_LEN_MAX {
+                let limit =
+                    format!("at most {SELECTORS_TEXT_LEN_MAX} bytes together, with their repetitions written out");
+                faults.add(name, format!("must have regular expressions of {limit}"));
                 continue;
             }
             for (i, selector) in selectors.iter().flatten().enumerate() {

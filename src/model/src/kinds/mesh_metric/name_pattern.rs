@@ -59,6 +59,13 @@ pub fn metric_name_pattern(text: &str) -> Result<NamePattern, PatternError> {
     built.map(NamePattern).map_err(|_| PatternError::Invalid)
 }
 
+/// The length of an expression with its repetitions written out, in bytes. One that is refused without being compiled counts as its text.
+pub(super) fn written_out_len(text: &str) -> usize {
+    let parsed = (text.len() <= LEN_MAX).then(|| ast::parse::Parser::new().parse(text).ok()).flatten();
+    let expanded = parsed.as_ref().map(expanded_len).filter(|len| *len <= EXPANDED_LEN_MAX);
+    expanded.unwrap_or_default().max(text.len())
+}
+
 /// The parser limits the depth.
 fn expanded_len(part: &Ast) -> usize {
     let sum = |parts: &[Ast]| parts.iter().map(expanded_len).fold(1, usize::saturating_add);
@@ -104,6 +111,18 @@ impl ast::Visitor for WithoutUnicode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn repetitions_of_all_expressions_of_a_list_count_together() {
+        let is_taken = |text: &str, count| {
+            let selectors = vec![serde_json::json!({"type": "Regex", "match": text}); count];
+            let profiles = serde_json::from_value::<super::super::Profiles>(serde_json::json!({"include": selectors}));
+            profiles.unwrap().faults().is_empty()
+        };
+        let repeated = format!("(?:{}bc){{68}}", "a|".repeat(58));
+        assert!(is_taken(&repeated, 2) && !is_taken(&repeated, 50));
+        assert!(is_taken(r"^envoy_cluster_\w+_rq_(time|total)_\d{1,3}$", 500));
+    }
 
     #[test]
     fn expressions_for_names_of_metrics_are_small() {
