@@ -4,8 +4,11 @@ use identity::x509::CertificatePair;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::mesh_identity::{Bundled, MeshIdentity, ProviderType};
 use model::kinds::mesh_trust::MeshTrustStatus;
-use model::kinds::references::{Material, SourceField, authority_secrets, is_own_secret, source_fields};
+use model::kinds::references::{
+    Material, SourceField, authority_secrets, is_own_secret, source_fields, takes_stored_authority,
+};
 use model::kinds::secret::Secret;
+use model::labels::GENERATED_AUTHORITY_ONLY;
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Kri, Resource};
 use store::State;
@@ -31,6 +34,12 @@ pub(crate) enum MeshCaError {
         /// What it should hold.
         takes: Material,
     },
+    /// Somebody has stored a Secret with this name, and the author of the identity may not use it.
+    #[error(
+        "secret {secret} was not generated for this identity: give the identity another name, or have an administrator remove its \
+         label {GENERATED_AUTHORITY_ONLY}"
+    )]
+    Stored { secret: String },
     /// A data source cannot be used.
     #[error("{field}: {reason}")]
     Source { field: &'static str, reason: String },
@@ -77,6 +86,9 @@ pub(crate) fn load(
 fn generated(state: &State, identity: &Resource) -> Result<CertificatePair, MeshCaError> {
     let [certificate, key] = authority_secrets(identity);
     let take = |secret: &Resource, takes: Material| {
+        if !takes_stored_authority(identity) && secret.meta.owner.as_ref() != Some(&identity.key) {
+            return Err(MeshCaError::Stored { secret: secret.key.name.to_string() });
+        }
         let taken = secret.spec::<Secret>().and_then(|secret| secret.material(takes));
         taken.map(str::to_owned).ok_or_else(|| MeshCaError::Content { secret: secret.key.name.to_string(), takes })
     };

@@ -88,6 +88,32 @@ async fn an_identity_cannot_use_secrets_of_the_control_plane() {
     assert!(state.get(&Key::new(MESH_TRUST, "default", signing_key)).is_none());
 }
 
+#[tokio::test]
+async fn the_identity_of_a_user_signs_only_with_what_was_generated_for_it() {
+    let world = World::new().await;
+    let stop = CancellationToken::new();
+    let _stopped = stop.clone().drop_guard();
+    let authority = generate_authority(CertificateSubject::TrustDomain("x"), Timestamp::now()).unwrap();
+    for name in ["corp-root-ca", "corp-private-key"] {
+        world.put(SECRET, name, secret_spec(authority.to_bundle().as_bytes())).await;
+    }
+    let spec = json!({"provider": {"type": "Bundled", "bundled": {"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}}}});
+    for name in ["corp", "own"] {
+        world.put_labelled(MESH_IDENTITY, name, &[("kuma.io/generated-authority-only", "true")], spec.clone()).await;
+    }
+    tokio::spawn(controllers::run(world.store.clone(), controllers::ControllerSettings::default(), stop));
+    let has_trust = |state: &State, name| state.get(&Key::new(MESH_TRUST, "default", name)).is_some();
+    world.until_stored(|state| has_trust(state, "own") && fault(state, "corp").is_some()).await;
+    let state = world.store.snapshot();
+    assert!(fault(&state, "corp").unwrap().contains("was not generated for this identity"));
+    assert!(!has_trust(&state, "corp"));
+    // After the first pass, its authority is read from the Secrets.
+    let is_ready = |state: &State| fault(state, "own").is_some_and(|text| text.contains("successfully"));
+    world.put(MESH_IDENTITY, "corp", spec).await;
+    world.until_stored(|state| has_trust(state, "corp")).await;
+    assert!(is_ready(&world.store.snapshot()));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connected_proxy_gets_a_replaced_authority_for_its_admin_port() {
     let world = World::new().await;

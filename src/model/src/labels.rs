@@ -37,6 +37,8 @@ pub const LISTENER_ZONE_EGRESS: &str = "kuma.io/listener-zoneegress";
 pub const PROXY_TYPE: &str = "kuma.io/proxy-type";
 /// Whether a resource is synchronised: `enabled` or `disabled`.
 pub const KDS_SYNC: &str = "kuma.io/kds-sync";
+/// On a MeshIdentity whose author may not refer to Secrets, with any value: it signs only with an authority that was generated for it.
+pub const GENERATED_AUTHORITY_ONLY: &str = "kuma.io/generated-authority-only";
 /// `shadow` on policies that are shown but not applied.
 pub const EFFECT: &str = "kuma.io/effect";
 /// Who maintains a generated resource.

@@ -4,7 +4,7 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Registration};
-use model::kinds::references::{authority_secrets, has_own_authority};
+use model::kinds::references::{authority_secrets, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
 use store::{Put, Revision, Snapshot, State, StatusChange, Txn};
@@ -40,7 +40,7 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let stored = state.get(key).map(|stored| &**stored);
     check(call, key, body, stored)?;
     let site = &call.settings().site;
-    let labels = compute_labels(key, body, stored, site)?;
+    let mut labels = compute_labels(key, body, stored, site)?;
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|faults| Problem::invalid(title, faults))?;
@@ -49,6 +49,7 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let mut warnings = (key.kind.codec.warn)(&document);
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;
+    sources::restrict_authority(call, &mut labels, &spec, stored);
     let namesakes = sources::namesakes(key, &labels, &spec);
     let status = status(stored).map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(key), times: None };
@@ -125,14 +126,14 @@ fn owner(key: &Key) -> Option<Key> {
     owned.then(|| Key::global(registry::MESH, &key.mesh))
 }
 
-/// Warns of a new value for a Secret with which a MeshIdentity signs. Its author may be somebody who may not refer to Secrets.
+/// Warns of a new value for a Secret with which a MeshIdentity signs. Earlier versions did not mark those whose author may not refer to Secrets.
 /// A global control plane refuses a new Secret of such a name: zones would have it before anybody reads the warning.
 fn check_authority(state: &State, key: &Key, spec: &Spec, site: &Site) -> Result<Option<String>, Problem> {
     if key.kind != registry::SECRET || state.get(key).is_some_and(|stored| stored.spec == *spec) {
         return Ok(None);
     }
     let mut identities = state.in_mesh(registry::MESH_IDENTITY, &key.mesh);
-    let signs = |identity: &Resource| has_own_authority(&identity.spec) && authority_secrets(identity).contains(key);
+    let signs = |identity: &Resource| takes_stored_authority(identity) && authority_secrets(identity).contains(key);
     let Some(identity) = identities.find(|identity| signs(identity)) else { return Ok(None) };
     let taken = format!("The MeshIdentity {:?} keeps its generated authority under this name", identity.key.name);
     if *site == Site::Global && site.is_origin_of(&identity.meta.labels) && state.get(key).is_none() {

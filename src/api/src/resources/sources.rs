@@ -19,6 +19,8 @@ use super::writable::is_read_only;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
+const USE_STORED_AUTHORITY: Action<'static> = Action::ReferenceSecret("spec.provider.bundled.autogenerate");
+
 /// Refuses a spec with sources that its author may not use. Whether they exist does not matter.
 pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state: &State) -> Result<(), Problem> {
     for field in source_fields(spec) {
@@ -34,9 +36,18 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     let name = display_name(key, labels);
     let is_of_another = |secret: &Key| state.get(secret).is_some_and(|secret| secret.meta.owner.as_ref() != Some(key));
     if has_own_authority(spec) && authority_secrets_of(&key.mesh, name).iter().any(is_of_another) {
-        call.may(Action::ReferenceSecret("spec.provider.bundled.autogenerate"))?;
+        call.may(USE_STORED_AUTHORITY)?;
     }
     Ok(())
+}
+
+/// Marks a MeshIdentity of an author who may not refer to Secrets, so that it takes no stored authority later, or at another control
+/// plane. A write that changes nothing leaves the identity to its former author.
+pub(crate) fn restrict_authority(call: &Call, labels: &mut Labels, spec: &Spec, stored: Option<&Resource>) {
+    let is_unchanged = || stored.is_some_and(|stored| stored.spec == *spec && stored.meta.labels == *labels);
+    if has_own_authority(spec) && call.may(USE_STORED_AUTHORITY).is_err() && !is_unchanged() {
+        labels.insert(labels::GENERATED_AUTHORITY_ONLY.to_owned(), "true".to_owned());
+    }
 }
 
 /// For a MeshIdentity, the Secrets that would have its generated authority. For a Secret, the MeshIdentity that would keep its

@@ -263,17 +263,42 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
         (model::Key::new(SECRET, "m", "corp-private-key"), SECRET.codec.admit(json!({"data": "YQ=="})).unwrap());
     let generated = Txn::new().put_owned(key, model::Labels::new(), spec, model::Key::new(MESH_IDENTITY, "m", "corp"));
     server.store.commit(generated).await.unwrap();
-    for (data, is_warned, status) in [("YQ==", false, 200), ("Yg==", true, 403)] {
+    for (data, status) in [("YQ==", 200), ("Yg==", 403)] {
         let secret = json!({"type": "Secret", "mesh": "m", "name": "corp-private-key", "data": data});
         let written = server.local("PUT /meshes/m/secrets/corp-private-key", Some(secret)).await;
-        assert_eq!((written.status, written.text.contains("keeps its generated authority")), (200, is_warned));
+        assert_eq!(written.status, 200);
         assert_eq!(write_identity().await, status);
     }
+    assert_eq!(server.local("PUT /meshes/m/meshidentities/corp", Some(identity.clone())).await.status, 200);
     let early = json!({"type": "Secret", "mesh": "m", "name": "corp-root-ca", "data": "YQ=="});
     let written = server.local("PUT /meshes/m/secrets/corp-root-ca", Some(early)).await;
     assert!(written.text.contains("keeps its generated authority"), "it was not generated yet: {}", written.text);
     assert_eq!(server.remote("DELETE /meshes/m/meshidentities/corp", None, &john).await.status, 200);
     assert_eq!(server.local("GET /meshes/m/secrets/corp-private-key", None).await.status, 200);
+}
+
+#[tokio::test]
+async fn an_identity_that_a_user_has_changed_is_marked_until_an_administrator_writes_it() {
+    let server = Server::with(Settings { site: Site::Global, ..Settings::default() });
+    server.mesh("m").await;
+    let (bearer, path) = (bearer_of_john(&server).await, "/meshes/m/meshidentities/corp");
+    let put = format!("PUT {path}");
+    for (is_admin, team, is_marked) in
+        [(false, "a", true), (false, "a", true), (true, "a", false), (false, "a", false), (false, "b", true)]
+    {
+        let identity = Some(
+            json!({"type": "MeshIdentity", "mesh": "m", "name": "corp", "labels": {"team": team}, "spec": {
+            "provider": {"type": "Bundled", "bundled": {"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}}}}}),
+        );
+        let written = if is_admin {
+            server.local(&put, identity).await
+        } else {
+            server.remote(&put, identity, &[("authorization", &*bearer)]).await
+        };
+        assert!(written.status == 200 || written.status == 201, "{}", written.text);
+        let stored = server.local(&format!("GET {path}"), None).await.json();
+        assert_eq!(stored["labels"]["kuma.io/generated-authority-only"] == "true", is_marked, "{is_admin} {team}");
+    }
 }
 
 #[tokio::test]

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
-use model::kinds::data_source::DataSourceType;
-use model::kinds::references::{REFERRING_KINDS, identity_of_authority_secret, source_fields};
+use model::kinds::references::identity_of_authority_secret;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
 use model::{KdsFlags, Key, Kind, registry};
 use serde_json::{Map, Value};
@@ -64,11 +63,9 @@ fn is_of_other_zone(kind: Kind, document: &Value, is_global: bool) -> bool {
 /// What decides about the tokens of this control plane, and its generated certificate authorities with their MeshTrusts. Each zone would
 /// add its own authority to such a trust, which has the trust domain of this one.
 ///
-/// The spec of a MeshIdentity does not tell whether it has generated them, because a user can change that for a moment.
+/// Only the name of a Secret decides, because users can change for a moment what generates it or refers to it.
 fn generated_keys(resources: &[(Kind, Value)]) -> BTreeSet<Key> {
     let keys: BTreeSet<_> = resources.iter().map(|(kind, document)| key_of(*kind, document)).collect();
-    let referring = resources.iter().filter(|(kind, _)| REFERRING_KINDS.contains(kind));
-    let named: BTreeSet<_> = referring.flat_map(|(kind, document)| named_secrets(*kind, document)).collect();
     let is_for_tokens = |name: &str| {
         name == "admin-user-token"
             || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
@@ -77,19 +74,10 @@ fn generated_keys(resources: &[(Kind, Value)]) -> BTreeSet<Key> {
         kind if kind == registry::MESH_TRUST => {
             keys.contains(&Key { kind: registry::MESH_IDENTITY, ..Key::clone(key) })
         }
-        kind if kind == registry::SECRET && identity_of_authority_secret(&key.name).is_some() => !named.contains(key),
+        kind if kind == registry::SECRET && identity_of_authority_secret(&key.name).is_some() => true,
         kind => kind.admin_only && is_for_tokens(&key.name),
     };
     keys.iter().filter(is_generated).cloned().collect()
-}
-
-/// The Secrets that a resource refers to. Only administrators can write such references.
-fn named_secrets(kind: Kind, document: &Value) -> Vec<Key> {
-    let Ok(spec) = (kind.codec.decode)(document["spec"].clone()) else { return Vec::new() };
-    let sources = source_fields(&spec).into_iter().map(|field| field.source);
-    let names =
-        sources.filter(|source| source.kind == DataSourceType::Secret).filter_map(|source| source.secret_ref.as_ref());
-    names.map(|secret| Key::new(registry::SECRET, &key_of(kind, document).mesh, &secret.name)).collect()
 }
 
 #[cfg(test)]
@@ -117,14 +105,15 @@ mod tests {
     fn generated_keys_are_not_exported_for_a_federation() {
         let source = |kind: &str, name: &str| json!({"type": kind, "secretRef": {"kind": "Secret", "name": name}});
         let ca =
-            json!({"certificate": source("Secret", "corp-root-ca"), "privateKey": source("File", "all-private-key")});
+            json!({"certificate": source("Secret", "corp-root-ca"), "privateKey": source("Secret", "all-private-key")});
         let spec = json!({"provider": {"type": "Bundled", "bundled": {"ca": ca}}});
         let identity = json!({"mesh": "m", "name": "all.kuma-system", "spec": spec});
         for (kind, mesh, name, is_key) in [
             (SECRET, "m", "all-private-key", true),
             (MESH_TRUST, "m", "all.kuma-system", true),
             (MESH_TRUST, "m", "partner", false),
-            (SECRET, "m", "corp-root-ca", false),
+            (SECRET, "m", "corp-root-ca", true),
+            (SECRET, "m", "corp-certificate", false),
             (SECRET, "m", "dataplane-token-signing-key-m-1", true),
             (SECRET, "m", "dataplane-token-revocations-m", true),
             (GLOBAL_SECRET, "", "user-token-revocations", true),
