@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use model::kinds::references::{authority_secrets, takes_stored_authority};
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
@@ -28,7 +29,7 @@ pub struct Restored {
     pub updated: usize,
     /// Resources that were deleted. Those deleted together with their owner are not counted.
     pub deleted: usize,
-    /// Secrets and MeshTrusts that differ from the backup, and were left as they are.
+    /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
 }
 
@@ -71,7 +72,7 @@ impl RaftStore {
             attempts += 1;
             let current = self.consistent().await?;
             let whole = with_current_copies(&backup, &current, &|resource| is_of_others(resource, &backup));
-            let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &current) };
+            let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &backup, &current) };
             let (txn, mut restored) = difference(&current, &wanted, &stays);
             restored.kept_secrets = differing_secrets(&whole, &wanted);
             if txn.is_empty() {
@@ -119,17 +120,35 @@ fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&
 }
 
 /// The state that is made of a backup with the secrets of today, as far as it has their owners.
-fn with_current_secrets(state: &State, current: &State) -> State {
-    let of_backup = state.iter().filter(|old| !is_credential(&old.key));
+fn with_current_secrets(state: &State, backup: &State, current: &State) -> State {
+    let is_kept = |key: &Key| is_credential(key) || would_take_secrets(key, backup, current);
+    let of_backup = state.iter().filter(|old| !is_kept(&old.key));
     let of_today =
-        current.iter().filter(|new| is_credential(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
-    State::restore(state.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
+        current.iter().filter(|new| is_kept(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
+    State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
-/// The secrets that only one state has, or that have different values.
+/// Whether a MeshIdentity of the backup would find its authority in Secrets that others have got since. They were not
+/// meant for it, and a global control plane would send them to all zones.
+fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
+    let generates = |identity: &&Arc<Resource>| takes_stored_authority(identity);
+    let is_new = |secret: &Key| {
+        let of_others = current.get(secret).filter(|new| new.meta.owner.as_ref() != Some(key));
+        of_others.is_some_and(|new| backup.get(secret).is_none_or(|old| old.spec != new.spec))
+    };
+    let Some(old) = backup.get(key).filter(generates) else { return false };
+    let is_same = |new: &Arc<Resource>| new.spec == old.spec && new.meta.labels == old.meta.labels;
+    !current.get(key).is_some_and(is_same) && authority_secrets(old).iter().any(is_new)
+}
+
+/// The secrets and identities that only one state has, or that have different values.
 fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
-    let keys: BTreeSet<_> =
-        a.iter().chain(b.iter()).map(|resource| &resource.key).filter(|key| is_credential(key)).collect();
+    let keys: BTreeSet<_> = a
+        .iter()
+        .chain(b.iter())
+        .map(|resource| &resource.key)
+        .filter(|key| is_credential(key) || key.kind == registry::MESH_IDENTITY)
+        .collect();
     keys.into_iter().filter(|key| a.get(key).map(|old| &old.spec) != b.get(key).map(|new| &new.spec)).cloned().collect()
 }
 
@@ -242,6 +261,39 @@ mod tests {
     }
 
     #[test]
+    fn a_restored_identity_takes_no_secret_that_was_stored_since() {
+        let put = |kind: model::Kind, name: &str, spec| {
+            Txn::new().put(Key::new(kind, "m", name), Labels::new(), kind.codec.admit(spec).unwrap())
+        };
+        let mesh = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
+        let bundled =
+            serde_json::json!({"provider": {"type": "Bundled", "bundled": {"autogenerate": {"enabled": true}}}});
+        let identity = put(registry::MESH_IDENTITY, "corp", bundled.clone());
+        let mut other = bundled;
+        other["spiffeID"] = serde_json::json!({"path": "/other"});
+        let other = put(registry::MESH_IDENTITY, "corp", other);
+        let secret = put(registry::SECRET, "corp-private-key", serde_json::json!({"data": "YQ=="}));
+        let all = [mesh.clone(), identity, secret.clone()];
+        let with_other = state(&[mesh.clone(), other, secret.clone()]);
+        let key = Key::new(registry::MESH_IDENTITY, "m", "corp");
+        let without_identity = state(&[mesh, secret]);
+        for (backup, current, is_restored) in [
+            (state(&all[..2]), &without_identity, false),
+            (state(&all[..2]), &with_other, false),
+            (state(&all), &without_identity, true),
+            (state(&all[..2]), &state(&all), true),
+            (state(&all[..2]), &state(&all[..1]), true),
+        ] {
+            // The Secret can be one that the global control plane has sent.
+            let whole = with_current_copies(&backup, current, &|resource| resource.key.kind == registry::SECRET);
+            let wanted = with_current_secrets(&whole, &backup, current);
+            let is_reported = differing_secrets(&backup, &wanted).iter().any(|key| key.kind == registry::MESH_IDENTITY);
+            let spec = |state: &State| state.get(&key).map(|identity| identity.spec.clone());
+            assert_eq!((spec(&wanted) == spec(&backup), is_reported), (is_restored, !is_restored));
+        }
+    }
+
+    #[test]
     fn a_restore_leaves_what_other_control_planes_have_sent() {
         let backup = state(&[family("own", &["copy-old"]), family("copy-gone", &["orphan"])]);
         let current = state(&[family("own", &["copy-new", "later"]), family("zone", &["copy-of-later-zone"])]);
@@ -301,7 +353,7 @@ mod tests {
             state(&[global("deleted", "old"), global("same", "old"), mesh("lost", "old"), mesh("rotated", "old")]);
         let current =
             state(&[global("revocations", "new"), global("same", "old"), mesh("later", "new"), mesh("rotated", "new")]);
-        let wanted = with_current_secrets(&backup, &current);
+        let wanted = with_current_secrets(&backup, &backup, &current);
         let lost = Txn::new().put(Key::global(registry::MESH, "lost"), Labels::new(), spec(""));
         let expected = [global("revocations", "new"), global("same", "old"), lost, mesh("rotated", "new")];
         assert_eq!(contents(&wanted), contents(&state(&expected)));

@@ -7,7 +7,7 @@ use identity::RsaPublicKey;
 use imbl::OrdSet;
 use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::secret::Secret;
-use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
+use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
 use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
 
 use super::copy_name::{PUBLIC, copy_name};
@@ -81,7 +81,8 @@ impl ZonePeer {
 
     fn labels(&self, resource: &Resource) -> Labels {
         let mut labels = resource.meta.labels.clone();
-        labels.retain(|label, _| !self.skipped_labels.iter().any(|prefix| label.starts_with(prefix.as_str())));
+        let is_skipped = |label: &str| self.skipped_labels.iter().any(|prefix| label.starts_with(prefix.as_str()));
+        labels.retain(|label, _| label == GENERATED_AUTHORITY_ONLY || !is_skipped(label));
         labels
     }
 
@@ -146,4 +147,22 @@ fn public_half(spec: &Spec) -> Option<Spec> {
 fn selects_multi_zone_services(resource: &Resource) -> bool {
     let generator = resource.spec::<HostnameGenerator>();
     generator.is_some_and(|generator| generator.selector.mesh_multi_zone_service.is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Meta, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn the_label_that_restricts_an_identity_is_never_skipped() {
+        let kind = registry::MESH_IDENTITY;
+        let mut meta = Meta::new(Timestamp::UNIX_EPOCH);
+        meta.labels.extend([GENERATED_AUTHORITY_ONLY, "kuma.io/other"].map(|key| (key.to_owned(), "true".to_owned())));
+        let spec = (kind.codec.decode)(serde_json::json!({})).unwrap();
+        let identity = Resource { key: Key::new(kind, "m", "corp"), meta, spec, status: None };
+        let zone = ZonePeer { skipped_labels: Arc::new(["kuma.io/".to_owned()]), ..ZonePeer::new("west") };
+        assert_eq!(zone.labels(&identity).keys().collect::<Vec<_>>(), [GENERATED_AUTHORITY_ONLY]);
+    }
 }

@@ -4,7 +4,7 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Registration};
-use model::kinds::references::{authority_secrets, takes_stored_authority};
+use model::kinds::references::{authority_secrets, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
 use store::{Put, Revision, Snapshot, State, StatusChange, Txn};
@@ -126,14 +126,14 @@ fn owner(key: &Key) -> Option<Key> {
     owned.then(|| Key::global(registry::MESH, &key.mesh))
 }
 
-/// Warns of a new value for a Secret with which a MeshIdentity signs. Earlier versions did not mark those whose author may not refer to Secrets.
+/// Warns of a new value for a Secret with which a MeshIdentity signs. Its author may be somebody who may not refer to Secrets.
 /// A global control plane refuses a new Secret of such a name: zones would have it before anybody reads the warning.
 fn check_authority(state: &State, key: &Key, spec: &Spec, site: &Site) -> Result<Option<String>, Problem> {
     if key.kind != registry::SECRET || state.get(key).is_some_and(|stored| stored.spec == *spec) {
         return Ok(None);
     }
     let mut identities = state.in_mesh(registry::MESH_IDENTITY, &key.mesh);
-    let signs = |identity: &Resource| takes_stored_authority(identity) && authority_secrets(identity).contains(key);
+    let signs = |identity: &Resource| has_own_authority(&identity.spec) && authority_secrets(identity).contains(key);
     let Some(identity) = identities.find(|identity| signs(identity)) else { return Ok(None) };
     let taken = format!("The MeshIdentity {:?} keeps its generated authority under this name", identity.key.name);
     if *site == Site::Global && site.is_origin_of(&identity.meta.labels) && state.get(key).is_none() {
@@ -144,9 +144,12 @@ fn check_authority(state: &State, key: &Key, spec: &Spec, site: &Site) -> Result
             format!("{taken}, so all zones would get this Secret. {remedy}"),
         ));
     }
-    Ok(Some(format!(
-        "{taken}, and now issues certificates with your value. If that is not what you want, delete the Secret and choose another name."
-    )))
+    let effect = if takes_stored_authority(identity) {
+        "now issues certificates with your value"
+    } else {
+        "issues no certificates while it has your value"
+    };
+    Ok(Some(format!("{taken}, and {effect}. If that is not what you want, delete the Secret and choose another name.")))
 }
 
 /// Whether a Secret that was generated for a MeshIdentity gets another value.

@@ -263,10 +263,10 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
         (model::Key::new(SECRET, "m", "corp-private-key"), SECRET.codec.admit(json!({"data": "YQ=="})).unwrap());
     let generated = Txn::new().put_owned(key, model::Labels::new(), spec, model::Key::new(MESH_IDENTITY, "m", "corp"));
     server.store.commit(generated).await.unwrap();
-    for (data, status) in [("YQ==", 200), ("Yg==", 403)] {
+    for (data, is_warned, status) in [("YQ==", false, 200), ("Yg==", true, 403)] {
         let secret = json!({"type": "Secret", "mesh": "m", "name": "corp-private-key", "data": data});
         let written = server.local("PUT /meshes/m/secrets/corp-private-key", Some(secret)).await;
-        assert_eq!(written.status, 200);
+        assert_eq!((written.status, written.text.contains("issues no certificates")), (200, is_warned));
         assert_eq!(write_identity().await, status);
     }
     assert_eq!(server.local("PUT /meshes/m/meshidentities/corp", Some(identity.clone())).await.status, 200);
@@ -298,6 +298,9 @@ async fn an_identity_that_a_user_has_changed_is_marked_until_an_administrator_wr
         assert!(written.status == 200 || written.status == 201, "{}", written.text);
         let stored = server.local(&format!("GET {path}"), None).await.json();
         assert_eq!(stored["labels"]["kuma.io/generated-authority-only"] == "true", is_marked, "{is_admin} {team}");
+        // The label can be removed later, and zones would then get the Secret.
+        let secret = json!({"type": "Secret", "mesh": "m", "name": "corp-private-key", "data": "YQ=="});
+        assert_eq!(server.local("PUT /meshes/m/secrets/corp-private-key", Some(secret)).await.status, 400);
     }
 }
 
