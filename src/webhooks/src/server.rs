@@ -126,3 +126,33 @@ async fn listen(
     };
     HttpServer::bind(address, settings).await.map_err(|source| BindError::Port { address, name, source })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_flood_from_a_neighbour_closes_no_connection_of_the_api_server() {
+        for (api_server, neighbour) in [("10.0.0.1", "10.0.0.2"), ("fd00::1", "fd00::2")] {
+            let gate = Gate::new("admission", LIMITS);
+            let connect = |from: &str, count| {
+                let from: IpAddr = from.parse().unwrap();
+                let pairs = (0..count).map(|_| duplex(1));
+                pairs.map(|(server, client)| (gate.admit(server, from).unwrap(), client)).collect::<Vec<_>>()
+            };
+            let mut connections = [connect(api_server, 600), connect(neighbour, 3000)];
+            let mut open = [0, 0];
+            for (count, of_address) in open.iter_mut().zip(&mut connections) {
+                for (server, client) in of_address {
+                    let is_open = client.write_all(b"x").await.is_ok() && server.read_u8().await.is_ok();
+                    *count += usize::from(is_open);
+                }
+            }
+            assert_eq!(open, [600, 1024], "{api_server}");
+        }
+    }
+}

@@ -244,17 +244,19 @@ async fn a_disabled_zone_is_hidden_from_the_others() {
     assert_eq!(names(&world.zone, MESH_SERVICE).len(), 1);
 }
 
+/// Services of the zone `east`, of which two fit into 50,000 bytes.
+fn services(names: &[&str]) -> proto::Changes {
+    let put = |name: &&str| {
+        let labels: Labels = (0..108).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
+        message::resource(&to_global(&resource(name, labels), &ZoneIdentity::new("east")).unwrap())
+    };
+    let position = Some(proto::Position { store: "east".to_owned(), revision: 1 });
+    proto::Changes { puts: names.iter().map(put).collect(), position, ..proto::Changes::default() }
+}
+
 #[tokio::test]
 async fn what_is_stored_of_a_zone_is_limited() {
     let world = World::new().await;
-    let services = |names: &[&str]| {
-        let put = |name: &&str| {
-            let labels: Labels = (0..108).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
-            message::resource(&to_global(&resource(name, labels), &ZoneIdentity::new("east")).unwrap())
-        };
-        let position = Some(proto::Position { store: "east".to_owned(), revision: 1 });
-        proto::Changes { puts: names.iter().map(put).collect(), position, ..proto::Changes::default() }
-    };
     let mut inbox = Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(50_000);
     let received = inbox.receive(services(&["a", "b", "c"])).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 1));
@@ -379,7 +381,7 @@ async fn little_is_stored_about_the_exchange_with_a_zone() {
     assert!(global.snapshot().get(&Position::key(Some("east"))).unwrap().spec.json().len() < 40_000);
 }
 
-/// Refuses transactions with more than three operations, and the mesh `bad`.
+/// Refuses transactions with more than three operations, and resources whose names begin with `bad`.
 struct SmallTransactions(MemoryStore);
 
 #[async_trait::async_trait]
@@ -393,7 +395,8 @@ impl Store for SmallTransactions {
     }
 
     async fn commit(&self, txn: Txn) -> Result<store::Committed, store::CommitError> {
-        if txn.ops.len() > 3 || txn.ops.iter().any(|op| matches!(op, store::Op::Put(put) if &*put.key.name == "bad")) {
+        let is_bad = |op: &store::Op| matches!(op, store::Op::Put(put) if put.key.name.starts_with("bad"));
+        if txn.ops.len() > 3 || txn.ops.iter().any(is_bad) {
             return Err(store::CommitError::Refused("too large".to_owned()));
         }
         self.0.commit(txn).await
@@ -418,4 +421,16 @@ async fn a_transaction_that_is_too_large_does_not_stop_the_link() {
     assert_eq!(names(&world.zone, MESH), ["a", "b", "c", "d", "e", "f", "g"]);
     assert_eq!(position::ExchangeState::read(&world.zone.snapshot(), None).refused[0].name, "bad");
     assert_eq!(world.to_zone().await, Sent::default());
+}
+
+#[tokio::test]
+async fn what_the_store_has_refused_takes_no_room() {
+    let global: Arc<dyn Store> = Arc::new(SmallTransactions(MemoryStore::new()));
+    write(&global, ZONE, "", "east", &[], json!({})).await;
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(50_000);
+    for sent in [["a", "bad"], ["b", "c"]] {
+        inbox.receive(services(&sent)).await.unwrap();
+    }
+    let refused: Vec<_> = inbox.refused().iter().map(|refused| refused.reason.contains("maxZoneSize")).collect();
+    assert_eq!((names(&global, MESH_SERVICE).len(), refused), (2, vec![false, true]));
 }

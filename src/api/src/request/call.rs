@@ -141,7 +141,42 @@ impl Query {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use store::MemoryStore;
+
     use super::*;
+
+    fn call_of(user: User) -> Call {
+        Call {
+            api: Arc::new(ApiState::new(Arc::new(MemoryStore::new()), Settings::default())),
+            client: Client::default(),
+            user,
+            token: None,
+            template: "/".into(),
+            params: Vec::new(),
+            path: "/".to_owned(),
+            query: Query::default(),
+            origin: String::new(),
+            body: Bytes::new(),
+            if_match: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn an_administrator_does_not_wait_for_the_work_of_users() {
+        let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+        let mut unfinished = Vec::new();
+        for _ in 0..8 {
+            let (started, (end, ended)) = (started.clone(), std::sync::mpsc::channel::<()>());
+            unfinished.push(end);
+            let call = call_of(User { name: "john".to_owned(), groups: Vec::new() }.authenticated());
+            tokio::spawn(async move { call.compute(move || (started.send(()), ended.recv())).await });
+        }
+        starts.recv().await;
+        let administrator = call_of(User::admin());
+        tokio::time::timeout(Duration::from_secs(30), administrator.compute(|| ())).await.unwrap().unwrap();
+    }
 
     #[test]
     fn the_next_query_is_sorted_and_encoded() {

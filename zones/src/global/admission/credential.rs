@@ -83,3 +83,65 @@ pub(crate) fn check(zone: &str, token: Option<&str>, state: &State, now: Timesta
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use identity::RsaPrivateKey;
+    use identity::token::{SigningKey, issue, secret_spec};
+    use jiff::SignedDuration;
+    use limits::OpenCalls;
+    use model::{Labels, Spec};
+    use store::{CommitError, Committed, Leadership, MemoryStore, ReadError, Revision, Snapshot, Txn, Watch};
+    use tonic::Code;
+
+    use super::*;
+
+    /// A replica that has missed the latest writes of its group.
+    struct Behind {
+        own: Snapshot,
+        group: MemoryStore,
+    }
+
+    #[async_trait::async_trait]
+    impl Store for Behind {
+        fn snapshot(&self) -> Snapshot {
+            self.own.clone()
+        }
+
+        async fn consistent(&self) -> Result<Snapshot, ReadError> {
+            self.group.consistent().await
+        }
+
+        async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {
+            self.group.commit(txn).await
+        }
+
+        fn watch(&self, from: Option<Revision>, filter: KindFilter) -> Watch {
+            self.group.watch(from, filter)
+        }
+
+        fn leadership(&self) -> tokio::sync::watch::Receiver<Leadership> {
+            self.group.leadership()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_replica_that_is_behind_lets_no_zone_in_whose_key_is_deleted() {
+        let key = SigningKey { id: "1".to_owned(), key: RsaPrivateKey::generate().unwrap() };
+        let secret = Spec::of(secret_spec(key.key.to_pem().unwrap().as_bytes())).unwrap();
+        let group = MemoryStore::new();
+        group.commit(Txn::new().put(KeyRing::Zone.secret("1"), Labels::new(), secret)).await.unwrap();
+        let replica = Behind { own: group.snapshot(), group };
+        let claims = ZoneClaims { zone: "east".to_owned(), scope: None };
+        let credential = ZoneCredential {
+            token: Some(issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap()),
+            zone: claims.zone,
+            budget: Budget::default(),
+            call: Arc::new(OpenCalls::at_most(1).open("east").unwrap()),
+            _stream: None,
+        };
+        credential.confirm(&replica).await.unwrap();
+        replica.commit(Txn::new().delete(KeyRing::Zone.secret("1"))).await.unwrap();
+        assert_eq!(credential.confirm(&replica).await.unwrap_err().code(), Code::Unauthenticated);
+    }
+}
