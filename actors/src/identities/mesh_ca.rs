@@ -86,7 +86,7 @@ pub(crate) fn load(
 fn generated(state: &State, identity: &Resource) -> Result<CertificatePair, MeshCaError> {
     let [certificate, key] = authority_secrets(identity);
     let take = |secret: &Resource, takes: Material| {
-        if !takes_stored_authority(identity) && secret.meta.owner.as_ref() != Some(&identity.key) {
+        if !takes_stored_authority(identity) && !secret.is_owned_by(&identity.key) {
             return Err(MeshCaError::Stored { secret: secret.key.name.to_string() });
         }
         let taken = secret.spec::<Secret>().and_then(|secret| secret.material(takes));

@@ -131,12 +131,14 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
 /// Whether a MeshIdentity of the backup would find its authority in Secrets that others have got since. They were not
 /// meant for it, and a global control plane would send them to all zones.
 fn would_take_secrets(key: &Key, backup: &State, current: &State) -> bool {
-    let generates = |identity: &&Arc<Resource>| takes_stored_authority(identity);
+    if key.kind != registry::MESH_IDENTITY {
+        return false;
+    }
     let is_new = |secret: &Key| {
-        let of_others = current.get(secret).filter(|new| new.meta.owner.as_ref() != Some(key));
+        let of_others = current.get(secret).filter(|new| !new.is_owned_by(key));
         of_others.is_some_and(|new| backup.get(secret).is_none_or(|old| old.spec != new.spec))
     };
-    let Some(old) = backup.get(key).filter(generates) else { return false };
+    let Some(old) = backup.get(key).filter(|identity| takes_stored_authority(identity)) else { return false };
     let is_same = |new: &Arc<Resource>| new.spec == old.spec && new.meta.labels == old.meta.labels;
     !current.get(key).is_some_and(is_same) && authority_secrets(old).iter().any(is_new)
 }

@@ -95,6 +95,11 @@ impl Resource {
     pub fn label(&self, key: &str) -> Option<&str> {
         self.meta.label(key)
     }
+
+    /// Whether it was made for the resource with this key, and is deleted with it.
+    pub fn is_owned_by(&self, owner: &Key) -> bool {
+        self.meta.owner.as_ref() == Some(owner)
+    }
 }
 
 /// One resource that a transaction changed.

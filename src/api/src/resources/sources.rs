@@ -34,7 +34,7 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
     let name = display_name(key, labels);
-    let is_of_another = |secret: &Key| state.get(secret).is_some_and(|secret| secret.meta.owner.as_ref() != Some(key));
+    let is_of_another = |secret: &Key| state.get(secret).is_some_and(|secret| !secret.is_owned_by(key));
     if has_own_authority(spec) && authority_secrets_of(&key.mesh, name).iter().any(is_of_another) {
         call.may(USE_STORED_AUTHORITY)?;
     }

@@ -278,7 +278,7 @@ async fn a_secret_that_replaces_a_generated_one_belongs_to_its_writer() {
 }
 
 #[tokio::test]
-async fn an_identity_that_a_user_has_changed_is_marked_until_an_administrator_writes_it() {
+async fn an_identity_that_a_user_has_changed_is_marked_until_an_administrator_removes_the_label() {
     let server = Server::with(Settings { site: Site::Global, ..Settings::default() });
     server.mesh("m").await;
     let (bearer, path) = (bearer_of_john(&server).await, "/meshes/m/meshidentities/corp");

@@ -40,14 +40,7 @@ impl NamePattern {
 /// # Errors
 /// [`PatternError`].
 pub fn metric_name_pattern(text: &str) -> Result<NamePattern, PatternError> {
-    if text.len() > LEN_MAX {
-        return Err(PatternError::TooLong);
-    }
-    let parsed = ast::parse::Parser::new().parse(text).map_err(|_| PatternError::Invalid)?;
-    ast::visit(&parsed, WithoutUnicode)?;
-    if expanded_len(&parsed) > EXPANDED_LEN_MAX {
-        return Err(PatternError::Invalid);
-    }
+    checked_len(text)?;
     // The search for literals and the tables of automata can take milliseconds for a short text, and names are too short to gain from them.
     let config = Regex::config()
         .nfa_size_limit(Some(SIZE_MAX))
@@ -61,9 +54,17 @@ pub fn metric_name_pattern(text: &str) -> Result<NamePattern, PatternError> {
 
 /// The length of an expression with its repetitions written out, in bytes. One that is refused without being compiled counts as its text.
 pub(super) fn written_out_len(text: &str) -> usize {
-    let parsed = (text.len() <= LEN_MAX).then(|| ast::parse::Parser::new().parse(text).ok()).flatten();
-    let expanded = parsed.as_ref().map(expanded_len).filter(|len| *len <= EXPANDED_LEN_MAX);
-    expanded.unwrap_or_default().max(text.len())
+    checked_len(text).unwrap_or_default().max(text.len())
+}
+
+/// Checks all that is known without compiling an expression, and returns its length with its repetitions written out.
+fn checked_len(text: &str) -> Result<usize, PatternError> {
+    if text.len() > LEN_MAX {
+        return Err(PatternError::TooLong);
+    }
+    let parsed = ast::parse::Parser::new().parse(text).map_err(|_| PatternError::Invalid)?;
+    ast::visit(&parsed, WithoutUnicode)?;
+    Some(expanded_len(&parsed)).filter(|len| *len <= EXPANDED_LEN_MAX).ok_or(PatternError::Invalid)
 }
 
 /// The parser limits the depth.
