@@ -174,8 +174,8 @@ fn cost_of_change(inline: &InlineDataplane, labels: &Labels, stored: Option<&Res
     if stored.is_some_and(|stored| stored.spec == inline.spec && stored.meta.labels == *labels) {
         return Duration::ZERO;
     }
-    // The ports of another workload are those of another service.
-    let stored = stored.filter(|stored| stored.meta.labels.get(WORKLOAD) == labels.get(WORKLOAD));
+    // With other labels the ports can belong to another service, or have another identity. Callers then change all their clusters.
+    let stored = stored.filter(|stored| stored.meta.labels == *labels);
     let (new, old) = (ports(&inline.spec), stored.map(|stored| ports(&stored.spec)).unwrap_or_default());
     new.difference(&old).map(|_| PORT_COST).sum::<Duration>() + endpoints_cost(labels, new.len())
 }

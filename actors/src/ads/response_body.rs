@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Instant;
 
@@ -14,6 +14,23 @@ use tonic::Status;
 use xds::session::DeltaResponse;
 
 use super::encode::encode;
+use crate::admission::HeaderToken;
+
+/// The token of a stream, when it is checked. The stream counts for it until all responses are sent. Otherwise a proxy could end
+/// stream after stream, and leave their responses unread.
+pub(crate) type CountedToken = Arc<OnceLock<Arc<HeaderToken>>>;
+
+/// The end of a response. The connection can keep it after it has dropped the body.
+struct LastPiece {
+    data: Bytes,
+    _counted: CountedToken,
+}
+
+impl AsRef<[u8]> for LastPiece {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
 
 /// A message on the stream.
 #[derive(Debug)]
@@ -33,6 +50,7 @@ pub(crate) struct OutgoingBody {
     /// Cancelled when this side closes the connection.
     closing: Pin<Box<WaitForCancellationFutureOwned>>,
     ended: bool,
+    counted: CountedToken,
 }
 
 impl OutgoingBody {
@@ -43,7 +61,19 @@ impl OutgoingBody {
         closing: CancellationToken,
     ) -> Self {
         let closing = Box::pin(closing.cancelled_owned());
-        Self { responses, control_plane, pieces: VecDeque::new(), closing, ended: false }
+        Self {
+            responses,
+            control_plane,
+            pieces: VecDeque::new(),
+            closing,
+            ended: false,
+            counted: CountedToken::default(),
+        }
+    }
+
+    /// Where the token of the stream is to be put.
+    pub(crate) fn counted(&self) -> CountedToken {
+        Arc::clone(&self.counted)
     }
 
     fn end(&mut self, status: &Status) -> Frame<Bytes> {
@@ -63,7 +93,10 @@ impl Body for OutgoingBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         loop {
-            if let Some(piece) = self.pieces.pop_front() {
+            if let Some(data) = self.pieces.pop_front() {
+                let is_last = self.pieces.is_empty();
+                let piece =
+                    if is_last { Bytes::from_owner(LastPiece { data, _counted: self.counted() }) } else { data };
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }
             if self.ended {
@@ -98,6 +131,20 @@ mod tests {
     use futures::future::poll_fn;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_stream_counts_for_its_token_until_its_responses_are_sent() {
+        let streams = limits::OpenCalls::at_most(1);
+        let mut body = OutgoingBody::new(mpsc::channel(1).1, "cp".into(), CancellationToken::new());
+        body.counted().set(Arc::new(HeaderToken::Valid { call: streams.open("web") })).unwrap();
+        body.pieces.push_back(Bytes::from_static(b"response"));
+        assert!(streams.open("web").is_none());
+        let unsent = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
+        drop(body);
+        assert!(streams.open("web").is_none());
+        drop(unsent);
+        assert!(streams.open("web").is_some());
+    }
 
     #[tokio::test]
     async fn stream_of_a_connection_that_is_closed_ends_with_the_reason() {

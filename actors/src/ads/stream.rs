@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use wire::BoundedDecoder;
 
 use super::request::WireRequest;
-use super::response_body::Outgoing;
+use super::response_body::{CountedToken, Outgoing};
 use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit};
 use crate::context::{CHANGE_COST, SharedContext};
 use crate::dataplane::DataplaneActor;
@@ -34,6 +34,7 @@ pub(super) struct Opened<B> {
     pub(super) headers: HeaderMap,
     /// The body with its requests. Nothing of it was read.
     pub(super) requests: B,
+    pub(super) counted: CountedToken,
 }
 
 /// Admits the proxy and starts its actor, or ends the stream with the reason.
@@ -42,7 +43,7 @@ where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let Opened { client, headers, requests } = opened;
+    let Opened { client, headers, requests, counted } = opened;
     let presented = match PresentedToken::of(&headers, Timestamp::now()) {
         Ok(presented) => presented,
         Err(error) => return refuse(&out, "", error).await,
@@ -50,11 +51,11 @@ where
     drop(headers);
     // Requests can be large, so none is decoded while the cluster is asked about the token.
     let token = match client.in_time(check_token(&shared, &client, &presented, out.closed())).await {
-        Ok(Ok(token)) => token,
+        Ok(Ok(token)) => Arc::clone(counted.get_or_init(|| Arc::new(token))),
         Ok(Err(error)) => return refuse(&out, "", error).await,
         Err(why) => return end(&out, unauthenticated(why)).await,
     };
-    if !matches!(token, HeaderToken::Invalid) {
+    if !matches!(*token, HeaderToken::Invalid) {
         // Its first request is large, and need not wait behind those of strangers.
         identify(&client, token.proxy());
     }
@@ -62,7 +63,7 @@ where
         shared.budget_of(proxy).spend(CHANGE_COST).await;
     }
     // One token can open many streams that finish no request, or that wait for their admission.
-    let reservation = (!matches!(token, HeaderToken::Invalid)).then(|| Arc::new(client.reserve(STREAM_BYTES)));
+    let reservation = (!matches!(*token, HeaderToken::Invalid)).then(|| Arc::new(client.reserve(STREAM_BYTES)));
     let read = read_first(&client, reservation.as_ref(), requests);
     let (requests, first) = match shared.draining.run_until_cancelled(read).await {
         Some(Ok(Some(read))) => read,

@@ -216,6 +216,25 @@ async fn an_identity_gets_its_authority_and_its_trust_and_services_their_names()
 }
 
 #[tokio::test]
+async fn an_identity_adds_no_authority_to_a_trust_of_the_global_control_plane() {
+    let world = World::new(ControllerSettings::default());
+    let bundles = json!([{"type": "Pem", "pem": {"value": "of west"}}]);
+    let trust = json!({"trustDomain": "default.west.mesh.local", "caBundles": bundles});
+    let labels = [("kuma.io/origin".to_owned(), "global".to_owned())].into();
+    let put =
+        Txn::new().put(Key::new(MESH_TRUST, "default", "west"), labels, (MESH_TRUST.codec.decode)(trust).unwrap());
+    world.store.commit(put).await.unwrap();
+    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
+    let spec = json!({"selector": {}, "provider": {"type": "Bundled", "bundled": bundled}});
+    world.put(MESH_IDENTITY, "default", "west", &[], spec);
+    let created = |r: &Resource| r.status::<MeshIdentityStatus>()?.condition("MeshTrustCreated").cloned();
+    let identity = world.until(MESH_IDENTITY, "west", |r| created(r).is_some()).await;
+    assert_eq!(created(&identity).unwrap().reason, "MeshTrustCreationError");
+    let trust = world.until(MESH_TRUST, "west", |_| true).await;
+    assert_eq!(trust.spec::<MeshTrust>().unwrap().ca_bundles.len(), 1);
+}
+
+#[tokio::test]
 async fn meshes_take_turns_with_their_new_authorities() {
     let world = World::new(ControllerSettings::default());
     world.put(MESH, "", "crowded", &[], json!({}));

@@ -54,7 +54,7 @@ struct Draining;
 struct TokenEnded(AdmissionError);
 
 /// What counts a stream among those of its token and of its connection, until it is dropped.
-type CountedStream = (HeaderToken, AuthenticatedStream);
+type CountedStream = (Arc<HeaderToken>, AuthenticatedStream);
 
 pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,

@@ -8,6 +8,10 @@ use crate::flow::ResourceCopy;
 
 /// The longest resource, in bytes: a transaction of a store takes no more than twice as much.
 pub(crate) const RESOURCE_BYTES_MAX: usize = 3 * 1024 * 1024;
+/// A longer one is not sent: its message could be too long for the link, and would end each new connection.
+const SENT_BYTES_MAX: usize = 2 * RESOURCE_BYTES_MAX;
+/// What is sent in place of its spec. This is no JSON, so receivers of all versions refuse the resource.
+const NOT_SENT: &str = "too long";
 
 /// The most memory for its parsed JSON, in bytes.
 const PARSED_BYTES_MAX: usize = 32 << 20;
@@ -27,6 +31,9 @@ pub(crate) enum UnreadableResource {
     /// It has so many bytes.
     #[error("it has {0} bytes, a copy has at most {RESOURCE_BYTES_MAX}")]
     TooLong(usize),
+    /// It is so long that only its name was sent.
+    #[error("it has more than {SENT_BYTES_MAX} bytes, a copy has at most {RESOURCE_BYTES_MAX}")]
+    NotSent,
 }
 
 /// A resource as it came, or why it cannot be read.
@@ -45,6 +52,9 @@ pub(super) fn read_id(id: &proto::ResourceId) -> Result<Key, UnreadableResource>
 }
 
 pub(super) fn resource(copy: &ResourceCopy) -> proto::Resource {
+    if size(copy) > SENT_BYTES_MAX {
+        return proto::Resource { id: Some(id(&copy.key)), spec: NOT_SENT.to_owned(), ..proto::Resource::default() };
+    }
     proto::Resource {
         id: Some(id(&copy.key)),
         labels: copy.labels.clone().into_iter().collect(),
@@ -86,6 +96,9 @@ fn read_resource(resource: proto::Resource) -> Result<ResourceCopy, UnreadableRe
     let key = read_id(resource.id.as_ref().ok_or(UnreadableResource::WithoutId)?)?;
     let malformed = |error: &dyn std::fmt::Display| UnreadableResource::Malformed(error.to_string());
     let json = |text: &str| read_json(text.as_bytes());
+    if resource.spec == NOT_SENT {
+        return Err(UnreadableResource::NotSent);
+    }
     let codec = &key.kind.codec;
     let spec = (codec.decode)(json(&resource.spec)?).map_err(|error| malformed(&error))?;
     let status = resource.status.map(|status| (codec.decode_status)(json(&status)?).map_err(|error| malformed(&error)));

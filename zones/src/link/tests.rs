@@ -434,3 +434,15 @@ async fn what_the_store_has_refused_takes_no_room() {
     let refused: Vec<_> = inbox.refused().iter().map(|refused| refused.reason.contains("maxZoneSize")).collect();
     assert_eq!((names(&global, MESH_SERVICE).len(), refused), (2, vec![false, true]));
 }
+
+#[tokio::test]
+async fn no_resource_makes_a_message_too_long_for_the_link() {
+    let world = World::new().await;
+    write(&world.global, SECRET, "default", "long", TO_ALL, json!({"data": "A".repeat(17 << 20)})).await;
+    let receiver = Receiver::Zone(ZonePeer::new("east"));
+    let message = Outbox::new(Arc::clone(&world.global), "global".to_owned(), receiver, None).next().await.unwrap();
+    assert!(prost::Message::encoded_len(&message) < 1 << 20);
+    world.to_zone().await;
+    let refused = position::ExchangeState::read(&world.zone.snapshot(), None).refused;
+    assert!(refused[0].reason.contains("a copy has at most"), "{refused:?}");
+}

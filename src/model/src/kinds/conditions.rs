@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::text_enum::text_enum;
+use crate::violation::shortened;
 
 text_enum! {
     /// Whether a condition holds.
@@ -42,7 +43,7 @@ impl Condition {
     }
 
     fn new(kind: &str, status: ConditionStatus, reason: &str, message: impl Into<String>) -> Self {
-        Self { kind: kind.to_owned(), status, reason: reason.to_owned(), message: message.into() }
+        Self { kind: kind.to_owned(), status, reason: reason.to_owned(), message: shortened(message.into()) }
     }
 }
 
@@ -59,5 +60,15 @@ impl ConditionsStatus {
     /// The condition of a type.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         self.conditions.iter().find(|condition| condition.kind == kind)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_condition_quotes_little_of_a_long_input() {
+        assert!(Condition::fails("Ready", "Failure", "x".repeat(1 << 20)).message.len() < 5000);
     }
 }

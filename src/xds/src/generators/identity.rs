@@ -27,6 +27,9 @@ pub fn certificate_secret(name: &str, chain: &[u8], key: &[u8]) -> Secret {
     }
 }
 
+/// Up to this length of all CAs (PEM) their subjects fit into the 64 KiB of a CertificateRequest (RFC 8446, section 4.2.4).
+const LISTED_CAS_LEN_MAX: usize = 48 << 10;
+
 /// The secret with the CAs (PEM) of each trust domain; `None` without trust domains.
 pub fn trust_bundle_secret(cas: &BTreeMap<String, Vec<String>>) -> Option<Secret> {
     if cas.is_empty() {
@@ -43,6 +46,8 @@ pub fn trust_bundle_secret(cas: &BTreeMap<String, Vec<String>>) -> Option<Secret
             name: "envoy.tls.cert_validator.spiffe".to_owned(),
             typed_config: Some(pack(&validator)),
         }),
+        // Otherwise one trust with long subjects would make all handshakes fail. Clients have only one certificate to choose from.
+        suppress_client_ca_list: cas.values().flatten().map(String::len).sum::<usize>() > LISTED_CAS_LEN_MAX,
         ..Default::default()
     };
     Some(Secret { name: TRUST_BUNDLE.to_owned(), r#type: Some(secret::Type::ValidationContext(context)) })
@@ -85,6 +90,17 @@ mod tests {
     use prost::Message;
 
     use super::*;
+
+    #[test]
+    fn the_subjects_of_many_authorities_are_not_sent_in_a_handshake() {
+        for (domains, is_suppressed) in [(2, false), (50, true)] {
+            let cas = (0..domains).map(|number| (format!("zone-{number}"), vec!["x".repeat(1200)])).collect();
+            let Some(secret::Type::ValidationContext(context)) = trust_bundle_secret(&cas).unwrap().r#type else {
+                panic!("expected a validation context");
+            };
+            assert_eq!(context.suppress_client_ca_list, is_suppressed);
+        }
+    }
 
     #[test]
     fn without_trusts_a_proxy_trusts_no_authority() {
