@@ -54,15 +54,16 @@ impl Nacks {
         let mut waiting = std::mem::take(&mut self.unsearched);
         for rejection in rejections {
             let name = (rejection.ty, Arc::clone(&rejection.name));
-            let known = former.remove(&name).filter(|known| known.rejection == *rejection);
-            self.has_news |= known.is_none();
+            let known = former.remove(&name).filter(|known| known.rejection.version == rejection.version);
+            let is_new = known.as_ref().is_none_or(|known| known.rejection != *rejection);
+            self.has_news |= is_new;
             self.last_place += 1;
             // A resource keeps its place when a newer version is rejected.
-            let place = waiting.remove(&name).or(known.is_none().then_some(self.last_place));
+            let place = waiting.remove(&name).or(is_new.then_some(self.last_place));
             self.unsearched.extend(place.map(|place| (name.clone(), place)));
-            let refused =
-                known.unwrap_or_else(|| RejectedResource { rejection: rejection.clone(), causes: Arc::default() });
-            self.resources.insert(name, refused);
+            // A version that is rejected again shows its former causes until the new search ends.
+            let causes = known.map(|known| known.causes).unwrap_or_default();
+            self.resources.insert(name, RejectedResource { rejection: rejection.clone(), causes });
         }
         for BlamedRejection { rejection, causes } in reasons {
             let name = (rejection.ty, Arc::clone(&rejection.name));
@@ -172,6 +173,17 @@ mod tests {
         assert_eq!(rejections.news(), None, "it runs something else now, for the same reason");
         rejections.update([].into_iter(), &[]);
         assert_eq!(rejections.news().as_deref(), Some(&[][..]));
+    }
+
+    #[test]
+    fn a_version_that_is_rejected_again_is_never_shown_without_its_causes() {
+        let (mut rejections, first) = (Nacks::default(), rejection("a", 1));
+        update(&mut rejections, &[&first], &[]);
+        let policy: Arc<[Key]> = [Key::new(model::registry::MESH_PROXY_PATCH, "m", "p")].into();
+        rejections.blame(&first, Arc::clone(&policy));
+        let again = Rejection { spans: Arc::default(), ..first };
+        assert_eq!(update(&mut rejections, &[&again], &[]), [again]);
+        assert_eq!(rejections.news().expect("it is new")[0].causes, policy);
     }
 
     #[test]

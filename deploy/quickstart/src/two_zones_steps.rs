@@ -50,6 +50,10 @@ pub(crate) async fn request_crosses(shown: &Federation, steps: &Steps) -> Result
 
 /// The backend of the own zone answers; when it is stopped, that of the other zone does.
 pub(crate) async fn service_fails_over(shown: &mut Federation, sandbox: &Sandbox, steps: &Steps) -> Result<()> {
+    // West answers until the backend in east has passed its first health check.
+    let mut first_calls = calls(&shown.zones.clients[0], TwoZones::BACKEND)?;
+    first_calls.until(CHANGE_LIMIT, |made| made.iter().any(|call| call.is_from("backend in east"))).await?;
+    drop(first_calls);
     let mut calls = calls(&shown.zones.clients[0], TwoZones::BACKEND)?;
     calls.more(50, CHANGE_LIMIT).await?;
     let stopped = Instant::now();
@@ -59,7 +63,8 @@ pub(crate) async fn service_fails_over(shown: &mut Federation, sandbox: &Sandbox
     shown.zones.restart_backend(sandbox).await?;
     calls.until(CHANGE_LIMIT, |made| made.last().is_some_and(|call| call.is_from("backend in east"))).await?;
     let made = calls.finish();
-    ensure!(made.iter().take(50).all(|call| call.is_from("backend in east")), "the own zone is not preferred");
+    let elsewhere = made.iter().take(50).find(|call| !call.is_from("backend in east"));
+    ensure!(elsewhere.is_none(), "the own zone is not preferred: {elsewhere:?}");
     let first = made.iter().find(|call| call.is_from("backend in west")).context("nobody in west answered")?;
     let failed = made.iter().filter(|call| call.answer.is_err()).count();
     steps.say(format!("east answers again; {failed} of {} requests failed", made.len()));

@@ -134,7 +134,7 @@ impl ExcludedPolicies {
         inputs: &ProxyInputs,
         cache: &mut ProxyCache,
     ) -> Option<Arc<ProxyConfig>> {
-        if self.refusals.is_empty() || self.is_trying {
+        if self.refusals.is_empty() {
             return generate(view, inputs, cache);
         }
         let whole = generate(view, inputs, &mut ProxyCache::default())?;
@@ -142,6 +142,9 @@ impl ExcludedPolicies {
             // The rejected versions are not generated any more.
             let former = if self.excluded.is_empty() { &mut self.former } else { &mut self.excluded };
             *self = Self { former: std::mem::take(former), ..Self::default() };
+            return generate(view, inputs, cache);
+        }
+        if self.is_trying {
             return generate(view, inputs, cache);
         }
         self.excluded = search::excluded(&self.refusals, view, inputs, &whole);

@@ -113,6 +113,19 @@ fn everything_is_offered_once_more_after_a_refusal_and_on_a_new_stream() {
 }
 
 #[test]
+fn a_policy_that_is_deleted_while_it_is_tried_again_leaves_no_fault() {
+    let (mut world, inputs) = world(&[timeout("bad", "3s")]);
+    let mut exclusions = ExcludedPolicies::default();
+    let whole = made(&mut exclusions, &world, &inputs);
+    exclusions.refused(&refusal(&whole), &causes(registry::MESH_TIMEOUT, "bad"));
+    made(&mut exclusions, &world, &inputs);
+    assert!(exclusions.try_again());
+    world.delete(&timeout("bad", "3s"));
+    made(&mut exclusions, &world, &inputs);
+    assert!(exclusions.is_empty() && exclusions.reasons().is_empty(), "the proxy may have nothing more to answer");
+}
+
+#[test]
 fn what_may_keep_somebody_out_is_never_left_out() {
     let patch = |modification: Value| json!({"type": "MeshProxyPatch", "name": "p", "spec": {"default": {"appendModifications": [modification]}}});
     let filter = |ty: &str| {

@@ -120,9 +120,12 @@ async fn what_envoys_refuse_is_told(global: &ControlPlaneProcess, kumactl: &Kuma
         ["east", "west"].iter().all(|zone| items.iter().any(|fault| fault["zone"] == *zone))
     };
     global.until("/meshes/default/meshproxypatches/patch/_faults", SOON, of_both).await?;
+    // Each proxy searches the cause by itself.
+    let client = name_at(global, "east-client").await?;
+    let has_cause = |faults: &Value| faults["items"][0]["origins"][0].is_object();
+    global.until(&format!("{DATAPLANES}/{client}/_faults"), SOON, has_cause).await?;
     let (code, _, told) = kumactl.run(&["wait", "-f", "-"], &refused.to_string()).await?;
     ensure!(code == Some(2) && told.contains("(from MeshProxyPatch patch)") && told.contains(" in zone "), "{told}");
-    let client = name_at(global, "east-client").await?;
     let shown = kumactl.ok(&["inspect", "dataplane", &client, "--type", "faults"], "").await?;
     ensure!(shown.contains(&client) && shown.contains("MeshProxyPatch patch"), "{shown}");
     global.delete("/meshes/default/meshproxypatches/patch").await?;
