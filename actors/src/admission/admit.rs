@@ -84,7 +84,7 @@ pub(crate) async fn admit(
         if inline.id != id {
             return Err(RegistrationError::Mismatch { id, resource: inline.id.clone() }.into());
         }
-        inline.check_metadata(&shared.settings)?;
+        inline.check_limits(&shared.settings)?;
     }
     let raw = raw.ok_or(AdmissionError::NoMetadata)?;
     // The state holds former versions of all resources while the stream waits.

@@ -1,6 +1,5 @@
 //! Why a stream is rejected, with Kuma's error messages.
 
-use model::shortened;
 use store::CommitError;
 use tonic::Status;
 use xds::bootstrap::MetadataError;
@@ -130,9 +129,9 @@ pub enum RegistrationError {
 impl From<AdmissionError> for Status {
     fn from(error: AdmissionError) -> Self {
         match &error {
-            AdmissionError::Metadata(_) => Self::invalid_argument(shortened(error.to_string())),
+            AdmissionError::Metadata(_) => Self::invalid_argument(error.to_string()),
             AdmissionError::Authentication(_) => Self::unknown(limits::short_reason(&error)),
-            _ => Self::unknown(shortened(error.to_string())),
+            _ => Self::unknown(error.to_string()),
         }
     }
 }

@@ -14,6 +14,10 @@ use crate::settings::ActorSettings;
 /// Fields of the document that do not belong to the spec.
 const ENVELOPE: [&str; 7] = ["type", "mesh", "name", "labels", "kri", "creationTime", "modificationTime"];
 
+/// A proxy registers at most so many inbounds. Each new one is a listener and a cluster in all other Envoys, and hundreds at once
+/// keep these busy for seconds. A user can store a Dataplane with more.
+const INBOUNDS_MAX: usize = 32;
+
 #[derive(Clone, Debug)]
 pub(crate) struct InlineDataplane {
     pub(crate) id: ProxyId,
@@ -54,11 +58,11 @@ impl InlineDataplane {
     }
 
     /// Checks the name and the labels as if a user wrote them. Other proxies get the labels with each endpoint, so they
-    /// must also be short.
+    /// must also be short, and the inbounds few.
     ///
     /// # Errors
     /// What is wrong with them.
-    pub(crate) fn check_metadata(&self, settings: &ActorSettings) -> Result<(), RegistrationError> {
+    pub(crate) fn check_limits(&self, settings: &ActorSettings) -> Result<(), RegistrationError> {
         if settings.trust_inline_dataplanes {
             return Ok(());
         }
@@ -75,6 +79,10 @@ impl InlineDataplane {
             for (label, value) in computed.iter().filter(|(label, value)| stored.get(*label) != Some(value)) {
                 faults.add(format!("labels[{label:?}]"), format!("must be {value:?} or left out"));
             }
+        }
+        if self.spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.inbounds().len() > INBOUNDS_MAX) {
+            let remedy = "for more, store the Dataplane with kumactl apply and start kuma-dp without --dataplane-file";
+            faults.add("networking.inbound", format!("a proxy may register at most {INBOUNDS_MAX} inbounds; {remedy}"));
         }
         faults.into_result().map_err(|faults| RegistrationError::Invalid(faults.to_string()))
     }

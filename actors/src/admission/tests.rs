@@ -275,14 +275,21 @@ async fn a_proxy_does_not_wait_for_the_slot_of_a_dataplane_that_it_may_not_repla
 #[tokio::test]
 async fn ports_are_charged_as_they_are_new_when_they_are_written() {
     let test = async {
-        let (world, few) = (World::new().await, document(&json!([])));
+        let few = document(&json!([]));
         let mut many: serde_json::Value = serde_json::from_str(&few).unwrap();
-        many["networking"]["inbound"] = (1000..1200).map(|port| json!({"port": port})).collect();
-        for is_refused in [false, true] {
-            world.put_dataplane(&many.to_string()).await;
-            let refused = world.refusal_after(Some(&many.to_string()), world.put_dataplane(&few)).await;
-            assert_eq!(refused.is_some(), is_refused, "{refused:?}");
-            assert!(refused.is_none_or(|why| why.contains("too often")));
+        many["networking"]["inbound"] = (1000..1030).map(|port| json!({"port": port})).collect();
+        let mut with_another_label = many.clone();
+        with_another_label["labels"] = json!({"any": "label"});
+        for former in [few, with_another_label.to_string()] {
+            let world = World::new().await;
+            let register = async || {
+                world.put_dataplane(&many.to_string()).await;
+                world.refusal_after(Some(&many.to_string()), world.put_dataplane(&former)).await
+            };
+            assert_eq!([register().await, register().await], [None, None]);
+            // The bucket holds 60 ports, and gains some while the test runs.
+            let refused = register().await.or(register().await);
+            assert!(refused.as_ref().is_some_and(|why| why.contains("too often")), "{refused:?}");
         }
     };
     LocalSet::new().run_until(test).await;

@@ -18,18 +18,12 @@ use crate::admission::HeaderToken;
 
 /// The token of a stream, when it is checked. The stream counts for it until all responses are sent. Otherwise a proxy could end
 /// stream after stream, and leave their responses unread.
-pub(crate) type CountedToken = Arc<OnceLock<Arc<HeaderToken>>>;
+pub(crate) type CountedToken = Arc<OnceLock<HeaderToken>>;
 
-/// The end of a response. The connection can keep it after it has dropped the body.
-struct LastPiece {
-    data: Bytes,
-    _counted: CountedToken,
-}
-
-impl AsRef<[u8]> for LastPiece {
-    fn as_ref(&self) -> &[u8] {
-        &self.data
-    }
+/// The status with a short message. It can quote a long request, and is kept until the proxy reads it.
+pub(crate) fn short_status(status: Status) -> Status {
+    let message = model::shortened(status.message().to_owned());
+    if message == status.message() { status } else { Status::new(status.code(), message) }
 }
 
 /// A message on the stream.
@@ -95,8 +89,7 @@ impl Body for OutgoingBody {
         loop {
             if let Some(data) = self.pieces.pop_front() {
                 let is_last = self.pieces.is_empty();
-                let piece =
-                    if is_last { Bytes::from_owner(LastPiece { data, _counted: self.counted() }) } else { data };
+                let piece = if is_last { limits::counted_until_sent(data, self.counted()) } else { data };
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }
             if self.ended {
@@ -136,7 +129,7 @@ mod tests {
     async fn a_stream_counts_for_its_token_until_its_responses_are_sent() {
         let streams = limits::OpenCalls::at_most(1);
         let mut body = OutgoingBody::new(mpsc::channel(1).1, "cp".into(), CancellationToken::new());
-        body.counted().set(Arc::new(HeaderToken::Valid { call: streams.open("web") })).unwrap();
+        body.counted().set(HeaderToken::Valid { call: streams.open("web") }).unwrap();
         body.pieces.push_back(Bytes::from_static(b"response"));
         assert!(streams.open("web").is_none());
         let unsent = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
@@ -144,6 +137,12 @@ mod tests {
         assert!(streams.open("web").is_none());
         drop(unsent);
         assert!(streams.open("web").is_some());
+    }
+
+    #[test]
+    fn a_status_quotes_little_of_a_long_request() {
+        let short = short_status(Status::invalid_argument("x".repeat(100_000)));
+        assert!(short.code() == tonic::Code::InvalidArgument && short.message().len() < 5000);
     }
 
     #[tokio::test]

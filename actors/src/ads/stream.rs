@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use wire::BoundedDecoder;
 
 use super::request::WireRequest;
-use super::response_body::{CountedToken, Outgoing};
+use super::response_body::{CountedToken, Outgoing, short_status};
 use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit};
 use crate::context::{CHANGE_COST, SharedContext};
 use crate::dataplane::DataplaneActor;
@@ -51,11 +51,11 @@ where
     drop(headers);
     // Requests can be large, so none is decoded while the cluster is asked about the token.
     let token = match client.in_time(check_token(&shared, &client, &presented, out.closed())).await {
-        Ok(Ok(token)) => Arc::clone(counted.get_or_init(|| Arc::new(token))),
+        Ok(Ok(token)) => counted.get_or_init(|| token),
         Ok(Err(error)) => return refuse(&out, "", error).await,
         Err(why) => return end(&out, unauthenticated(why)).await,
     };
-    if !matches!(*token, HeaderToken::Invalid) {
+    if !matches!(token, HeaderToken::Invalid) {
         // Its first request is large, and need not wait behind those of strangers.
         identify(&client, token.proxy());
     }
@@ -63,7 +63,7 @@ where
         shared.budget_of(proxy).spend(CHANGE_COST).await;
     }
     // One token can open many streams that finish no request, or that wait for their admission.
-    let reservation = (!matches!(*token, HeaderToken::Invalid)).then(|| Arc::new(client.reserve(STREAM_BYTES)));
+    let reservation = (!matches!(token, HeaderToken::Invalid)).then(|| Arc::new(client.reserve(STREAM_BYTES)));
     let read = read_first(&client, reservation.as_ref(), requests);
     let (requests, first) = match shared.draining.run_until_cancelled(read).await {
         Some(Ok(Some(read))) => read,
@@ -73,9 +73,9 @@ where
     if let Some(reservation) = &reservation {
         reservation.grow(first.decoded_len());
     }
-    match admit(&shared, presented, &first, &token, out.closed()).await {
+    match admit(&shared, presented, &first, token, out.closed()).await {
         Ok(admitted) => {
-            let counted = (token, client.authenticated_stream(shared.budget(&admitted.slot.id)));
+            let counted = (counted, client.authenticated_stream(shared.budget(&admitted.slot.id)));
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
             DataplaneActor::start(&shared, admitted, first, requests, out, counted);
         }
@@ -163,7 +163,7 @@ pub(crate) fn unauthenticated(why: Unauthenticated) -> Status {
 
 async fn end(out: &mpsc::Sender<Outgoing>, status: Status) {
     // The proxy may have closed the stream already.
-    drop(out.send(Outgoing::End(status)).await);
+    drop(out.send(Outgoing::End(short_status(status))).await);
 }
 
 #[cfg(test)]

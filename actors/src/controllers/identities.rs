@@ -11,7 +11,6 @@ use model::kinds::mesh_trust::{CaBundle, MeshTrust, MeshTrustStatus, TrustOrigin
 use model::kinds::references::{authority_secrets, is_reserved_for_tokens};
 use model::kinds::secret::Secret;
 use model::kri::Kri;
-use model::labels::{ORIGIN, Site};
 use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST};
 use model::{Key, Labels, Resource, Spec};
 
@@ -169,7 +168,7 @@ fn publish(pass: &mut Pass, identity: &Resource, authority_pem: &str, settings: 
         trust.ca_bundles.iter().filter_map(|b| b.pem.as_ref()).map(|pem| pem.value.clone()).collect();
     if append_to_bundle(&mut pems, authority_pem) {
         // Nobody in the zone could remove the CA again, and the global control plane would not show it.
-        if existing.as_ref().is_some_and(|trust| trust.label(ORIGIN) == Some(Site::Global.origin())) {
+        if existing.as_ref().is_some_and(|trust| !trust.is_local()) {
             return failed(
                 "the MeshTrust of this name belongs to the global control plane: rename the identity".to_owned(),
             );

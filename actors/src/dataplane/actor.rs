@@ -28,9 +28,9 @@ use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
-use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, HeaderToken, OwnDataplane, check_node};
+use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, OwnDataplane, check_node};
 use crate::ads::request::{WireRequest, delta_request};
-use crate::ads::response_body::Outgoing;
+use crate::ads::response_body::{CountedToken, Outgoing, short_status};
 use crate::context::SharedContext;
 use crate::identities::{AdminCertificate, CertificateState};
 use crate::insights::StreamInsight;
@@ -54,7 +54,7 @@ struct Draining;
 struct TokenEnded(AdmissionError);
 
 /// What counts a stream among those of its token and of its connection, until it is dropped.
-type CountedStream = (Arc<HeaderToken>, AuthenticatedStream);
+type CountedStream = (CountedToken, AuthenticatedStream);
 
 pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,
@@ -66,7 +66,7 @@ pub(crate) struct DataplaneActor {
     cache: ProxyCache,
     /// Policies that the proxy runs without, because they caused a rejection.
     exclusions: ExcludedPolicies,
-    /// Only a later stream with this token starts without them.
+    /// Only a later stream with this token starts without them, and gets the same certificate.
     token_hash: ContentHash,
     newest: Option<Arc<PublishedView>>,
     /// The last configuration, and the number of its view.
@@ -156,6 +156,7 @@ impl DataplaneActor {
 
     /// Ends the stream with a reason.
     fn end(&mut self, status: Status, ctx: &mut Context<Self>) {
+        let status = short_status(status);
         info!(proxy = %self.slot.id, %status, "stream ends");
         // A proxy that does not read responses sees the end of the stream without the reason.
         drop(self.out.try_send(Outgoing::End(status)));

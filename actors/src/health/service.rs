@@ -1,15 +1,16 @@
 //! The HDS gRPC service.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use envoy_types::pb::envoy::service::health::v3::{ClusterEndpointsHealth, HealthCheckSpecifier};
 use futures::future::{BoxFuture, ready};
 use http::HeaderMap;
+use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
-use limits::{Client, OpenCall};
+use limits::{Client, OpenCall, counted_until_sent};
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
 use prost::Message as _;
@@ -28,6 +29,7 @@ use super::update::{Reporter, update};
 use super::watchers::Watcher;
 use crate::admission::{AdmissionError, PresentedToken, admit_reporter, is_same_but_for_health, require_token};
 use crate::ads::request::METADATA_FACTOR;
+use crate::ads::response_body::short_status;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
@@ -42,6 +44,9 @@ const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 const STREAM: &str = "/envoy.service.health.v3.HealthDiscoveryService/StreamHealthCheck";
 
 type Out = mpsc::Sender<Result<HealthCheckSpecifier, Status>>;
+
+/// What counts a stream once it is admitted. The body of the response holds it until all is sent.
+type CountedCall = Arc<OnceLock<OpenCall>>;
 
 /// The health discovery service, as a gRPC service.
 #[derive(Clone)]
@@ -76,10 +81,15 @@ where
         if request.uri().path() != STREAM {
             return Box::pin(ready(Ok(Status::unimplemented("health checks are streamed").into_http())));
         }
-        let service = self.clone();
-        let open = tower::service_fn(move |request| ready(Ok(service.open(request))));
+        let (service, counted) = (self.clone(), CountedCall::default());
+        let of_body = Arc::clone(&counted);
+        let hold = move |data| counted_until_sent(data, Arc::clone(&of_body));
+        let open = tower::service_fn(move |request| ready(Ok(service.open(request, Arc::clone(&counted)))));
         let mut grpc = Grpc::new(BoundedCodec::default()).max_decoding_message_size(MESSAGE_LEN_MAX);
-        Box::pin(async move { Ok(grpc.streaming(open, request).await) })
+        Box::pin(async move {
+            let response = grpc.streaming(open, request).await;
+            Ok(response.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&hold)))))
+        })
     }
 }
 
@@ -91,6 +101,7 @@ impl HealthService {
     fn open(
         &self,
         request: Request<Streaming<HealthMessage>>,
+        counted: CountedCall,
     ) -> Response<ReceiverStream<Result<HealthCheckSpecifier, Status>>> {
         let headers = request.metadata().clone().into_headers();
         let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
@@ -99,11 +110,11 @@ impl HealthService {
         let shared = Arc::clone(&self.shared);
         self.shared.spawn(async move {
             let draining = shared.draining.clone();
-            let served = draining.run_until_cancelled(serve(&shared, &client, headers, requests, &out)).await;
+            let served = draining.run_until_cancelled(serve(&shared, &client, headers, requests, &out, &counted)).await;
             let end = served.unwrap_or_else(|| Err(Status::unavailable("the control plane is shutting down")));
             if let Err(status) = end {
                 // The proxy may have closed the stream already.
-                drop(out.send(Err(status)).await);
+                drop(out.send(Err(short_status(status))).await);
             }
         });
         Response::new(ReceiverStream::new(specifiers))
@@ -116,6 +127,7 @@ async fn serve(
     headers: HeaderMap,
     mut requests: Streaming<HealthMessage>,
     out: &Out,
+    counted: &CountedCall,
 ) -> Result<(), Status> {
     // Nothing that a stranger sends is decoded.
     let token = PresentedToken::of(&headers, Timestamp::now())?;
@@ -159,7 +171,8 @@ async fn serve(
     reporter.check_now(shared)?;
     // The streams of a token with a name are counted already.
     let count = || shared.streams_by_name.open(&format!("health of {id}")).ok_or(AdmissionError::Duplicate);
-    let _call = call.map_or_else(count, Ok)?;
+    let call = call.map_or_else(count, Ok)?;
+    counted.get_or_init(|| call);
     let budget = shared.budget(&id);
     let _authenticated = client.authenticated_stream(budget.clone());
     metrics::gauge!("hds_streams_active").increment(1.0);

@@ -52,7 +52,8 @@ pub(crate) struct CertificateIssuer {
     /// Limits concurrent signing to the number of cores.
     pub(super) permits: Semaphore,
     authorities: Mutex<BTreeMap<ContentHash, Arc<Authority>>>,
-    kept: Mutex<BTreeMap<ProxyId, Arc<IssuedCertificate>>>,
+    /// Each with the hash of the token for which it was issued.
+    kept: Mutex<BTreeMap<ProxyId, (ContentHash, Arc<IssuedCertificate>)>>,
     /// Admin certificates by what they are made for.
     pub(super) admins: Mutex<BTreeMap<[String; 2], Arc<AdminCerts>>>,
     failures: Mutex<BTreeMap<ProxyId, u32>>,
@@ -76,21 +77,29 @@ impl CertificateIssuer {
 
     /// The cached certificate of the proxy if it is still valid for the request, or a new one. After a
     /// failure it returns `None`, once the back-off time is over.
-    pub(crate) async fn issue(&self, id: &ProxyId, wanted: CertificateRequest) -> Option<Arc<IssuedCertificate>> {
+    ///
+    /// With another token a proxy gets a new key: a thief of the former token may have the cached one.
+    pub(crate) async fn issue(
+        &self,
+        id: &ProxyId,
+        token: ContentHash,
+        wanted: CertificateRequest,
+    ) -> Option<Arc<IssuedCertificate>> {
         let former = lock(&self.kept).get(id).cloned();
-        if let Some(former) = &former
+        if let Some((former_token, former)) = &former
+            && *former_token == token
             && former.need == wanted.need
             && former.renew_at > Timestamp::now()
         {
             return Some(Arc::clone(former));
         }
-        let count = former.map_or(0, |former| former.count) + 1;
+        let count = former.map_or(0, |(_, former)| former.count) + 1;
         match self.make(wanted, count).await {
             Ok(issued) => {
                 self.succeeded(id);
                 info!(proxy = %id, spiffe_id = issued.workload.spiffe_id, expires_at = %issued.expires_at, "identity issued");
                 metrics::counter!(crate::metrics::IDENTITIES_ISSUED).increment(1);
-                self.keep(id, &issued);
+                self.keep(id, token, &issued);
                 Some(issued)
             }
             Err(error) => {
@@ -125,13 +134,13 @@ impl CertificateIssuer {
         authorities.insert(hash, authority);
     }
 
-    fn keep(&self, id: &ProxyId, issued: &Arc<IssuedCertificate>) {
+    fn keep(&self, id: &ProxyId, token: ContentHash, issued: &Arc<IssuedCertificate>) {
         let mut kept = lock(&self.kept);
         if kept.len() >= KEPT_LEN_MAX {
             let now = Timestamp::now();
-            kept.retain(|_, issued| issued.renew_at > now && Arc::strong_count(issued) > 1);
+            kept.retain(|_, (_, issued)| issued.renew_at > now && Arc::strong_count(issued) > 1);
         }
-        kept.insert(id.clone(), Arc::clone(issued));
+        kept.insert(id.clone(), (token, Arc::clone(issued)));
     }
 
     fn succeeded(&self, id: &ProxyId) {

@@ -212,6 +212,7 @@ async fn a_proxy_brings_nothing_that_burdens_others() {
         ("/labels", json!(many_labels), "labels: must be at most 128"),
         ("/labels", json!({"app": "a".repeat(400_000)}), "expected at most 327680 bytes"),
         ("/networking/inbound", json!([{"port": 80, "name": "a".repeat(254)}]), "inbound[0].name: must not be longer"),
+        ("/networking/inbound", (1..=33).map(|port| json!({"port": port})).collect(), "register at most 32 inbounds"),
         ("/networking/inbound", (1..=257).map(|port| json!({"port": port})).collect(), "must have at most 256"),
         ("/networking", json!({"address": "10.0.0.1", "outbound": vec![search; 129]}), "at most 128 items may select"),
         (
@@ -427,9 +428,9 @@ pub(crate) async fn revoke(world: &World, token: &str) {
 async fn a_proxy_does_not_replace_many_ports_again_and_again() {
     let (world, issue) = world_with_tokens(settings()).await;
     let (token, started) = (issue(claims(|_| ())), std::time::Instant::now());
-    for first in [1000, 2000] {
+    for first in [1000, 2000, 3000, 4000] {
         let mut document: Value = serde_json::from_str(&dataplane_document("web", &[])).unwrap();
-        document["networking"]["inbound"] = (first..first + 68).map(|port| json!({"port": port})).collect();
+        document["networking"]["inbound"] = (first..first + 23).map(|port| json!({"port": port})).collect();
         assert_eq!(refusal(&world, &token, &document.to_string()).await, None);
     }
     assert!(started.elapsed() >= Duration::from_secs(2), "after 60 ports there are four a second");

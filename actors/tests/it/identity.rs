@@ -97,6 +97,19 @@ async fn connected(world: &World) -> Proxy {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_with_another_token_gets_another_key() {
+    let (world, authority) = world("24h").await;
+    store_authority(&world, &authority).await;
+    let key_for = async |token| {
+        let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[], &[token]).await;
+        proxy.begin().await;
+        proxy.ask(ResourceType::Secret, &[NAME]).await;
+        next_pair(&mut proxy).await.1
+    };
+    assert_ne!(key_for("stolen").await, key_for("new").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn certificate_is_kept_when_the_proxy_reconnects() {
     let (world, authority) = world("24h").await;
     store_authority(&world, &authority).await;

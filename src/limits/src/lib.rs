@@ -23,6 +23,7 @@ mod process;
 mod shares;
 mod stream;
 mod turn;
+mod unsent;
 mod waiting;
 
 pub use budget::{Budget, Budgets};
@@ -36,3 +37,4 @@ pub use parsing::{INLINE_BYTES_MAX, ParsingRoom};
 pub use process::{container_memory, process_memory, raise_open_files};
 pub use shares::{Share, Shares, SharesByKey};
 pub use stream::LimitedStream;
+pub use unsent::counted_until_sent;

@@ -76,8 +76,8 @@ impl DataplaneActor {
             }
             CertificateAction::Issue(wanted) => {
                 let issued = Arc::clone(&self.shared);
-                let id = self.slot.id.clone();
-                let making = async move { issued.certificate_issuer.issue(&id, *wanted).await };
+                let (id, token) = (self.slot.id.clone(), self.token_hash);
+                let making = async move { issued.certificate_issuer.issue(&id, token, *wanted).await };
                 ctx.spawn(making.into_actor(self).map(|result, actor, ctx| {
                     actor.identity.issued(result);
                     actor.continue_certificates(ctx);

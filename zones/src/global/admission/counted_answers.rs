@@ -1,12 +1,11 @@
-//! A call counts as open until its answers are sent. Otherwise a zone could end call after call, and leave their answers unread.
+//! The call of a zone counts as open until its answers are sent.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
 use http_body_util::BodyExt;
-use limits::OpenCall;
+use limits::{OpenCall, counted_until_sent};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
@@ -51,23 +50,13 @@ where
 
 /// The connection can keep the last data after it has dropped the body, so both hold the call.
 fn counted(body: Body, call: Option<Arc<OpenCall>>) -> Body {
-    let hold = move |data| Bytes::from_owner(Unsent { data, _call: call.clone() });
+    let hold = move |data| counted_until_sent(data, call.clone());
     Body::new(body.map_frame(move |frame| frame.map_data(&hold)))
-}
-
-struct Unsent {
-    data: Bytes,
-    _call: Option<Arc<OpenCall>>,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.data
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use http_body_util::Full;
     use limits::OpenCalls;
 
