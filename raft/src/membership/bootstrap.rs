@@ -27,7 +27,7 @@ use crate::format::raft_types::ReplicaId;
 use crate::membership::join::JoinClient;
 use crate::rpc::client::{self, CallError};
 use crate::rpc::message::{Frame, Presence, Reply, Request};
-use crate::rpc::replica_stream::{ReplicaStream, peer};
+use crate::rpc::replica_stream::{ReplicaStream, handshakes, peer};
 use crate::rpc::server::STRANGER_CALLS_MAX;
 use crate::security::trust::Pki;
 use crate::settings::{Peers, RaftSettings};
@@ -182,19 +182,18 @@ impl WaitingServer {
         let bound = TcpListener::bind(address).await;
         let listener = bound.map_err(|e| OpenError::Settings(format!("replica listener {address}: {e}")))?;
         let tls = pki.server_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
-        let server = Server::builder().tls_config(tls.timeout(settings.tls_timeout)).map_err(|e| start(&e))?;
+        let acceptor = tls.acceptor().map_err(|e| start(&e))?;
         let gate = Gate::new("replicas", settings.limits);
-        let incoming = TcpListenerStream::new(listener).filter_map(move |accepted| match accepted {
-            Ok(stream) => {
-                let address = stream.peer_addr().ok()?;
-                gate.admit(stream, address.ip()).map(|stream| Ok(ReplicaStream(stream)))
-            }
-            Err(error) => Some(Err(error)),
+        let accepted = TcpListenerStream::new(listener).filter_map(move |accepted| {
+            let stream = accepted.ok()?;
+            let address = stream.peer_addr().ok()?;
+            gate.admit(stream, address.ip()).map(ReplicaStream)
         });
+        let incoming = handshakes(accepted, acceptor, settings.tls_timeout);
         let (close, closed) = oneshot::channel();
         let task = tokio::spawn(async move {
             let signal = async move { drop(closed.await) };
-            let served = server.serve_with_incoming_shutdown(service, incoming, signal).await;
+            let served = Server::builder().serve_with_incoming_shutdown(service, incoming, signal).await;
             if let Err(error) = served {
                 tracing::error!(%error, "replica listener stopped");
             }

@@ -6,13 +6,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::{Channel, ClientTlsConfig};
+use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
 
 use crate::format::codec::{self, RECORD_BYTES_MAX};
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::connections::{Connections, Number};
 use crate::rpc::message::{Frame, Reply, Request};
+use crate::security::tls::ClientTls;
 
 /// The paths of the gRPC service.
 pub(crate) const CALL: &str = "/kuma.raft.v1.Replica/Call";
@@ -59,12 +60,12 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(crate) fn new(tls: ClientTlsConfig) -> Self {
+    pub(crate) fn new(tls: ClientTls) -> Self {
         Self { connections: Connections::new(tls), removed: Arc::new(watch::Sender::new(false)) }
     }
 
     /// Uses another certificate from now on, also for existing connections.
-    pub(crate) fn renew(&self, tls: ClientTlsConfig) {
+    pub(crate) fn renew(&self, tls: ClientTls) {
         self.connections.renew(tls);
     }
 

@@ -12,9 +12,10 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use rustls::CertificateError;
-use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
+use tonic::transport::{Channel, Endpoint};
 
 use crate::rpc::client::CallError;
+use crate::security::tls::{ClientTls, TlsError};
 
 /// How long TCP may take to connect. Short, so that a replica is found soon after its network is back.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,19 +38,19 @@ pub(crate) struct Connections(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 struct State {
-    tls: ClientTlsConfig,
+    tls: ClientTls,
     by_address: BTreeMap<String, (Number, Attempt)>,
     /// How many connections were made.
     made: u64,
 }
 
 impl Connections {
-    pub(crate) fn new(tls: ClientTlsConfig) -> Self {
+    pub(crate) fn new(tls: ClientTls) -> Self {
         Self(Arc::new(Mutex::new(State { tls, by_address: BTreeMap::new(), made: 0 })))
     }
 
     /// Uses another certificate from now on, also for existing connections.
-    pub(crate) fn renew(&self, tls: ClientTlsConfig) {
+    pub(crate) fn renew(&self, tls: ClientTls) {
         let mut state = self.lock();
         state.tls = tls;
         state.by_address.clear();
@@ -93,7 +94,7 @@ impl Connections {
     }
 }
 
-async fn connect(address: String, tls: ClientTlsConfig) -> Result<Channel, CallError> {
+async fn connect(address: String, tls: ClientTls) -> Result<Channel, CallError> {
     let not_sent = |e: &dyn std::fmt::Display| CallError::NotSent(format!("{address}: {e}"));
     let endpoint = endpoint(&address, tls).map_err(|e| not_sent(&e))?;
     let connected = tokio::time::timeout(HANDSHAKE_TIMEOUT, endpoint.connect()).await;
@@ -103,14 +104,14 @@ async fn connect(address: String, tls: ClientTlsConfig) -> Result<Channel, CallE
     })
 }
 
-fn endpoint(address: &str, tls: ClientTlsConfig) -> Result<Endpoint, tonic::transport::Error> {
-    Endpoint::from_shared(format!("https://{address}"))?
+fn endpoint(address: &str, tls: ClientTls) -> Result<Endpoint, TlsError> {
+    let endpoint = Endpoint::from_shared(format!("https://{address}"))?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE)
-        .keep_alive_while_idle(true)
-        .tls_config(tls)
+        .keep_alive_while_idle(true);
+    tls.apply(endpoint)
 }
 
 /// Whether a connection failed because this replica does not trust the certificate authority of the other

@@ -4,10 +4,14 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use futures::{Stream, StreamExt};
 use limits::{Client, LimitedStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tonic::codegen::http;
 use tonic::transport::CertificateDer;
 use tonic::transport::server::{Connected, TlsConnectInfo};
@@ -15,6 +19,20 @@ use tonic::transport::server::{Connected, TlsConnectInfo};
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct ReplicaStream(pub(crate) LimitedStream<TcpStream>);
+
+/// The connections whose TLS handshake succeeds in time. Each handshake has its own task.
+pub(crate) fn handshakes(
+    accepted: impl Stream<Item = ReplicaStream>,
+    acceptor: TlsAcceptor,
+    timeout: Duration,
+) -> impl Stream<Item = io::Result<TlsStream<ReplicaStream>>> {
+    let begin = move |stream| tokio::spawn(tokio::time::timeout(timeout, acceptor.accept(stream)));
+    // The gate limits the number of connections.
+    accepted.map(begin).buffer_unordered(usize::MAX).filter_map(async |ended| {
+        let stream = ended.ok()?.ok()?;
+        stream.inspect_err(|error| tracing::debug!(%error, "TLS handshake with a replica failed")).ok().map(Ok)
+    })
+}
 
 /// The client of a request, and the certificates that it showed, its own first. `None` without any.
 pub(crate) fn peer(extensions: &http::Extensions) -> (Client, Option<Arc<Vec<CertificateDer<'static>>>>) {

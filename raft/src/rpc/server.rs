@@ -18,7 +18,7 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::{ClientStreamingService, Grpc, UnaryService};
-use tonic::transport::{self, CertificateDer, ServerTlsConfig};
+use tonic::transport::{self, CertificateDer};
 use tonic::{Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
@@ -29,8 +29,9 @@ use crate::format::secret_encryption::Keyring;
 use crate::format::snapshot_file::SnapshotFile;
 use crate::rpc::client::{CALL, INSTALL, MESSAGE_BYTES_MAX, REMOVED, target};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
-use crate::rpc::replica_stream::{ReplicaStream, peer};
+use crate::rpc::replica_stream::{ReplicaStream, handshakes, peer};
 use crate::security::ca::{self, Fingerprint};
+use crate::security::tls::ServerTls;
 
 /// How long a handshake with the former certificate may still take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
@@ -105,16 +106,11 @@ impl Listener {
 impl ReloadingServer {
     /// Serves new connections with this certificate. Existing connections shut down gracefully. Until then
     /// their calls are accepted only if every certificate authority in `trusted` is still trusted.
-    pub(crate) fn open(
-        &self,
-        store: &RaftStore,
-        tls: ServerTlsConfig,
-        trusted: Vec<Fingerprint>,
-    ) -> Result<(), String> {
+    pub(crate) fn open(&self, store: &RaftStore, tls: &ServerTls, trusted: Vec<Fingerprint>) -> Result<(), String> {
         let builder = transport::Server::builder().max_concurrent_streams(STREAMS_MAX);
         // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
-        let builder = builder.http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
-        let server = builder.tls_config(tls.timeout(store.inner().tls_timeout)).map_err(|e| e.to_string())?;
+        let server = builder.http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
+        let (acceptor, timeout) = (tls.acceptor().map_err(|e| e.to_string())?, store.inner().tls_timeout);
         // Without a router, so that the requests of strangers count whatever their path is.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();
@@ -128,7 +124,7 @@ impl ReloadingServer {
             servers.running.len() > 1
         };
         tokio::spawn(async move {
-            let incoming = UnboundedReceiverStream::new(accepted).map(Ok::<_, std::io::Error>);
+            let incoming = handshakes(UnboundedReceiverStream::new(accepted), acceptor, timeout);
             let signal = async move { drop(closed.await) };
             if let Err(error) = server.serve_with_incoming_shutdown(service, incoming, signal).await {
                 tracing::error!(%error, "replica listener stopped");

@@ -9,12 +9,11 @@ use rcgen::{
     KeyUsagePurpose,
 };
 use sha2::{Digest, Sha256};
-use tonic::transport::{Certificate, ClientTlsConfig};
 
 use crate::format::raft_types::ReplicaId;
 
 /// The server name in every certificate. Connections use addresses but verify this name.
-const SERVER_NAME: &str = "replica.kuma-cp";
+pub(super) const SERVER_NAME: &str = "replica.kuma-cp";
 
 /// The common name of a CA. A CA that replaces another one gets a unique suffix, so that TLS reports an
 /// unknown issuer and not a bad signature.
@@ -150,12 +149,6 @@ impl CertificateAuthority {
         let certificate = params.signed_by(&key, &issuer)?;
         Ok((certificate.pem(), key.serialize_pem()))
     }
-}
-
-/// TLS for calls to replicas whose certificates are signed by one of these authorities.
-pub(crate) fn client_tls(roots: &[&CaCertificate]) -> ClientTlsConfig {
-    let roots = roots.iter().map(|root| Certificate::from_pem(root.pem()));
-    ClientTlsConfig::new().domain_name(SERVER_NAME).ca_certificates(roots)
 }
 
 /// The id of the replica that a certificate belongs to.

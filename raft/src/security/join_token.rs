@@ -2,9 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use tonic::transport::ClientTlsConfig;
 
-use crate::security::ca::{self, CaCertificate};
+use crate::security::ca::CaCertificate;
+use crate::security::tls::ClientTls;
 
 const TOKEN_PREFIX: &str = "kuma-join";
 
@@ -32,8 +32,8 @@ impl JoinToken {
     }
 
     /// TLS for the first call of a new replica. It trusts only the CA in the token.
-    pub(crate) fn client_tls(&self) -> ClientTlsConfig {
-        ca::client_tls(&[&self.authority])
+    pub(crate) fn client_tls(&self) -> ClientTls {
+        ClientTls::trusting(&[&self.authority])
     }
 }
 

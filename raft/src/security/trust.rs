@@ -18,12 +18,12 @@ use arc_swap::ArcSwap;
 use aws_lc_rs::pbkdf2;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tonic::transport::{Certificate, ClientTlsConfig, Identity, ServerTlsConfig};
 
 use crate::format::codec::CodecError;
 use crate::format::raft_types::ReplicaId;
-use crate::security::ca::{self, CaCertificate, CertificateAuthority, Fingerprint};
+use crate::security::ca::{CaCertificate, CertificateAuthority, Fingerprint};
 use crate::security::join_token::join_token;
+use crate::security::tls::{ClientTls, ServerTls};
 use crate::security::trust_state::{CaRotationStep, JoinSecret, OtherCa, PkiState, SECRET_BYTES};
 use crate::storage::fs::{invalid, write_private};
 
@@ -228,23 +228,16 @@ impl Pki {
         Sha256::digest(secret) == Sha256::digest(self.state.load().secret.bytes)
     }
 
-    /// TLS for the listener. The client certificate is optional because a new replica has none; the service
-    /// then accepts only a join request.
-    pub(crate) fn server_tls(&self, id: ReplicaId, renewal: Duration) -> Result<ServerTlsConfig, rcgen::Error> {
+    /// TLS for the listener.
+    pub(crate) fn server_tls(&self, id: ReplicaId, renewal: Duration) -> Result<ServerTls, rcgen::Error> {
         let state = self.state.load();
-        let (certificate, key) = state.current.leaf(id, renewal)?;
-        let roots: String = state.roots().into_iter().map(CaCertificate::pem).collect();
-        Ok(ServerTlsConfig::new()
-            .identity(Identity::from_pem(certificate, key))
-            .client_ca_root(Certificate::from_pem(roots))
-            .client_auth_optional(true))
+        Ok(ServerTls::new(&state.roots(), state.current.leaf(id, renewal)?))
     }
 
     /// TLS for calls to other replicas.
-    pub(crate) fn client_tls(&self, id: ReplicaId, renewal: Duration) -> Result<ClientTlsConfig, rcgen::Error> {
+    pub(crate) fn client_tls(&self, id: ReplicaId, renewal: Duration) -> Result<ClientTls, rcgen::Error> {
         let state = self.state.load();
-        let (certificate, key) = state.current.leaf(id, renewal)?;
-        Ok(ca::client_tls(&state.roots()).identity(Identity::from_pem(certificate, key)))
+        Ok(ClientTls::trusting(&state.roots()).with_certificate(state.current.leaf(id, renewal)?))
     }
 }
 

@@ -312,6 +312,20 @@ async fn two_concurrent_ca_rotations_both_succeed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_long_certificate_chain_is_refused_by_a_replica() {
+    let group = Group::of(1).await;
+    let (pki, store) = (agreed(&group), &group.replicas[0].0);
+    for (intermediates, is_accepted) in [(4, true), (5, false)] {
+        let is_believed =
+            match Thief::with_chain(&pki, store.status().id, intermediates).connect(store.address(), &pki).await {
+                Ok(mut connection) => connection.is_believed().await,
+                Err(_) => false,
+            };
+        assert_eq!(is_believed, is_accepted);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_single_replica_can_rotate_its_ca() {
     let group = Group::of(1).await;
     let before = agreed(&group);

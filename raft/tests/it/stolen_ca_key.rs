@@ -34,6 +34,11 @@ fn authority(pki: &str) -> (&str, &str) {
 impl Thief {
     /// Uses the file `cluster.pki` and the id of a replica.
     pub(crate) fn with(pki: &str, id: ReplicaId) -> Self {
+        Self::with_chain(pki, id, 0)
+    }
+
+    /// The same, but it sends so many further certificates with its own.
+    pub(crate) fn with_chain(pki: &str, id: ReplicaId, intermediates: usize) -> Self {
         let (certificate, key) = authority(pki);
         let issuer = Issuer::from_ca_cert_pem(certificate, KeyPair::from_pem(key).unwrap()).unwrap();
         let mut params = CertificateParams::new(vec!["replica.kuma-cp".to_owned()]).unwrap();
@@ -42,7 +47,7 @@ impl Thief {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         let own = KeyPair::generate().unwrap();
         let shown = params.signed_by(&own, &issuer).unwrap();
-        Self { identity: Identity::from_pem(shown.pem(), own.serialize_pem()) }
+        Self { identity: Identity::from_pem(shown.pem() + &certificate.repeat(intermediates), own.serialize_pem()) }
     }
 
     /// Connects to a replica if its certificate is of the CA in `pki`.

@@ -16,6 +16,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
+use crate::chain_limit::check_length;
+
 /// Which server certificates a client accepts.
 #[derive(Clone, Debug)]
 pub enum Trust {
@@ -46,7 +48,7 @@ pub enum ClientTlsError {
 pub fn client_config(trust: &Trust, client: Option<(&str, &str)>) -> Result<ClientConfig, ClientTlsError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier: Arc<dyn ServerCertVerifier> = match trust {
-        Trust::Pem(pem) => Arc::new(PinningVerifier::new(pem, &provider)?),
+        Trust::Pem(pem) => server_verifier(pem)?,
         Trust::InsecureSkipVerify => Arc::new(AcceptAnyone(Arc::clone(&provider))),
     };
     let builder = ClientConfig::builder_with_provider(provider)
@@ -63,6 +65,14 @@ pub fn client_config(trust: &Trust, client: Option<(&str, &str)>) -> Result<Clie
             Ok(builder.with_client_auth_cert(chain, key)?)
         }
     }
+}
+
+/// The verifier of [`Trust::Pem`], for clients that make their own configuration.
+///
+/// # Errors
+/// If the text contains no usable certificate.
+pub fn server_verifier(pem: &str) -> Result<Arc<dyn ServerCertVerifier>, ClientTlsError> {
+    Ok(Arc::new(PinningVerifier::new(pem, &Arc::new(aws_lc_rs::default_provider()))?))
 }
 
 /// Accepts a certificate with a valid path to a root, and a certificate that is itself a root.
@@ -107,6 +117,7 @@ impl ServerCertVerifier for PinningVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        check_length(intermediates)?;
         match self.webpki.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
             Err(Error::InvalidCertificate(
                 CertificateError::Other(_) | CertificateError::UnknownIssuer | CertificateError::InvalidPurpose,

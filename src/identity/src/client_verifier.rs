@@ -11,9 +11,11 @@ use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{NoServerSessionStorage, ServerConfig, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+
+use crate::chain_limit::check_length;
 
 /// The text with the CAs of clients contains no usable certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +27,24 @@ pub struct BadClientCa;
 /// # Errors
 /// If the text contains none.
 pub fn client_verifier(pem: &str) -> Result<Arc<dyn ClientCertVerifier>, BadClientCa> {
+    Ok(Arc::new(verifier(pem)?))
+}
+
+/// The same as [`client_verifier`], but clients without a certificate are accepted too.
+///
+/// # Errors
+/// If the text contains no certificate.
+pub fn optional_client_verifier(pem: &str) -> Result<Arc<dyn ClientCertVerifier>, BadClientCa> {
+    Ok(Arc::new(Verifier { is_mandatory: false, ..verifier(pem)? }))
+}
+
+/// Makes each client show its certificate. A resumed session is not checked again, and so would outlast the certificate.
+pub fn forbid_resumption(config: &mut ServerConfig) {
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+}
+
+fn verifier(pem: &str) -> Result<Verifier, BadClientCa> {
     let trusted: Vec<_> =
         CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|_| BadClientCa)?;
     let mut roots = RootCertStore::empty();
@@ -34,13 +54,14 @@ pub fn client_verifier(pem: &str) -> Result<Arc<dyn ClientCertVerifier>, BadClie
     }
     let provider = Arc::new(aws_lc_rs::default_provider());
     let webpki = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build();
-    Ok(Arc::new(Verifier { trusted, webpki: webpki.map_err(|_| BadClientCa)? }))
+    Ok(Verifier { trusted, webpki: webpki.map_err(|_| BadClientCa)?, is_mandatory: true })
 }
 
 #[derive(Debug)]
 struct Verifier {
     trusted: Vec<CertificateDer<'static>>,
     webpki: Arc<dyn ClientCertVerifier>,
+    is_mandatory: bool,
 }
 
 impl Verifier {
@@ -55,6 +76,10 @@ impl Verifier {
 }
 
 impl ClientCertVerifier for Verifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_mandatory
+    }
+
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.webpki.root_hint_subjects()
     }
@@ -65,6 +90,7 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        check_length(intermediates)?;
         match self.webpki.verify_client_cert(end_entity, intermediates, now) {
             Err(Error::InvalidCertificate(
                 CertificateError::Other(_) | CertificateError::UnknownIssuer | CertificateError::InvalidPurpose,

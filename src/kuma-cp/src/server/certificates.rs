@@ -38,6 +38,9 @@ pub(crate) fn server_config(
         Some(file) => builder.with_client_cert_verifier(client_verifier(file, section)?),
     };
     let mut config = builder.with_cert_resolver(certificate);
+    if client_ca_file.is_some() {
+        identity::client_verifier::forbid_resumption(&mut config);
+    }
     // Proxies and zones use HTTP/2; for the other servers the protocols are those of Kuma.
     let speaks_grpc = ["dpServer", "multizone.global.kds"].contains(&section);
     config.alpn_protocols = if speaks_grpc { vec![b"h2".to_vec()] } else { Vec::new() };
