@@ -1,4 +1,4 @@
-//! Counts all that an HTTP/2 connection reads as memory of its client, until it has authenticated.
+//! Counts all that an HTTP/2 connection reads as memory of its client, except while it is authenticated.
 //!
 //! An indexed header or an unread frame of a few bytes keeps the whole buffer into which it was read. With frames that mean
 //! nothing between them, a client can make the server keep about as much as it sends.
@@ -28,10 +28,12 @@ impl<S> CountedStream<S> {
     }
 
     fn count(&mut self, len: usize) {
-        let Some(client) = self.client.as_ref().filter(|client| !client.is_authenticated()) else {
+        let Some(client) = &self.client else { return };
+        if client.is_authenticated() {
+            client.count_buffered(self.len + len);
             (self.len, self.reservation) = (0, None);
             return;
-        };
+        }
         self.len += len;
         if len > 0 && self.len > FREE_BYTES {
             // A new one each time, because it counts for the client's token as soon as that is known.
@@ -80,7 +82,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CountedStream<S> {
 mod tests {
     use std::time::Duration;
 
-    use limits::{Gate, GateLimits};
+    use limits::{Budget, Gate, GateLimits};
     use tokio::io::{AsyncReadExt, repeat};
 
     use super::*;
@@ -101,5 +103,18 @@ mod tests {
             let closed = tokio::time::timeout(Duration::ZERO, open[0].0.client().clone().closed()).await;
             assert_eq!(closed.is_ok(), !is_authenticated);
         }
+    }
+
+    #[tokio::test]
+    async fn what_a_connection_has_read_counts_again_after_its_last_stream() {
+        let (gate, mut open) = (Gate::new("test", GateLimits::default()), Vec::new());
+        for _ in 0..10 {
+            let connection = gate.admit((), [10, 0, 0, 1].into()).unwrap();
+            let _short = connection.client().authenticated_stream(Budget::default());
+            let mut stream = CountedStream::new(repeat(0), Some(connection.client().clone()));
+            stream.read_exact(&mut vec![0; 8 << 20]).await.unwrap();
+            open.push(connection);
+        }
+        assert!(tokio::time::timeout(Duration::ZERO, open[0].client().clone().closed()).await.is_ok());
     }
 }

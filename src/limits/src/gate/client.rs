@@ -16,6 +16,9 @@ use crate::waiting::{Source, Ticket, Waiting};
 /// Answers up to this length do not count as long, in bytes.
 const ANSWER_LEN_SHORT: usize = 16 << 10;
 
+/// The most that HTTP/2 can keep in the buffers of a connection, in bytes.
+const BUFFERED_LEN_MAX: usize = 8 << 20;
+
 /// Who has sent a request with valid credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Requester {
@@ -48,6 +51,10 @@ pub(super) struct Connection {
     requester: Mutex<Option<Requester>>,
     /// That of the stream which has authenticated last.
     budget: Mutex<Option<Budget>>,
+    /// See [`Client::count_buffered`].
+    buffered_len: AtomicUsize,
+    /// Counts these bytes while the connection has no authenticated stream.
+    buffers: Mutex<Option<Reservation>>,
 }
 
 impl Default for Client {
@@ -62,7 +69,8 @@ impl Default for Client {
 
 impl Client {
     pub(super) fn new(gate: Gate, source: Source, ticket: Ticket, end: CancellationToken) -> Self {
-        let (proofs, requests, requests_of_turn, requester, budget, has_heavy_turn) = Default::default();
+        let (proofs, requests, requests_of_turn, requester, budget, has_heavy_turn, buffered_len, buffers) =
+            Default::default();
         Self(Arc::new(Connection {
             gate,
             source,
@@ -74,6 +82,8 @@ impl Client {
             requester,
             budget,
             has_heavy_turn,
+            buffered_len,
+            buffers,
         }))
     }
 
@@ -111,6 +121,13 @@ impl Client {
         }
     }
 
+    /// Notes bytes that the buffers of an authenticated connection may keep. They count as its memory after its last stream.
+    /// Otherwise one token could fill the buffers of any number of connections, each with one short stream.
+    pub fn count_buffered(&self, len: usize) {
+        let buffered = &self.0.buffered_len;
+        buffered.store(BUFFERED_LEN_MAX.min(buffered.load(Ordering::Relaxed) + len), Ordering::Relaxed);
+    }
+
     /// Waits after a turn in which so many bytes were read.
     pub(crate) fn read_turn(&self, len: usize) -> NextTurn {
         let requests = self.0.requests_of_turn.swap(0, Ordering::Relaxed);
@@ -133,6 +150,7 @@ impl Client {
                 return;
             }
             connections.authenticated += 1;
+            *lock(&self.0.buffers) = None;
             self.0.gate.show(&connections);
         }
         self.0.proofs.fetch_add(1, Ordering::AcqRel);
@@ -269,6 +287,7 @@ impl Client {
 
     pub(crate) fn leave(&self) {
         let mut connections = lock(&self.0.gate.0.connections);
+        *lock(&self.0.buffers) = None;
         if self.0.proofs.swap(0, Ordering::AcqRel) > 0 {
             connections.authenticated -= 1;
         } else {
@@ -285,11 +304,12 @@ pub struct AuthenticatedStream(Client);
 
 impl Drop for AuthenticatedStream {
     fn drop(&mut self) {
-        let Connection { gate, ticket, end, proofs, .. } = &*self.0.0;
+        let Connection { gate, ticket, end, proofs, buffered_len, buffers, .. } = &*self.0.0;
         let mut connections = lock(&gate.0.connections);
         if self.0.is_authenticated() && proofs.fetch_sub(1, Ordering::AcqRel) == 1 {
             connections.authenticated -= 1;
             connections.unauthenticated.insert(*ticket, end.clone());
+            *lock(buffers) = Some(self.0.reserve(buffered_len.load(Ordering::Relaxed)));
             gate.show(&connections);
         }
     }
