@@ -3,6 +3,7 @@
 
 mod certificates;
 mod rejections;
+mod start;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -61,6 +62,8 @@ pub(crate) struct DataplaneActor {
     session: Session,
     /// Ends the session's wait for clusters that warm.
     warming_timer: Option<SpawnHandle>,
+    /// Ends the wait of changes for a proxy that starts.
+    start_timer: Option<SpawnHandle>,
     out: mpsc::Sender<Outgoing>,
     inputs: ProxyInputs,
     cache: ProxyCache,
@@ -127,6 +130,7 @@ impl DataplaneActor {
                 shared: actor_shared,
                 session: Session::new(),
                 warming_timer: None,
+                start_timer: None,
                 out,
                 inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
                 cache: ProxyCache::default(),
@@ -305,6 +309,9 @@ impl DataplaneActor {
         if request.ty == ResourceType::Secret {
             self.note_secrets(&request.subscribe, ctx);
         }
+        if request.ty == ResourceType::Listener {
+            self.end_wait_for_start(ctx);
+        }
         // A NACK adds to the list; an ACK of a fixed resource removes from it.
         if matches!(heard, RequestKind::Nack | RequestKind::Ack) {
             self.diagnose_rejections(ctx);
@@ -314,6 +321,12 @@ impl DataplaneActor {
     }
 
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {
+        if !self.waits_for_start(ctx) {
+            self.offer_now(ctx);
+        }
+    }
+
+    fn offer_now(&mut self, ctx: &mut Context<Self>) {
         let is_searching = self.offered.is_some() && !self.exclusions.is_empty();
         if is_searching && self.budget.is_used_up() {
             return self.offer_later(ctx);

@@ -70,10 +70,15 @@ impl AdminCertificate {
 }
 
 impl CertificateIssuer {
-    /// Issues an admin certificate, or returns the previous one for the same proxy. `None` when that
+    /// Issues an admin certificate, or returns the previous one for the same proxy and token. `None` when that
     /// fails: then the proxy cannot be inspected.
-    pub(crate) async fn issue_admin(&self, wanted: AdminCertificateRequest) -> Option<Arc<AdminCerts>> {
-        let kept = lock(&self.admins).get(&wanted.hosts).cloned();
+    pub(crate) async fn issue_admin(
+        &self,
+        token: ContentHash,
+        wanted: AdminCertificateRequest,
+    ) -> Option<Arc<AdminCerts>> {
+        let kept =
+            lock(&self.admins).get(&wanted.hosts).filter(|(of, _)| *of == token).map(|(_, kept)| Arc::clone(kept));
         if let Some(kept) = kept.filter(|kept| kept.ca == wanted.authority.certificate_pem.as_bytes()) {
             return Some(kept);
         }
@@ -90,7 +95,7 @@ impl CertificateIssuer {
                 if admins.len() >= KEPT_LEN_MAX {
                     admins.clear();
                 }
-                admins.insert(hosts, Arc::clone(&certificate));
+                admins.insert(hosts, (token, Arc::clone(&certificate)));
                 Some(certificate)
             }
             Err(error) => {

@@ -22,6 +22,9 @@ const AUTHORITIES_LEN_MAX: usize = 64;
 /// Maximum number of cached certificates of proxies.
 pub(super) const KEPT_LEN_MAX: usize = 20_000;
 
+/// The hash of the token for which a certificate was issued, and the certificate.
+type WithToken<T> = (ContentHash, Arc<T>);
+
 /// A workload certificate.
 #[derive(Debug)]
 pub(crate) struct IssuedCertificate {
@@ -52,10 +55,9 @@ pub(crate) struct CertificateIssuer {
     /// Limits concurrent signing to the number of cores.
     pub(super) permits: Semaphore,
     authorities: Mutex<BTreeMap<ContentHash, Arc<Authority>>>,
-    /// Each with the hash of the token for which it was issued.
-    kept: Mutex<BTreeMap<ProxyId, (ContentHash, Arc<IssuedCertificate>)>>,
+    kept: Mutex<BTreeMap<ProxyId, WithToken<IssuedCertificate>>>,
     /// Admin certificates by what they are made for.
-    pub(super) admins: Mutex<BTreeMap<[String; 2], Arc<AdminCerts>>>,
+    pub(super) admins: Mutex<BTreeMap<[String; 2], WithToken<AdminCerts>>>,
     failures: Mutex<BTreeMap<ProxyId, u32>>,
     backoff_base: Duration,
     backoff_max: Duration,

@@ -210,6 +210,11 @@ impl Session {
         self.type_states.iter().map(TypeState::answered).min().filter(|revision| *revision > 0)
     }
 
+    /// Whether the proxy has subscribed to listeners. An Envoy that starts does so when all its clusters are ready.
+    pub fn has_asked_for_listeners(&self) -> bool {
+        self.type_states[Listener as usize].is_opened()
+    }
+
     /// Whether the proxy still has to answer a response.
     pub fn is_busy(&self) -> bool {
         self.type_states.iter().any(TypeState::is_in_flight)

@@ -99,8 +99,8 @@ impl DataplaneActor {
     /// Requests a certificate for the admin listener when the address of the proxy or the CA has changed.
     fn renew_admin_certificate(&mut self, state: &State, ctx: &mut Context<Self>) {
         let Some(wanted) = self.admin.step(state, &self.slot.id) else { return };
-        let shared = Arc::clone(&self.shared);
-        let making = async move { shared.certificate_issuer.issue_admin(wanted).await };
+        let (shared, token) = (Arc::clone(&self.shared), self.token_hash);
+        let making = async move { shared.certificate_issuer.issue_admin(token, wanted).await };
         ctx.spawn(making.into_actor(self).map(|certificate, actor, ctx| {
             actor.inputs.admin = actor.admin.issued(certificate);
             actor.continue_certificates(ctx);
