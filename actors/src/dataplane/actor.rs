@@ -321,17 +321,23 @@ impl DataplaneActor {
     }
 
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {
-        if !self.waits_for_start(ctx) {
-            self.offer_now(ctx);
+        if self.waits_for_start(ctx) {
+            return;
         }
+        if self.is_searching() && self.budget.is_used_up() {
+            return self.offer_later(ctx);
+        }
+        self.offer_now(ctx);
+    }
+
+    /// Whether each new configuration needs a search for the policies to leave out.
+    fn is_searching(&self) -> bool {
+        self.offered.is_some() && !self.exclusions.is_empty()
     }
 
     fn offer_now(&mut self, ctx: &mut Context<Self>) {
-        let is_searching = self.offered.is_some() && !self.exclusions.is_empty();
-        if is_searching && self.budget.is_used_up() {
-            return self.offer_later(ctx);
-        }
-        let (is_first, started) = (self.offered.is_none(), tokio::time::Instant::now());
+        let (is_first, is_searching, started) =
+            (self.offered.is_none(), self.is_searching(), tokio::time::Instant::now());
         self.generate();
         // Other configurations are caused by others. But a proxy can make up rejections, whose causes are searched in each view.
         if is_first || is_searching {

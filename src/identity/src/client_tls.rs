@@ -23,6 +23,8 @@ use crate::chain_limit::check_length;
 pub enum Trust {
     /// Only the certificate authorities in this PEM text.
     Pem(String),
+    /// The certificate authorities of the operating system.
+    System,
     /// Any certificate. For development only, and only if the user asks for it.
     InsecureSkipVerify,
 }
@@ -44,11 +46,15 @@ pub enum ClientTlsError {
 /// A TLS client configuration with TLS 1.2 or higher. `client` is a certificate chain and its key in PEM.
 ///
 /// # Errors
-/// If a PEM text is unusable.
+/// If a PEM text is unusable, or the system has no certificate authorities.
 pub fn client_config(trust: &Trust, client: Option<(&str, &str)>) -> Result<ClientConfig, ClientTlsError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier: Arc<dyn ServerCertVerifier> = match trust {
         Trust::Pem(pem) => server_verifier(pem)?,
+        Trust::System => {
+            let webpki = Arc::new(rustls_platform_verifier::Verifier::new(Arc::clone(&provider))?);
+            Arc::new(PinningVerifier { roots: Vec::new(), webpki })
+        }
         Trust::InsecureSkipVerify => Arc::new(AcceptAnyone(Arc::clone(&provider))),
     };
     let builder = ClientConfig::builder_with_provider(provider)
@@ -79,7 +85,7 @@ pub fn server_verifier(pem: &str) -> Result<Arc<dyn ServerCertVerifier>, ClientT
 #[derive(Debug)]
 struct PinningVerifier {
     roots: Vec<CertificateDer<'static>>,
-    webpki: Arc<WebPkiServerVerifier>,
+    webpki: Arc<dyn ServerCertVerifier>,
 }
 
 impl PinningVerifier {

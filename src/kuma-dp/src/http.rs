@@ -1,10 +1,16 @@
 //! HTTP clients.
 
-/// A builder of clients; it makes sure that the process has chosen its TLS implementation.
+use identity::client_tls::{Trust, client_config};
+
+/// A builder of clients. They trust the certificate authorities of the system, and refuse long certificate chains.
 pub(crate) fn client_builder() -> reqwest::ClientBuilder {
     // An error says that it was chosen before, which is as well.
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-    reqwest::Client::builder()
+    let builder = reqwest::Client::builder();
+    // Without such authorities the caller must name others, or `build` fails for the same reason.
+    let Ok(mut tls) = client_config(&Trust::System, None) else { return builder };
+    tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    builder.tls_backend_preconfigured(tls)
 }
 
 /// Follows a few redirects to other paths of the same server. Some applications redirect `/metrics` to `/metrics/`.

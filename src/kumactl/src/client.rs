@@ -108,9 +108,7 @@ impl Client {
         if !timeout.is_zero() {
             builder = builder.timeout(timeout);
         }
-        if let Some(tls) = tls(server)? {
-            builder = builder.tls_backend_preconfigured(tls);
-        }
+        builder = builder.tls_backend_preconfigured(tls(server)?);
         Ok(Self { http: builder.build().context("could not make an HTTP client")?, base })
     }
 
@@ -235,7 +233,7 @@ fn headers(server: &ApiServer) -> Result<HeaderMap> {
     Ok(headers)
 }
 
-fn tls(server: &ApiServer) -> Result<Option<rustls::ClientConfig>> {
+fn tls(server: &ApiServer) -> Result<rustls::ClientConfig> {
     let read = |path: &str| std::fs::read_to_string(path).with_context(|| format!("could not read {path}"));
     let client = if server.client_cert_file.is_empty() || server.client_key_file.is_empty() {
         None
@@ -249,10 +247,10 @@ fn tls(server: &ApiServer) -> Result<Option<rustls::ClientConfig>> {
     } else if client.is_some() {
         bail!("a client certificate needs a CA certificate (--ca-cert-file) of the control plane");
     } else {
-        return Ok(None);
+        Trust::System
     };
     let client = client.as_ref().map(|(chain, key)| (chain.as_str(), key.as_str()));
-    Ok(Some(client_config(&trust, client)?))
+    Ok(client_config(&trust, client)?)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
+use identity::client_tls::{Trust, client_config};
 use model::codec::DecodeError;
 use model::document::{Submission, render};
 use model::registry::by_name;
@@ -75,7 +76,8 @@ pub(crate) async fn read(source: &str) -> Result<String> {
 
 async fn fetch(url: &str) -> Result<String> {
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-    let client = reqwest::Client::builder().timeout(URL_TIMEOUT).build()?;
+    let tls = client_config(&Trust::System, None)?;
+    let client = reqwest::Client::builder().tls_backend_preconfigured(tls).timeout(URL_TIMEOUT).build()?;
     let response = client.get(url).send().await.with_context(|| format!("error while retrieving URL {url}"))?;
     if response.status().as_u16() != 200 {
         bail!("error while retrieving URL {url}: it answered {}", response.status());
