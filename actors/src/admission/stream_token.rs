@@ -8,7 +8,6 @@ use model::Timestamp;
 use rand::Rng;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
-use xds::ContentHash;
 
 use super::authenticate::Authentication;
 use super::error::AdmissionError;
@@ -35,10 +34,13 @@ pub(crate) struct StreamToken {
     pub(super) token: Arc<PresentedToken>,
 }
 
+/// Tells a token from all others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TokenHash(blake3::Hash);
+
 impl StreamToken {
-    /// Tells it from other tokens.
-    pub(crate) fn hash(&self) -> ContentHash {
-        ContentHash::of(self.token.text.as_bytes())
+    pub(crate) fn hash(&self) -> TokenHash {
+        TokenHash(blake3::hash(self.token.text.as_bytes()))
     }
 
     /// Waits until the stream must end, and says why. What happened before the first call counts as well.

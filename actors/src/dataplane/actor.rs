@@ -19,9 +19,7 @@ use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
 use xds::session::RequestKind;
 use xds::view::DataplaneEntry;
-use xds::{
-    ContentHash, ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session,
-};
+use xds::{ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
 
 use certificates::Readiness;
 
@@ -29,7 +27,7 @@ use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
-use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, OwnDataplane, check_node};
+use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, OwnDataplane, TokenHash, check_node};
 use crate::ads::request::{WireRequest, delta_request};
 use crate::ads::response_body::{CountedToken, Outgoing, short_status};
 use crate::context::SharedContext;
@@ -70,7 +68,7 @@ pub(crate) struct DataplaneActor {
     /// Policies that the proxy runs without, because they caused a rejection.
     exclusions: ExcludedPolicies,
     /// Only a later stream with this token starts without them, and gets the same certificate.
-    token_hash: ContentHash,
+    token_hash: TokenHash,
     newest: Option<Arc<PublishedView>>,
     /// The last configuration, and the number of its view.
     offered: Option<(u64, Arc<ProxyConfig>)>,

@@ -8,9 +8,8 @@ use std::time::Duration;
 use envoy_types::pb::envoy::service::health::v3::{ClusterEndpointsHealth, HealthCheckSpecifier};
 use futures::future::{BoxFuture, ready};
 use http::HeaderMap;
-use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
-use limits::{Client, OpenCall, counted_until_sent};
+use limits::{Client, OpenCall, counted_body};
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
 use prost::Message as _;
@@ -83,12 +82,11 @@ where
         }
         let (service, counted) = (self.clone(), CountedCall::default());
         let of_body = Arc::clone(&counted);
-        let hold = move |data| counted_until_sent(data, Arc::clone(&of_body));
         let open = tower::service_fn(move |request| ready(Ok(service.open(request, Arc::clone(&counted)))));
         let mut grpc = Grpc::new(BoundedCodec::default()).max_decoding_message_size(MESSAGE_LEN_MAX);
         Box::pin(async move {
             let response = grpc.streaming(open, request).await;
-            Ok(response.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&hold)))))
+            Ok(response.map(|body| Body::new(counted_body(body, of_body))))
         })
     }
 }

@@ -14,6 +14,7 @@ use xds::ContentHash;
 use xds::generators::admin::AdminCerts;
 
 use super::issuer::{CertificateIssuer, KEPT_LEN_MAX, lock};
+use crate::admission::TokenHash;
 use crate::proxy_id::ProxyId;
 
 /// The Secret with the CA for admin listeners.
@@ -74,7 +75,7 @@ impl CertificateIssuer {
     /// fails: then the proxy cannot be inspected.
     pub(crate) async fn issue_admin(
         &self,
-        token: ContentHash,
+        token: TokenHash,
         wanted: AdminCertificateRequest,
     ) -> Option<Arc<AdminCerts>> {
         let kept =

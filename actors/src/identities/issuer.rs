@@ -13,6 +13,7 @@ use xds::generators::admin::AdminCerts;
 use xds::{ContentHash, IdentitySource, WorkloadIdentity};
 
 use super::certificate_request::CertificateRequest;
+use crate::admission::TokenHash;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
@@ -23,7 +24,7 @@ const AUTHORITIES_LEN_MAX: usize = 64;
 pub(super) const KEPT_LEN_MAX: usize = 20_000;
 
 /// The hash of the token for which a certificate was issued, and the certificate.
-type WithToken<T> = (ContentHash, Arc<T>);
+type WithToken<T> = (TokenHash, Arc<T>);
 
 /// A workload certificate.
 #[derive(Debug)]
@@ -84,7 +85,7 @@ impl CertificateIssuer {
     pub(crate) async fn issue(
         &self,
         id: &ProxyId,
-        token: ContentHash,
+        token: TokenHash,
         wanted: CertificateRequest,
     ) -> Option<Arc<IssuedCertificate>> {
         let former = lock(&self.kept).get(id).cloned();
@@ -136,7 +137,7 @@ impl CertificateIssuer {
         authorities.insert(hash, authority);
     }
 
-    fn keep(&self, id: &ProxyId, token: ContentHash, issued: &Arc<IssuedCertificate>) {
+    fn keep(&self, id: &ProxyId, token: TokenHash, issued: &Arc<IssuedCertificate>) {
         let mut kept = lock(&self.kept);
         if kept.len() >= KEPT_LEN_MAX {
             let now = Timestamp::now();

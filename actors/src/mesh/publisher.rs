@@ -9,9 +9,10 @@ use model::{Key, Resource, Timestamp};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
-use xds::{ContentHash, ExcludedPolicies, MeshView, PolicyFault, Touched};
+use xds::{ExcludedPolicies, MeshView, PolicyFault, Touched};
 
 use crate::admission::ConnectionSlot;
+use crate::admission::TokenHash;
 use crate::propagation::{ConnectedProxy, Propagation, RejectedResource, RevisionQuery, Subscribers, ViewChanges};
 use crate::proxy_id::ProxyId;
 
@@ -63,8 +64,7 @@ pub(crate) struct MeshPublisher {
 /// The policies that a proxy has rejected. Another proxy that takes its name, with another token, must get them.
 #[derive(Debug)]
 struct Exclusions {
-    /// The hash of its token.
-    token: ContentHash,
+    token: TokenHash,
     policies: ExcludedPolicies,
 }
 
@@ -154,14 +154,14 @@ impl MeshPublisher {
     }
 
     /// The policies that the proxy ran without when it was last connected with this token.
-    pub(crate) fn exclusions(&self, proxy: &str, token: ContentHash) -> ExcludedPolicies {
+    pub(crate) fn exclusions(&self, proxy: &str, token: TokenHash) -> ExcludedPolicies {
         let exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         let own = exclusions.get(proxy).filter(|former| former.token == token);
         own.map(|own| own.policies.on_new_stream()).unwrap_or_default()
     }
 
     /// Remembers the policies that the proxy runs without.
-    pub(crate) fn exclude(&self, proxy: &Arc<str>, token: ContentHash, excluded: &ExcludedPolicies) {
+    pub(crate) fn exclude(&self, proxy: &Arc<str>, token: TokenHash, excluded: &ExcludedPolicies) {
         let mut exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         if excluded.is_empty() {
             exclusions.remove(proxy);

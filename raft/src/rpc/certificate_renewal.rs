@@ -57,7 +57,7 @@ impl Certificates {
         let trusted = self.pki.trusted();
         let client = self.pki.client_tls(self.id, self.renewal).map_err(|e| e.to_string())?;
         let server = self.pki.server_tls(self.id, self.renewal).map_err(|e| e.to_string())?;
-        self.server.open(store, &server, trusted)?;
+        self.server.open(store, server, trusted);
         self.peers.renew(client);
         Ok(())
     }

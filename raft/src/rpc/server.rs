@@ -14,6 +14,7 @@ use limits::Gate;
 use openraft::Snapshot;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio_rustls::TlsAcceptor;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::codegen::{BoxFuture, Service, http};
@@ -31,7 +32,6 @@ use crate::rpc::client::{CALL, INSTALL, MESSAGE_BYTES_MAX, REMOVED, target};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
 use crate::rpc::replica_stream::{ReplicaStream, handshakes, peer};
 use crate::security::ca::{self, Fingerprint};
-use crate::security::tls::ServerTls;
 
 /// How long a handshake with the former certificate may still take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
@@ -106,11 +106,11 @@ impl Listener {
 impl ReloadingServer {
     /// Serves new connections with this certificate. Existing connections shut down gracefully. Until then
     /// their calls are accepted only if every certificate authority in `trusted` is still trusted.
-    pub(crate) fn open(&self, store: &RaftStore, tls: &ServerTls, trusted: Vec<Fingerprint>) -> Result<(), String> {
+    pub(crate) fn open(&self, store: &RaftStore, acceptor: TlsAcceptor, trusted: Vec<Fingerprint>) {
         let builder = transport::Server::builder().max_concurrent_streams(STREAMS_MAX);
         // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
         let server = builder.http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
-        let (acceptor, timeout) = (tls.acceptor().map_err(|e| e.to_string())?, store.inner().tls_timeout);
+        let timeout = store.inner().tls_timeout;
         // Without a router, so that the requests of strangers count whatever their path is.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();
@@ -118,7 +118,7 @@ impl ReloadingServer {
         let has_former = {
             let mut servers = self.lock();
             if servers.stopped {
-                return Ok(());
+                return;
             }
             servers.running.push_back(Server { connections, _open: open });
             servers.running.len() > 1
@@ -138,7 +138,6 @@ impl ReloadingServer {
                 server.lock().running.pop_front();
             });
         }
-        Ok(())
     }
 
     fn admit(&self, stream: ReplicaStream) {

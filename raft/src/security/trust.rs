@@ -23,7 +23,7 @@ use crate::format::codec::CodecError;
 use crate::format::raft_types::ReplicaId;
 use crate::security::ca::{CaCertificate, CertificateAuthority, Fingerprint};
 use crate::security::join_token::join_token;
-use crate::security::tls::{ClientTls, ServerTls};
+use crate::security::tls::{ClientTls, TlsError, acceptor};
 use crate::security::trust_state::{CaRotationStep, JoinSecret, OtherCa, PkiState, SECRET_BYTES};
 use crate::storage::fs::{invalid, write_private};
 
@@ -229,9 +229,9 @@ impl Pki {
     }
 
     /// TLS for the listener.
-    pub(crate) fn server_tls(&self, id: ReplicaId, renewal: Duration) -> Result<ServerTls, rcgen::Error> {
+    pub(crate) fn server_tls(&self, id: ReplicaId, renewal: Duration) -> Result<tokio_rustls::TlsAcceptor, TlsError> {
         let state = self.state.load();
-        Ok(ServerTls::new(&state.roots(), state.current.leaf(id, renewal)?))
+        acceptor(&state.roots(), state.current.leaf(id, renewal)?)
     }
 
     /// TLS for calls to other replicas.

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use limits::check_chain_length;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
@@ -15,8 +16,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-
-use crate::chain_limit::check_length;
 
 /// Which server certificates a client accepts.
 #[derive(Clone, Debug)]
@@ -49,14 +48,7 @@ pub enum ClientTlsError {
 /// If a PEM text is unusable, or the system has no certificate authorities.
 pub fn client_config(trust: &Trust, client: Option<(&str, &str)>) -> Result<ClientConfig, ClientTlsError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let verifier: Arc<dyn ServerCertVerifier> = match trust {
-        Trust::Pem(pem) => server_verifier(pem)?,
-        Trust::System => {
-            let webpki = Arc::new(rustls_platform_verifier::Verifier::new(Arc::clone(&provider))?);
-            Arc::new(PinningVerifier { roots: Vec::new(), webpki })
-        }
-        Trust::InsecureSkipVerify => Arc::new(AcceptAnyone(Arc::clone(&provider))),
-    };
+    let verifier = server_verifier(trust)?;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
@@ -73,12 +65,20 @@ pub fn client_config(trust: &Trust, client: Option<(&str, &str)>) -> Result<Clie
     }
 }
 
-/// The verifier of [`Trust::Pem`], for clients that make their own configuration.
+/// The verifier of [`client_config`], for clients that make their own configuration.
 ///
 /// # Errors
-/// If the text contains no usable certificate.
-pub fn server_verifier(pem: &str) -> Result<Arc<dyn ServerCertVerifier>, ClientTlsError> {
-    Ok(Arc::new(PinningVerifier::new(pem, &Arc::new(aws_lc_rs::default_provider()))?))
+/// If there is no usable certificate authority.
+pub fn server_verifier(trust: &Trust) -> Result<Arc<dyn ServerCertVerifier>, ClientTlsError> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    Ok(match trust {
+        Trust::Pem(pem) => Arc::new(PinningVerifier::new(pem, &provider)?),
+        Trust::System => {
+            let webpki = Arc::new(rustls_platform_verifier::Verifier::new(provider)?);
+            Arc::new(PinningVerifier { roots: Vec::new(), webpki })
+        }
+        Trust::InsecureSkipVerify => Arc::new(AcceptAnyone(provider)),
+    })
 }
 
 /// Accepts a certificate with a valid path to a root, and a certificate that is itself a root.
@@ -123,7 +123,7 @@ impl ServerCertVerifier for PinningVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        check_length(intermediates)?;
+        check_chain_length(intermediates)?;
         match self.webpki.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
             Err(Error::InvalidCertificate(
                 CertificateError::Other(_) | CertificateError::UnknownIssuer | CertificateError::InvalidPurpose,

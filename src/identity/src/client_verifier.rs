@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use limits::check_chain_length;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
@@ -14,8 +15,6 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ServerConfig, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
-
-use crate::chain_limit::check_length;
 
 /// The text with the CAs of clients contains no usable certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -90,7 +89,7 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        check_length(intermediates)?;
+        check_chain_length(intermediates)?;
         match self.webpki.verify_client_cert(end_entity, intermediates, now) {
             Err(Error::InvalidCertificate(
                 CertificateError::Other(_) | CertificateError::UnknownIssuer | CertificateError::InvalidPurpose,
@@ -129,6 +128,7 @@ mod tests {
     use model::Timestamp;
 
     use super::*;
+    use crate::client_tls::{Trust, server_verifier};
     use crate::x509::{Authority, CertificateSubject, Purpose, generate_authority, issue_for_hosts};
 
     fn der(pem: &str) -> CertificateDer<'static> {
@@ -150,5 +150,22 @@ mod tests {
         let other = generate_authority(CertificateSubject::ENVOY_ADMIN, now).unwrap();
         assert!(verifier.verify_client_cert(&der(&other.certificate_pem), &[], at(60)).is_err());
         assert_eq!(client_verifier("no pem").err(), Some(BadClientCa));
+    }
+
+    #[test]
+    fn no_verifier_searches_a_long_chain() {
+        let authority = generate_authority(CertificateSubject::ENVOY_ADMIN, Timestamp::now()).unwrap().certificate_pem;
+        let (own, large) = (der(&authority), CertificateDer::from(vec![0; (16 << 10) + 1]));
+        let (name, now) = ("localhost".try_into().unwrap(), UnixTime::now());
+        let of_clients = [client_verifier, optional_client_verifier].map(|verifier| verifier(&authority).unwrap());
+        let of_servers = [Trust::Pem(authority), Trust::System].map(|trust| server_verifier(&trust).unwrap());
+        for (chain, is_long) in [(vec![own.clone(); 4], false), (vec![own.clone(); 5], true), (vec![large], true)] {
+            let clients = of_clients.iter().map(|verifier| verifier.verify_client_cert(&own, &chain, now).err());
+            let servers =
+                of_servers.iter().map(|verifier| verifier.verify_server_cert(&own, &chain, &name, &[], now).err());
+            for error in clients.chain(servers) {
+                assert_eq!(error.as_ref().is_some_and(limits::ChainTooLong::is_cause_of), is_long, "{error:?}");
+            }
+        }
     }
 }

@@ -4,7 +4,6 @@
 //! Keys, secrets and the time are passed in. This crate reads no store and no clock.
 
 pub mod access;
-mod chain_limit;
 pub mod client_tls;
 pub mod client_verifier;
 mod der;

@@ -1,5 +1,6 @@
 //! The connection to the API server: one for all requests and watches.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
@@ -12,6 +13,7 @@ use rustls_pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder};
 
 use crate::api::KubernetesApi;
+use crate::server_verifier::ServerVerifier;
 
 /// How long the connection may take to open.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,7 +51,11 @@ fn client(config: &Config) -> Result<Client, kube::Error> {
     tcp.enforce_http(false);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
     tcp.set_nodelay(true);
-    let mut tls = HttpsConnectorBuilder::new().with_tls_config(config.rustls_client_config()?).https_or_http();
+    let mut tls = config.rustls_client_config()?;
+    if !config.accept_invalid_certs {
+        tls.dangerous().set_certificate_verifier(Arc::new(ServerVerifier::new(config).map_err(kube::Error::Service)?));
+    }
+    let mut tls = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
     let name = config.tls_server_name.clone().map(ServerName::try_from).transpose();
     if let Some(name) = name.map_err(|error| kube::Error::Service(error.into()))? {
         tls = tls.with_server_name_resolver(FixedServerNameResolver::new(name));

@@ -9,6 +9,7 @@ mod connection;
 mod json_parts;
 mod lenient;
 mod outage;
+mod server_verifier;
 mod watcher;
 
 pub use api::{ApiError, KubernetesApi};

@@ -144,7 +144,6 @@ pub(crate) async fn fetch(settings: &Settings, request: impl AsyncFn() -> Result
 
 pub(crate) fn client(settings: &Settings) -> Result<reqwest::Client> {
     let control_plane = &settings.control_plane;
-    let mut builder = crate::http::client_builder().timeout(ATTEMPT_TIMEOUT);
     let trust = if control_plane.tls_skip_verify {
         Some(Trust::InsecureSkipVerify)
     } else if control_plane.ca_cert.is_empty() {
@@ -152,9 +151,11 @@ pub(crate) fn client(settings: &Settings) -> Result<reqwest::Client> {
     } else {
         Some(Trust::Pem(control_plane.ca_cert.clone()))
     };
-    if let Some(trust) = trust {
-        builder = builder.tls_backend_preconfigured(client_config(&trust, None)?);
-    }
+    let builder = match trust {
+        Some(trust) => reqwest::Client::builder().tls_backend_preconfigured(client_config(&trust, None)?),
+        None => crate::http::client_builder(),
+    };
+    let mut builder = builder.timeout(ATTEMPT_TIMEOUT);
     if control_plane.url.starts_with("https") {
         builder = builder.no_proxy();
     }

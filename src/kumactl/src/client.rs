@@ -98,8 +98,6 @@ impl Client {
     /// If the URL, the certificates or the headers are invalid.
     pub(crate) fn new(server: &ApiServer, timeout: Duration) -> Result<Self> {
         let base = Url::parse(&server.url).with_context(|| format!("API Server URL is invalid: {}", server.url))?;
-        // An error means that the provider was already installed.
-        rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
         let mut builder = reqwest::Client::builder()
             .no_proxy()
             .http1_only()

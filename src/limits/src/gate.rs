@@ -1,6 +1,7 @@
 //! Admits connections to a server, and limits clients that have not authenticated.
 
 mod client;
+mod waiting;
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,11 +10,11 @@ use std::time::Duration;
 use metrics::{Counter, Gauge, counter, gauge};
 
 pub use self::client::{AuthenticatedStream, Client, Requester};
+use self::waiting::{Source, Waiting};
 use crate::log_limit::LogLimit;
 use crate::memory::{MemoryPool, fitted};
 use crate::stream::LimitedStream;
 use crate::turn::{HeavySenders, TurnQueue};
-use crate::waiting::{Source, Waiting};
 
 /// So many bytes of unread answers are kept for the strangers of a server.
 const STRANGER_BYTES: usize = 64 << 20;

@@ -12,6 +12,7 @@
 //! Connections read and send requests in turns, so that no client keeps the threads of a server for itself.
 
 mod budget;
+mod certificate_chain;
 mod gate;
 mod json;
 mod log_limit;
@@ -24,9 +25,9 @@ mod shares;
 mod stream;
 mod turn;
 mod unsent;
-mod waiting;
 
 pub use budget::{Budget, Budgets};
+pub use certificate_chain::{ChainTooLong, check_chain_length};
 pub use gate::{AuthenticatedStream, Client, Gate, GateLimits, Requester, Unauthenticated};
 pub use json::parsed_json_len;
 pub use log_limit::{LogLimit, limit_panic_messages, short_reason};
@@ -37,4 +38,4 @@ pub use parsing::{INLINE_BYTES_MAX, ParsingRoom};
 pub use process::{container_memory, process_memory, raise_open_files};
 pub use shares::{Share, Shares, SharesByKey};
 pub use stream::LimitedStream;
-pub use unsent::counted_until_sent;
+pub use unsent::{counted_body, counted_until_sent};

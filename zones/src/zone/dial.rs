@@ -157,20 +157,11 @@ async fn tls(trust: &GlobalTrust) -> Result<TlsConnector, DialError> {
             let pem = tokio::fs::read_to_string(&file).await;
             Trust::Pem(pem.map_err(|cause| DialError::Authorities { file, cause })?)
         }
-        GlobalTrust::System => Trust::Pem(system_authorities()),
+        GlobalTrust::System => Trust::System,
     };
     let mut config = client_config(&trust, None)?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(TlsConnector::from(Arc::new(config)))
-}
-
-/// The certificate authorities that the operating system trusts, as PEM.
-fn system_authorities() -> String {
-    let found = rustls_native_certs::load_native_certs();
-    for error in found.errors {
-        tracing::warn!(%error, "could not read a certificate authority of the system");
-    }
-    found.certs.iter().map(|authority| pem::encode(&pem::Pem::new("CERTIFICATE", authority.to_vec()))).collect()
 }
 
 /// What is at the bottom of an error: the upper layers only say that something failed.

@@ -156,4 +156,15 @@ mod tests {
         server_config(served, None, &settings, "dpServer").unwrap();
         assert!(own_hosts().contains(&"127.0.0.1".to_owned()));
     }
+
+    #[test]
+    fn a_server_that_asks_for_certificates_resumes_no_session() {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = settings(&dir.path().join("work"));
+        let served = ServedCertificate::load(general(&settings).unwrap()).unwrap();
+        let authority = dir.path().join("clients.pem");
+        fs::write(&authority, &*served.pem()).unwrap();
+        let config = server_config(served, Some(&authority), &settings, "apiServer.https").unwrap();
+        assert!(!config.session_storage.can_cache() && !config.ticketer.enabled());
+    }
 }

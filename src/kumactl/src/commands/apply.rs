@@ -75,7 +75,6 @@ pub(crate) async fn read(source: &str) -> Result<String> {
 }
 
 async fn fetch(url: &str) -> Result<String> {
-    rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
     let tls = client_config(&Trust::System, None)?;
     let client = reqwest::Client::builder().tls_backend_preconfigured(tls).timeout(URL_TIMEOUT).build()?;
     let response = client.get(url).send().await.with_context(|| format!("error while retrieving URL {url}"))?;

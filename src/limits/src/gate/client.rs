@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
+use super::waiting::{Source, Ticket, Waiting};
 use super::{Closed, Gate, GateLimits, Inner, Tier, Unauthenticated, lock};
 use crate::budget::Budget;
 use crate::memory::{Kept, Reservation};
 use crate::turn::{NextTurn, Owner, Pace, REQUEST_BYTES};
-use crate::waiting::{Source, Ticket, Waiting};
 
 /// Answers up to this length do not count as long, in bytes.
 const ANSWER_LEN_SHORT: usize = 16 << 10;

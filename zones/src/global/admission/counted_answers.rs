@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::{BoxFuture, FutureExt};
-use http_body_util::BodyExt;
-use limits::{OpenCall, counted_until_sent};
+use limits::counted_body;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
@@ -42,35 +41,8 @@ where
             tokio::select! {
                 biased;
                 why = context.end(&credential) => Ok(why.into_http()),
-                answer = answer => answer.map(|answer| answer.map(|body| counted(body, Some(credential.call.clone())))),
+                answer = answer => Ok(answer?.map(|body| Body::new(counted_body(body, credential.call.clone())))),
             }
         })
-    }
-}
-
-/// The connection can keep the last data after it has dropped the body, so both hold the call.
-fn counted(body: Body, call: Option<Arc<OpenCall>>) -> Body {
-    let hold = move |data| counted_until_sent(data, call.clone());
-    Body::new(body.map_frame(move |frame| frame.map_data(&hold)))
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use http_body_util::Full;
-    use limits::OpenCalls;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_call_of_a_zone_is_open_until_its_answers_are_sent() {
-        let calls = OpenCalls::at_most(1);
-        let mut body = counted(Body::new(Full::new(Bytes::from("answer"))), calls.open("east").map(Arc::new));
-        assert!(calls.open("east").is_none());
-        let unsent = body.frame().await;
-        drop(body);
-        assert!(calls.open("east").is_none());
-        drop(unsent);
-        assert!(calls.open("east").is_some());
     }
 }
