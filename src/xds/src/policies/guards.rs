@@ -1,6 +1,8 @@
-//! Protects listeners from callers and servers. It follows the policies, so that patches find Kuma's filters.
+//! Protects a proxy from callers and servers. It follows the policies, so that patches find Kuma's filters.
 
 pub(crate) mod direct_access;
+pub(crate) mod duplicate_endpoints;
+pub(crate) mod health_checks;
 
 use std::sync::LazyLock;
 

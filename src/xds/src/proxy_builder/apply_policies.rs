@@ -21,10 +21,13 @@ impl ProxyContext<'_> {
             guards::protect_ingress(set);
             guards::limit_open_ports(set);
             guards::pace_accepts(set);
+            guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
+            guards::health_checks::read_in_turns(set);
             if self.inputs.metadata.has_old_envoy() {
                 guards::remove_known_forged_identities(set);
             } else {
                 guards::remove_forged_identities(set);
+                guards::health_checks::keep_little_of_grpc_answers(set);
             }
         }
         guards::limit_grpc_statistics(set);

@@ -2,6 +2,7 @@
 
 mod application;
 mod bad_input;
+mod grpc_health;
 mod hostile_peers;
 mod kumactl;
 mod nack;

@@ -8,6 +8,8 @@ use crate::policies::ProxyTraits;
 
 const TCP: &str = "[%START_TIME%] %RESPONSE_FLAGS% %KUMA_MESH% %KUMA_SOURCE_ADDRESS_WITHOUT_PORT%(%KUMA_SOURCE_SERVICE%)->%UPSTREAM_HOST%(%KUMA_DESTINATION_SERVICE%) took %DURATION%ms, sent %BYTES_SENT% bytes, received: %BYTES_RECEIVED% bytes";
 const HTTP: &str = "[%START_TIME%] %KUMA_MESH% \"%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL%\" %RESPONSE_CODE% %RESPONSE_FLAGS% %BYTES_RECEIVED% %BYTES_SENT% %DURATION% %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \"%REQ(X-FORWARDED-FOR)%\" \"%REQ(USER-AGENT)%\" \"%REQ(X-B3-TRACEID?X-DATADOG-TRACEID)%\" \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \"%KUMA_SOURCE_SERVICE%\" \"%KUMA_DESTINATION_SERVICE%\" \"%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%\" \"%UPSTREAM_HOST%\"";
+/// The path before a route has rewritten it. Inbounds rewrite nothing, so there the header would be the caller's own.
+const ORIGINAL_PATH: &str = "%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%";
 
 /// Name of a workload without a label.
 pub(super) const UNKNOWN: &str = "unknown";
@@ -26,6 +28,7 @@ pub(super) enum Direction {
 pub(super) struct Operators {
     values: [(&'static str, String); 8],
     is_http: bool,
+    logs_original_path: bool,
 }
 
 impl Operators {
@@ -40,6 +43,7 @@ impl Operators {
             Ok(IpAddr::V6(ip)) => format!("[{ip}]:0"),
             Ok(IpAddr::V4(_)) | Err(_) => format!("{}:0", proxy.address),
         };
+        let logs_original_path = direction != Direction::Inbound || !proxy.hardens_listeners;
         let direction = match direction {
             Direction::Inbound => "INBOUND",
             Direction::Outbound => "OUTBOUND",
@@ -56,7 +60,7 @@ impl Operators {
             ("%KUMA_ZONE%", zone),
             ("%KUMA_WORKLOAD%", proxy.workload_kri()),
         ];
-        Self { values, is_http }
+        Self { values, is_http, logs_original_path }
     }
 
     /// Replaces Kuma's operators in a text. One that Envoy would refuse is logged as it is: an OpenTelemetry logger that
@@ -67,7 +71,8 @@ impl Operators {
 
     /// The default format.
     pub(super) fn default_line(&self) -> String {
-        self.replace(if self.is_http { HTTP } else { TCP })
+        let line = self.replace(if self.is_http { HTTP } else { TCP });
+        if self.logs_original_path { line } else { line.replace(ORIGINAL_PATH, "%REQ(:PATH)%") }
     }
 
     pub(super) fn value(&self, operator: &str) -> &str {

@@ -4,13 +4,9 @@ use std::collections::BTreeMap;
 
 use model::kinds::mesh_load_balancing_strategy::{AffinityTag, Failover, LocalityAwareness, ToZoneType};
 
-use crate::envoy::UInt32Value;
-use crate::envoy::core::{Locality, address, socket_address};
-use crate::envoy::endpoint::{
-    ClusterLoadAssignment, LbEndpoint, LocalityLbEndpoints, cluster_load_assignment::Policy,
-    lb_endpoint::HostIdentifier,
-};
-use crate::envoy::value;
+use crate::envoy::core::Locality;
+use crate::envoy::endpoint::{ClusterLoadAssignment, LbEndpoint, LocalityLbEndpoints, cluster_load_assignment::Policy};
+use crate::envoy::{UInt32Value, address_of, value};
 use crate::policies::ProxyTraits;
 use crate::resource_set::EndpointsResource;
 
@@ -158,19 +154,5 @@ fn tag_of<'a>(endpoint: &'a LbEndpoint, key: &str) -> Option<&'a str> {
     match &tags.fields.get(key)?.kind {
         Some(value::Kind::StringValue(text)) => Some(text),
         _ => None,
-    }
-}
-
-fn address_of(endpoint: &LbEndpoint) -> (String, u32) {
-    let Some(HostIdentifier::Endpoint(endpoint)) = &endpoint.host_identifier else { return Default::default() };
-    match endpoint.address.as_ref().and_then(|address| address.address.as_ref()) {
-        Some(address::Address::SocketAddress(socket)) => {
-            let port = match socket.port_specifier {
-                Some(socket_address::PortSpecifier::PortValue(port)) => port,
-                Some(socket_address::PortSpecifier::NamedPort(_)) | None => 0,
-            };
-            (socket.address.clone(), port)
-        }
-        Some(_) | None => Default::default(),
     }
 }
