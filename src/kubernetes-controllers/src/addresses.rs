@@ -29,15 +29,49 @@ pub(crate) struct Addresses {
 struct Users {
     /// They have it now. Pods with `hostNetwork` share one.
     holders: BTreeSet<Work>,
+    /// When each of these Pods has last started something, unless it has `hostNetwork`.
+    starts: BTreeMap<Work, String>,
     /// The resources with it, and what they were made of.
     resources: BTreeMap<Key, Work>,
 }
 
+impl Users {
+    /// Whether a Pod of another namespace got the address after this one. Kubernetes gives it to one Pod at a time, so the status of
+    /// this one is out of date: its owner can make a Pod so large that its end cannot be stored.
+    fn has_successor(&self, pod: &Work) -> bool {
+        let Some(own) = self.starts.get(pod) else { return false };
+        self.starts.iter().any(|(other, start)| start > own && other.namespace() != pod.namespace())
+    }
+}
+
 impl Addresses {
-    pub(crate) fn take_pod(&mut self, old: Option<&PodView>, new: Option<&PodView>) {
-        let Some(PodView { metadata, .. }) = new.or(old) else { return };
+    /// Returns the Pods that lose an address to this one.
+    pub(crate) fn take_pod(&mut self, old: Option<&PodView>, new: Option<&PodView>) -> Vec<Work> {
+        let Some(PodView { metadata, .. }) = new.or(old) else { return Vec::new() };
+        let holder = Work::pod(&metadata.namespace, &metadata.name);
+        let start = new.filter(|pod| !pod.spec.host_network).and_then(|pod| pod.status.last_start());
         let [old, new] = [old, new].map(|pod| pod.into_iter().flat_map(|pod| pod.status.addresses()).collect());
-        self.replace(&Work::pod(&metadata.namespace, &metadata.name), &old, &new);
+        self.replace(&holder, &old, &new);
+        let mut earlier = Vec::new();
+        for address in new {
+            let Some(Users { starts, .. }) = self.by_address.get_mut(address) else { continue };
+            let Some(start) = start else {
+                starts.remove(&holder);
+                continue;
+            };
+            if starts.insert(holder.clone(), start.to_owned()).as_deref() != Some(start) {
+                earlier.extend(starts.iter().filter(|(_, other)| other.as_str() < start).map(|(pod, _)| pod.clone()));
+            }
+        }
+        earlier
+    }
+
+    /// An address of the Pod that a Pod of another namespace got later.
+    pub(crate) fn lost_by<'a>(&self, pod: &'a PodView) -> Option<&'a str> {
+        let holder = Work::pod(&pod.metadata.namespace, &pod.metadata.name);
+        pod.status
+            .addresses()
+            .find(|address| self.by_address.get(*address).is_some_and(|users| users.has_successor(&holder)))
     }
 
     pub(crate) fn take_service(&mut self, old: Option<&ServiceView>, new: Option<&ServiceView>) {
@@ -56,6 +90,7 @@ impl Addresses {
         for address in old.difference(new) {
             self.leave(address, |users| {
                 users.holders.remove(holder);
+                users.starts.remove(holder);
             });
         }
         for address in new.difference(old) {
@@ -108,7 +143,7 @@ impl Addresses {
     }
 
     fn holds(&self, holder: &Work, address: &str) -> bool {
-        self.by_address.get(address).is_some_and(|users| users.holders.contains(holder))
+        self.by_address.get(address).is_some_and(|users| users.holders.contains(holder) && !users.has_successor(holder))
     }
 
     /// The resources of a Pod or Service with an address that it has released.
@@ -203,6 +238,45 @@ mod tests {
         assert_eq!(addresses.urgency(&work), Urgency::Usual);
         addresses.take_service(Some(&other), None);
         assert!(addresses.by_address.is_empty() && addresses.by_source.is_empty());
+    }
+
+    #[test]
+    fn an_address_belongs_to_the_pod_that_got_it_last() {
+        let (early, late) = ("2026-01-01T10:00:00Z", "2026-01-01T10:00:01Z");
+        let network =
+            |time| json!([{"type": "PodReadyToStartContainers", "status": "True", "lastTransitionTime": time}]);
+        let containers = json!([{"state": {"running": {"startedAt": late}}}]);
+        for (namespace, host_network, mut status, is_lost) in [
+            ("shop", false, json!({"startTime": late}), true),
+            ("shop", false, json!({"startTime": early, "conditions": network(late)}), true),
+            ("shop", false, json!({"startTime": early, "containerStatuses": containers}), true),
+            ("shop", false, json!({"startTime": early}), false),
+            ("shop", false, json!({}), false),
+            ("shop", true, json!({"startTime": late}), false),
+            ("evil", false, json!({"startTime": late}), false),
+        ] {
+            let (mut stale, work) = (pod("evil", &["10.0.0.1"]), Work::pod("evil", "web"));
+            stale.status.start_time = Some(early.to_owned());
+            status["podIP"] = json!("10.0.0.1");
+            let metadata = json!({"namespace": namespace, "name": "db"});
+            let other =
+                from_value(json!({"metadata": metadata, "spec": {"hostNetwork": host_network}, "status": status}));
+            let other: PodView = other.unwrap();
+            // A list tells Pods in any order.
+            for order in [[&stale, &other], [&other, &stale]] {
+                let mut addresses = Addresses::default();
+                addresses.take_stored(None, Some(&stored(DATAPLANE, json!({"networking": {"address": "10.0.0.1"}}))));
+                for pod in order {
+                    addresses.take_pod(None, Some(pod));
+                }
+                assert_eq!(
+                    (addresses.lost_by(&stale).is_some(), addresses.lost_by(&other)),
+                    (is_lost, None),
+                    "{status}"
+                );
+                assert_eq!(addresses.urgency(&work) == Urgency::Critical, is_lost, "{status}");
+            }
+        }
     }
 
     #[test]

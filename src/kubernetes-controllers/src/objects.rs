@@ -76,6 +76,7 @@ impl<T: HasMetadata> Watched for Arriving<T> {
 
 /// What a watch tells of one type.
 #[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "most news is of Pods")]
 pub(crate) enum ClusterNews {
     Namespaces(Sight<Arriving<MetadataView>>),
     Nodes(Sight<Arriving<NodeView>>),

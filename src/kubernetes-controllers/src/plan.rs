@@ -84,6 +84,18 @@ impl Plan {
     }
 }
 
+fn no_dataplane(pod: &ObjectMeta, why: &dyn std::fmt::Display) -> Report {
+    Report {
+        kind: "Pod",
+        object: pod.clone(),
+        is_warning: true,
+        reason: "FailedToGenerateKumaDataplane",
+        action: "FailedToGenerate",
+        note: format!("Failed to generate Kuma Dataplane: {why}"),
+        reporter: "k8s.kuma.io/dataplane-generator",
+    }
+}
+
 /// A ReplicaSet or a Job that runs a Pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PodOwner {
@@ -174,6 +186,12 @@ impl Planner<'_> {
             // Kubernetes would delete it later or never, and its address may belong to somebody else by then.
             return self.exactly(Vec::new(), &stored);
         };
+        if let Some(address) = self.view.addresses.lost_by(pod) {
+            // Pods outside of the mesh get no event.
+            let why = format!("a Pod of another namespace got the address {address} later");
+            let fault = stored.first().map(|_| no_dataplane(&pod.metadata, &why));
+            return Plan { fault, ..self.exactly(Vec::new(), &stored) };
+        }
         let is_outdated =
             stored.iter().filter_map(|own| own.spec::<Dataplane>()).any(|own| !pod.status.has_address(own.address()));
         if pod.status.has_address(&pod.status.pod_ip)
@@ -204,18 +222,7 @@ impl Planner<'_> {
                 let unknown_owner = Some(PodOwner { namespace: namespace.to_owned(), kind, name });
                 Plan { unknown_owner, ..Plan::default() }
             }
-            Err(fault) => Plan {
-                fault: Some(Report {
-                    kind: "Pod",
-                    object: pod.metadata.clone(),
-                    is_warning: true,
-                    reason: "FailedToGenerateKumaDataplane",
-                    action: "FailedToGenerate",
-                    note: format!("Failed to generate Kuma Dataplane: {fault}"),
-                    reporter: "k8s.kuma.io/dataplane-generator",
-                }),
-                ..Plan::default()
-            },
+            Err(fault) => Plan { fault: Some(no_dataplane(&pod.metadata, &fault)), ..Plan::default() },
         }
     }
 

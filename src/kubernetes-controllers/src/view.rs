@@ -85,7 +85,7 @@ impl ClusterView {
                 let cni_pods = self.cni_pods.take();
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_pod(space, old, new, work);
-                    addresses.take_pod(old, new);
+                    BTreeSet::extend(work, addresses.take_pod(old, new));
                     if let Some(cni_pods) = &cni_pods {
                         work::of_cni_pod(cni_pods, old, new, work);
                     }

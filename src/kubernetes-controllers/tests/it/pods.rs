@@ -260,3 +260,23 @@ async fn nothing_of_a_user_stays_in_a_generated_service() {
     assert!(!generated.to_lowercase().contains("padding"), "{generated}");
     store.close().await;
 }
+
+#[tokio::test]
+async fn a_pod_whose_end_was_not_stored_loses_its_address_to_a_later_one() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let (store, _) = start(&cluster).await;
+    pod(&cluster, "stale", "10.0.0.1").await;
+    let started = |time| json!({"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}], "startTime": time}});
+    request(&cluster, Method::PATCH, "/api/v1/namespaces/shop/pods/stale/status", started("2026-01-01T10:00:00Z"))
+        .await;
+    let dataplane = format!("{KUMA}/dataplanes/stale");
+    until(&cluster, &dataplane, "/spec/networking/address", json!("10.0.0.1")).await;
+
+    let pods = "/api/v1/namespaces/kuma-system/pods";
+    let later = json!({"metadata": {"name": "db"}, "spec": {"containers": [{"name": "db", "image": "db"}]}});
+    request(&cluster, Method::POST, pods, later).await;
+    request(&cluster, Method::PATCH, &format!("{pods}/db/status"), started("2026-01-01T11:00:00Z")).await;
+    until(&cluster, &dataplane, "/metadata", Value::Null).await;
+    store.close().await;
+}

@@ -12,8 +12,8 @@ pub use cluster::{
 pub use metadata::{BadObject, ObjectMeta, OwnerReference, escapes_len, read, stored_len};
 pub(crate) use metadata::{check_object, or_default};
 pub use pod::{
-    ContainerEnd, ContainerPort, ContainerState, ContainerStatus, ContainerView, GrpcProbeView, HttpProbeView,
-    PodAddress, PodCondition, PodSpec, PodStatus, PodView, PortRef, ProbeView, SecurityContext, TcpProbeView,
-    VolumeView,
+    ContainerEnd, ContainerPort, ContainerRun, ContainerState, ContainerStatus, ContainerView, GrpcProbeView,
+    HttpProbeView, PodAddress, PodCondition, PodSpec, PodStatus, PodView, PortRef, ProbeView, SecurityContext,
+    TcpProbeView, VolumeView,
 };
 pub use service::{LoadBalancerIngress, LoadBalancerStatus, ServicePortView, ServiceSpec, ServiceStatus, ServiceView};

@@ -44,6 +44,9 @@ pub struct PodSpec {
     /// Whether containers that end are started again: `Always` when empty, `OnFailure` or `Never`.
     #[serde(deserialize_with = "or_default")]
     pub restart_policy: String,
+    /// Whether it has the addresses of its node.
+    #[serde(deserialize_with = "or_default")]
+    pub host_network: bool,
 }
 
 /// A container.
@@ -198,6 +201,8 @@ pub struct PodStatus {
     /// All its addresses.
     #[serde(rename = "podIPs", deserialize_with = "or_default")]
     pub pod_ips: Vec<PodAddress>,
+    /// When its node took it on, in RFC 3339 and UTC.
+    pub start_time: Option<String>,
     /// Why it is in its phase.
     #[serde(deserialize_with = "or_default")]
     pub reason: String,
@@ -221,6 +226,9 @@ pub struct PodCondition {
     pub kind: String,
     /// `True`, `False` or `Unknown`.
     pub status: String,
+    /// Since when, in RFC 3339 and UTC.
+    #[serde(rename = "lastTransitionTime")]
+    pub since: Option<String>,
 }
 
 /// An address of a Pod.
@@ -235,6 +243,14 @@ impl PodStatus {
     /// Whether the Pod has ended. Its status still has its addresses, but Kubernetes gives them to other Pods.
     pub fn has_ended(&self) -> bool {
         self.phase == "Succeeded" || self.phase == "Failed" || self.reason == "Evicted"
+    }
+
+    /// The latest time at which its node has started the Pod, its network or one of its containers. These texts sort by time.
+    pub fn last_start(&self) -> Option<&str> {
+        let network = self.conditions.iter().filter(|it| it.kind == "PodReadyToStartContainers" && it.status == "True");
+        let containers = self.container_statuses.iter().chain(&self.init_container_statuses);
+        let of_containers = containers.filter_map(|container| Some(&container.state.running.as_ref()?.started_at));
+        network.map(|it| &it.since).chain(of_containers).chain([&self.start_time]).filter_map(Option::as_deref).max()
     }
 
     /// Whether this is an address of the Pod now.
@@ -268,6 +284,16 @@ pub struct ContainerStatus {
 pub struct ContainerState {
     /// How it ended; absent while it waits or runs.
     pub terminated: Option<ContainerEnd>,
+    /// Absent unless it runs.
+    pub running: Option<ContainerRun>,
+}
+
+/// A container that runs.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ContainerRun {
+    /// Since when, in RFC 3339 and UTC.
+    pub started_at: Option<String>,
 }
 
 /// How a container ended.
