@@ -56,6 +56,23 @@ struct ReviewedUser {
     extra: BTreeMap<String, Vec<String>>,
 }
 
+impl ReviewedUser {
+    fn extra(&self, name: &str) -> Option<&String> {
+        self.extra.get(&format!("authentication.kubernetes.io/{name}"))?.first()
+    }
+}
+
+/// Nothing else of a Pod is kept in memory.
+#[derive(Deserialize)]
+struct Pod {
+    metadata: PodMetadata,
+}
+
+#[derive(Deserialize)]
+struct PodMetadata {
+    uid: String,
+}
+
 impl ClusterReviewer {
     pub(super) fn new(api: KubernetesApi) -> Self {
         Self { api, questions: Semaphore::new(QUESTIONS_MAX), answers: Mutex::default() }
@@ -75,18 +92,32 @@ impl ClusterReviewer {
         });
         let answer = self.api.create::<TokenReview>("/apis/authentication.k8s.io/v1/tokenreviews", &question).await;
         let status = answer.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?.status;
+        let refused = || ReviewError::Refused("dataplane token verification failed with an error".to_owned());
         if !status.authenticated {
-            return Err(ReviewError::Refused("dataplane token verification failed with an error".to_owned()));
+            return Err(refused());
         }
-        account(status.user).ok_or_else(|| ReviewError::Refused("user is not a service account".to_owned()))
+        let account = account(&status.user);
+        let account = account.ok_or_else(|| ReviewError::Refused("user is not a service account".to_owned()))?;
+        if let Some(name) = &account.pod {
+            // The API server accepts the token of a deleted Pod for some seconds more. By then another Pod can have its name.
+            let pod = self.api.find::<Pod>(&format!("/api/v1/namespaces/{}/pods/{name}", account.namespace)).await;
+            let pod = pod.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?;
+            if pod.is_none_or(|pod| status.user.extra("pod-uid") != Some(&pod.metadata.uid)) {
+                return Err(refused());
+            }
+        }
+        Ok(account)
     }
 }
 
 /// The service account behind a user.
-fn account(user: ReviewedUser) -> Option<ReviewedAccount> {
+fn account(user: &ReviewedUser) -> Option<ReviewedAccount> {
     let (namespace, name) = user.username.strip_prefix("system:serviceaccount:")?.split_once(':')?;
-    let pod = user.extra.get("authentication.kubernetes.io/pod-name").and_then(|names| names.first());
-    Some(ReviewedAccount { namespace: namespace.to_owned(), name: name.to_owned(), pod: pod.cloned() })
+    Some(ReviewedAccount {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        pod: user.extra("pod-name").cloned(),
+    })
 }
 
 #[async_trait]
@@ -154,11 +185,31 @@ mod tests {
         assert!(reviewer.review("", Timestamp::MIN).await.is_err());
     }
 
+    #[tokio::test]
+    async fn the_token_of_a_deleted_pod_is_refused_at_once_for_its_successor() {
+        let Some(cluster) = TestCluster::start_or_skip().await else { return };
+        cluster.create_namespace("shop", json!({})).await.unwrap();
+        let pods = "/api/v1/namespaces/shop/pods";
+        let pod = json!({"metadata": {"name": "db-0"}, "spec": {"containers": [{"name": "db", "image": "db"}]}});
+        cluster.request(Method::POST, pods, &pod).await.unwrap();
+        let wish = json!({"spec": {"boundObjectRef": {"kind": "Pod", "apiVersion": "v1", "name": "db-0"}}});
+        let answer =
+            cluster.request(Method::POST, "/api/v1/namespaces/shop/serviceaccounts/default/token", &wish).await;
+        let token = answer.unwrap()["status"]["token"].as_str().unwrap().to_owned();
+        let reviewer =
+            ClusterReviewer::new(kubernetes_api::connect(Some(cluster.config().await.unwrap())).await.unwrap());
+        reviewer.ask(&token).await.unwrap();
+        cluster.request(Method::DELETE, &format!("{pods}/db-0?gracePeriodSeconds=0"), &Value::Null).await.unwrap();
+        assert!(matches!(reviewer.ask(&token).await, Err(ReviewError::Refused(_))));
+        cluster.request(Method::POST, pods, &pod).await.unwrap();
+        assert!(matches!(reviewer.ask(&token).await, Err(ReviewError::Refused(_))));
+    }
+
     #[test]
     fn users_that_are_no_service_accounts_are_told_apart() {
         let user = |username: &str| ReviewedUser { username: username.to_owned(), ..ReviewedUser::default() };
-        assert_eq!(account(user("admin")), None);
-        let found = account(user("system:serviceaccount:shop:web")).unwrap();
+        assert_eq!(account(&user("admin")), None);
+        let found = account(&user("system:serviceaccount:shop:web")).unwrap();
         assert_eq!((found.namespace.as_str(), found.name.as_str(), found.pod), ("shop", "web", None));
     }
 }
