@@ -28,6 +28,8 @@ impl<const PERMITS: usize> ByAddress<PERMITS> {
 pub struct Shares<const PERMITS: usize> {
     all: Semaphore,
     by_address: ByAddress<PERMITS>,
+    /// Only one request of an address waits for `all`, so that addresses take turns.
+    turns: ByAddress<1>,
 }
 
 /// Permits that are given back when this is dropped.
@@ -40,12 +42,14 @@ pub struct Share {
 impl<const PERMITS: usize> Shares<PERMITS> {
     /// Enough for so many addresses that take their whole share.
     pub const fn for_addresses(count: usize) -> Self {
-        Self { all: Semaphore::const_new(count * PERMITS), by_address: ByAddress::new() }
+        Self { all: Semaphore::const_new(count * PERMITS), by_address: ByAddress::new(), turns: ByAddress::new() }
     }
 
     /// Waits for permits: at most `PERMITS`.
     pub async fn take(&'static self, client: &Client, count: u32) -> Share {
-        Share { _own: self.by_address.take(client, count).await, _of_all: self.all.acquire_many(count).await.ok() }
+        let own = self.by_address.take(client, count).await;
+        let _turn = self.turns.take(client, 1).await;
+        Share { _own: own, _of_all: self.all.acquire_many(count).await.ok() }
     }
 }
 
@@ -95,5 +99,22 @@ mod tests {
                 "{last}"
             );
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn addresses_take_turns_when_all_permits_are_taken() {
+        static SHARES: Shares<32> = Shares::for_addresses(1);
+        let gate = crate::Gate::new("test", crate::GateLimits::default());
+        let [first, flooding, other] = [1, 2, 3].map(|last| gate.admit((), [10, 0, 0, last].into()).unwrap());
+        let taken = [SHARES.take(first.client(), 2).await, SHARES.take(first.client(), 30).await];
+        for client in std::iter::repeat_n(flooding.client().clone(), 32) {
+            tokio::spawn(async move { std::mem::forget(SHARES.take(&client, 1).await) });
+        }
+        let mut waiting = std::pin::pin!(SHARES.take(other.client(), 1));
+        let idle = || tokio::time::timeout(Duration::from_secs(1), std::future::pending::<()>());
+        assert!(idle().await.is_err() && tokio::time::timeout(Duration::ZERO, &mut waiting).await.is_err());
+        let [two, _rest] = taken;
+        drop(two);
+        assert!(tokio::time::timeout(Duration::from_secs(1), waiting).await.is_ok());
     }
 }

@@ -1,6 +1,5 @@
 //! Bodies of requests. Nobody authenticates here, so strangers in the cluster get little memory and time.
 
-use std::borrow::Cow;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -9,12 +8,13 @@ use http_server::{BodyFault, read_body};
 use kubernetes::admission::{AdmissionRequest, Refusal};
 use kubernetes::objects::escapes_len;
 use limits::{Client, OpenCall, OpenCalls, Share, Shares, SharesByKey, parsed_json_len};
+use model::registry::{MESH_METRIC, MESH_PROXY_PATCH};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// Bodies up to this size, in bytes, are read at once: nearly all of them.
-pub(crate) const SMALL_LEN_MAX: usize = 256 << 10;
+const SMALL_LEN_MAX: usize = 256 << 10;
 /// The most bytes of a body: the old and the new object, of which the API server takes 3 MiB each.
 const LEN_MAX: usize = 7 << 20;
 /// How many larger ones are read from one address at the same time.
@@ -26,8 +26,8 @@ static LARGE: Shares<LARGE_AT_ONCE> = Shares::for_addresses(3);
 
 /// The memory for the parsed reviews of one address that wait for their answers, in bytes.
 static PARSED: Shares<{ PARSED_LEN_MAX as usize }> = Shares::for_addresses(3);
-/// The same for reviews that need more than a namespace has. One of them can take all of it.
-static PARSED_OF_LARGE: Shares<{ PARSED_LEN_MAX as usize }> = Shares::for_addresses(3);
+/// The same for slow reviews, and for those that need more than a namespace has. One of them can take all of it.
+static PARSED_OF_SLOW: Shares<{ PARSED_LEN_MAX as usize }> = Shares::for_addresses(3);
 const PARSED_LEN_MAX: u32 = 16 << 20;
 /// What each review counts at least. That limits the questions to the API server to 32 at a time for an address.
 const PARSED_LEN_MIN: u32 = 512 << 10;
@@ -95,13 +95,17 @@ async fn reserve(client: &Client, body: &[u8]) -> Result<Reserved, BodyError> {
     let parsed_len = Some(parsed_json_len(body)).filter(|len| *len <= PARSED_LEN_MAX as usize);
     let len = parsed_len.ok_or(BodyError::TooManyValues)? + COPIES * body.len();
     let len = u32::try_from(len).unwrap_or(u32::MAX).clamp(PARSED_LEN_MIN, PARSED_LEN_MAX);
-    let sender = format!("{} {:.63}", client.address(), namespace_of(body));
+    let head = head_of(body);
+    let is_slow = head.as_ref().is_none_or(|head| is_slow(body.len(), &head.kind.kind));
+    // A namespace has one slow review at a time.
+    let len = if is_slow { len.max(NAMESPACE_LEN_MAX) } else { len };
+    let sender = format!("{} {:.63}", client.address(), head.unwrap_or_default().namespace);
     let open = if body.len() <= SMALL_LEN_MAX { &OPEN_SMALL } else { &OPEN_LARGE };
     let open = open.open(&sender).ok_or(BodyError::Busy)?;
     let _waiting = client.reserve(body.len());
     // The semaphore is never closed.
     let of_namespace = PARSED_OF_NAMESPACES.of(&sender).acquire_many_owned(len.min(NAMESPACE_LEN_MAX)).await.ok();
-    let of_address = if len > NAMESPACE_LEN_MAX { &PARSED_OF_LARGE } else { &PARSED };
+    let of_address = if len >= NAMESPACE_LEN_MAX { &PARSED_OF_SLOW } else { &PARSED };
     Ok(Reserved { _open: open, _of_namespace: of_namespace, _of_address: of_address.take(client, len).await })
 }
 
@@ -120,19 +124,30 @@ pub(crate) fn check_room(request: &AdmissionRequest) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The namespace of a review. Nothing else of it is kept in memory.
-fn namespace_of(body: &[u8]) -> Cow<'_, str> {
+/// Whether a review of this length and kind can take long to check. Others do not wait for such reviews.
+pub(crate) fn is_slow(len: usize, kind: &str) -> bool {
+    len > SMALL_LEN_MAX || [MESH_PROXY_PATCH.name, MESH_METRIC.name].contains(&kind)
+}
+
+/// What is read of a review before it has its memory.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Head {
+    namespace: String,
+    kind: HeadKind,
+}
+
+#[derive(Default, Deserialize)]
+struct HeadKind {
+    kind: String,
+}
+
+fn head_of(body: &[u8]) -> Option<Head> {
     #[derive(Deserialize)]
-    struct Review<'a> {
-        #[serde(borrow)]
-        request: Request<'a>,
+    struct Review {
+        request: Head,
     }
-    #[derive(Deserialize)]
-    struct Request<'a> {
-        #[serde(borrow)]
-        namespace: Cow<'a, str>,
-    }
-    serde_json::from_slice::<Review<'_>>(body).map(|review| review.request.namespace).unwrap_or_default()
+    serde_json::from_slice::<Review>(body).ok().map(|review| review.request)
 }
 
 #[cfg(test)]
@@ -158,5 +173,23 @@ mod tests {
         let longest = json!({"request": {"namespace": "evil", "object": "a".repeat(6 << 20)}}).to_string();
         let _answered = reserve(&client, longest.as_bytes()).await.unwrap();
         assert!(poll!(Box::pin(reserve(&client, of_shop.as_bytes()))).is_ready());
+    }
+
+    #[tokio::test]
+    async fn slow_reviews_from_many_addresses_keep_no_pod_waiting() {
+        let review =
+            |namespace: usize, kind| json!({"request": {"namespace": namespace.to_string(), "kind": {"kind": kind}}});
+        let gate = limits::Gate::new("test", limits::GateLimits::default());
+        let [api_server, strangers @ ..] = [1, 2, 3, 4, 5].map(|last| gate.admit((), [10, 0, 0, last].into()).unwrap());
+        let patches: Vec<_> = (0..32).map(|namespace| review(namespace, "MeshProxyPatch").to_string()).collect();
+        let mut flood = Vec::new();
+        for (stranger, patch) in
+            strangers.iter().flat_map(|stranger| patches.iter().map(move |patch| (stranger, patch)))
+        {
+            let mut waiting = Box::pin(tokio::task::unconstrained(reserve(stranger.client(), patch.as_bytes())));
+            flood.push((poll!(&mut waiting), waiting));
+        }
+        let pod = review(0, "Pod").to_string();
+        assert!(poll!(Box::pin(reserve(api_server.client(), pod.as_bytes()))).is_ready());
     }
 }

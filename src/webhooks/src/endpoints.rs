@@ -13,7 +13,6 @@ use axum::routing::post;
 use http_server::Json;
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
 use limits::{Client, LogLimit, ParsingRoom, short_reason};
-use model::registry::{MESH_METRIC, MESH_PROXY_PATCH};
 use serde_json::Value;
 
 use crate::body;
@@ -44,15 +43,15 @@ async fn receive(webhooks: Arc<Webhooks>, webhook: Webhook, request: Request) ->
         Ok(read) => read,
         Err((status, reason)) => return refuse(webhook, status, reason),
     };
-    let is_large = body.len() > body::SMALL_LEN_MAX;
-    let room = |is_slow| if is_slow { &LARGE_REVIEWS } else { &REVIEWS };
+    let len = body.len();
+    let room = move |kind: &str| if body::is_slow(len, kind) { &LARGE_REVIEWS } else { &REVIEWS };
     let answered = async move {
         let _reserved = reserved;
-        let request = match room(is_large).run_for(&client, move || parse(&body)).await? {
+        let request = match room("").run_for(&client, move || parse(&body)).await? {
             Ok(request) => request,
             Err(reason) => return Ok(refuse(webhook, StatusCode::BAD_REQUEST, reason)),
         };
-        let room = room(is_large || [MESH_PROXY_PATCH.name, MESH_METRIC.name].contains(&&*request.kind.kind));
+        let room = room(&request.kind.kind);
         room.run_future_for(&client, async move { answer(&webhooks, webhook, &request).await }).await
     };
     // It runs to its end, also if the client disconnects: the API server goes on working on its questions.
