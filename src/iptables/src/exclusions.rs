@@ -160,7 +160,9 @@ pub(crate) struct VirtualNetwork {
 pub(crate) fn virtual_networks(config: &TproxySettings, family: Family) -> Result<Vec<VirtualNetwork>, BadExclusion> {
     let mut found = Vec::new();
     for text in &config.redirect.vnet.networks {
-        let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-+@".contains(c));
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_.-+@".contains(c);
+        // Linux allows 15 characters.
+        let is_name = |name: &str| (1..=15).contains(&name.len()) && name.chars().all(is_allowed);
         let (interface, cidr) = text
             .split_once(':')
             .filter(|(interface, _)| is_name(interface))
