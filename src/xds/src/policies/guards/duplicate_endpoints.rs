@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use crate::envoy::address_of;
 use crate::envoy::endpoint::LbEndpoint;
-use crate::envoy::{address_of, canonical_ip};
 use crate::resource_set::ResourceSet;
 
 /// Leaves each address only in the locality with the best priority. Among equal ones, the proxy's own `zone` comes first.
@@ -15,7 +15,7 @@ pub(crate) fn remove(zone: &str, set: &mut ResourceSet) {
         let mut has_duplicates = false;
         for (index, group) in resource.endpoints.endpoints.iter().enumerate() {
             let rank = (group.priority, group.locality.as_ref().is_some_and(|locality| locality.zone != zone), index);
-            for address in group.lb_endpoints.iter().filter_map(canonical_address) {
+            for address in group.lb_endpoints.iter().filter_map(parsed_address) {
                 let former = best.entry(address).or_insert(rank);
                 has_duplicates |= *former != rank;
                 *former = rank.min(*former);
@@ -24,15 +24,16 @@ pub(crate) fn remove(zone: &str, set: &mut ResourceSet) {
         if has_duplicates {
             for (index, group) in resource.edit().endpoints.iter_mut().enumerate() {
                 let is_best = |address| best.get(&address).is_some_and(|(.., of_group)| *of_group == index);
-                group.lb_endpoints.retain(|endpoint| canonical_address(endpoint).is_none_or(is_best));
+                group.lb_endpoints.retain(|endpoint| parsed_address(endpoint).is_none_or(is_best));
             }
         }
     }
 }
 
-fn canonical_address(endpoint: &LbEndpoint) -> Option<(IpAddr, u32)> {
+/// For Envoy, an IPv4 address that is written as IPv6 is another one, and it cannot connect to that.
+fn parsed_address(endpoint: &LbEndpoint) -> Option<(IpAddr, u32)> {
     let (address, port) = address_of(endpoint);
-    Some((canonical_ip(&address)?, port))
+    Some((address.parse().ok()?, port))
 }
 
 #[cfg(test)]
@@ -49,6 +50,7 @@ mod tests {
             ([("10.0.0.3", 1), ("10.0.0.2", 1), ("10.0.0.3", 0)], [0, 1, 1]),
             ([("10.0.0.3", 0), ("10.0.0.3", 0), ("10.0.0.3", 0)], [0, 0, 1]),
             ([("10.0.0.2", 2), ("10.0.0.2", 1), ("10.0.0.3", 0)], [0, 1, 1]),
+            ([("::ffff:10.0.0.2", 1), ("10.0.0.2", 1), ("10.0.0.3", 0)], [1, 1, 1]),
             ([("fd00:0::3", 1), ("10.0.0.2", 1), ("fd00::3", 0)], [0, 1, 1]),
         ] {
             let endpoint = |(zone, (address, priority)): (&str, (&str, u32))| Endpoint {
