@@ -17,7 +17,6 @@ use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use bytes::Bytes;
-use futures::FutureExt;
 use http_body_util::Full;
 use http_server::HttpServer;
 use hyper::client::conn::{http1, http2};
@@ -25,11 +24,10 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use identity::client_tls::{Trust, client_config};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpSocket, TcpStream};
-use tokio::sync::Semaphore;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 
+use super::probe_connection::{Connection, Dialer};
 use crate::machine::is_ipv6;
 use crate::version::VERSION;
 
@@ -39,10 +37,6 @@ const PREFIX: &str = "x-kuma-probes-";
 const BODY_LEN_MAX: usize = 10 * 1024;
 /// How long a probe may take that does not say.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// A connection that we close keeps its local port for this long (`TIME_WAIT` of Linux).
-const PORT_KEPT: Duration = Duration::from_secs(60);
-/// So many ports are kept in this way. Further connections end with a reset, which keeps none but which some workloads log.
-const KEPT_PORTS_MAX: usize = 512;
 /// The status of a service that works, in gRPC's health check.
 const SERVING: i32 = 1;
 
@@ -61,8 +55,7 @@ pub(crate) struct Target {
     pub(crate) source: IpAddr,
     /// What may be asked.
     pub(crate) probes: Probes,
-    /// Strangers can repeat a probe, and must not use up the ports of the Pod.
-    kept_ports: Arc<Semaphore>,
+    dialer: Dialer,
 }
 
 /// Which probes are answered.
@@ -126,17 +119,11 @@ impl Target {
         } else {
             Ipv4Addr::new(127, 0, 0, 6).into()
         };
-        Ok(Self { address, source, probes, kept_ports: Arc::new(Semaphore::new(KEPT_PORTS_MAX)) })
+        Ok(Self { address, source, probes, dialer: Dialer::default() })
     }
 
-    async fn connect(&self, port: u16) -> std::io::Result<TcpStream> {
-        let socket = if self.address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
-        match Arc::clone(&self.kept_ports).try_acquire_owned() {
-            Ok(port) => drop(tokio::spawn(tokio::time::sleep(PORT_KEPT).map(|()| drop(port)))),
-            Err(_) => socket2::SockRef::from(&socket).set_linger(Some(Duration::ZERO))?,
-        }
-        socket.bind(SocketAddr::new(self.source, 0))?;
-        socket.connect(SocketAddr::new(self.address, port)).await
+    async fn connect(&self, port: u16) -> std::io::Result<Connection> {
+        self.dialer.connect(self.source, SocketAddr::new(self.address, port)).await
     }
 }
 
@@ -264,7 +251,6 @@ async fn serves(target: &Target, port: u16, headers: &HeaderMap) -> Result<bool>
 #[cfg(test)]
 mod tests {
     use axum::routing::get;
-    use tokio::io::AsyncReadExt;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -336,19 +322,6 @@ mod tests {
             assert_eq!(ask(format!("{base}{path}")).await.0, status, "{path}");
         }
         assert_eq!(Probes::read(""), Probes::Of(BTreeMap::new()), "a Pod without probes");
-    }
-
-    #[tokio::test]
-    async fn a_flood_of_probes_keeps_few_ports() {
-        let workload = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let target = Target::of("127.0.0.1", Probes::All).unwrap();
-        for probe in 0..KEPT_PORTS_MAX + 2 {
-            let connection = target.connect(workload.local_addr().unwrap().port()).await.unwrap();
-            let (mut accepted, _) = workload.accept().await.unwrap();
-            drop(connection);
-            let is_reset = accepted.read(&mut [0]).await.is_err();
-            assert_eq!(is_reset, probe >= KEPT_PORTS_MAX, "{probe}");
-        }
     }
 
     #[test]

@@ -1,0 +1,91 @@
+//! Connections for probes. Strangers can repeat a probe, and must not use up the local ports of the Pod.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::FutureExt;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::Semaphore;
+
+/// A connection that we close keeps its local port for this long (`TIME_WAIT` of Linux).
+const PORT_KEPT: Duration = Duration::from_secs(60);
+/// So many ports are kept in this way. Further connections end with a reset, which keeps none but which some workloads log.
+const KEPT_PORTS_MAX: usize = 512;
+
+/// Opens connections to the workload.
+#[derive(Clone, Debug)]
+pub(super) struct Dialer {
+    kept_ports: Arc<Semaphore>,
+}
+
+impl Default for Dialer {
+    fn default() -> Self {
+        Self { kept_ports: Arc::new(Semaphore::new(KEPT_PORTS_MAX)) }
+    }
+}
+
+impl Dialer {
+    pub(super) async fn connect(&self, source: IpAddr, workload: SocketAddr) -> io::Result<Connection> {
+        let socket = if workload.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
+        match Arc::clone(&self.kept_ports).try_acquire_owned() {
+            Ok(port) => drop(tokio::spawn(tokio::time::sleep(PORT_KEPT).map(|()| drop(port)))),
+            Err(_) => socket2::SockRef::from(&socket).set_linger(Some(Duration::ZERO))?,
+        }
+        socket.bind(SocketAddr::new(source, 0))?;
+        socket.connect(workload).await.map(Connection)
+    }
+}
+
+/// It ends only when it is dropped. After a shutdown, its port would be kept in spite of the reset.
+pub(super) struct Connection(TcpStream);
+
+impl AsyncRead for Connection {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_flood_of_probes_keeps_few_ports() {
+        let workload = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (dialer, address) = (Dialer::default(), workload.local_addr().unwrap());
+        for probe in 0..KEPT_PORTS_MAX + 2 {
+            let mut connection = dialer.connect(address.ip(), address).await.unwrap();
+            let (mut accepted, _) = workload.accept().await.unwrap();
+            connection.shutdown().await.unwrap();
+            drop(connection);
+            let end = accepted.read(&mut [0]).await.map_err(|error| error.kind());
+            assert_eq!(
+                end,
+                if probe < KEPT_PORTS_MAX { Ok(0) } else { Err(io::ErrorKind::ConnectionReset) },
+                "{probe}"
+            );
+        }
+    }
+}
