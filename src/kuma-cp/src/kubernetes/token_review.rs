@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use actors::{ReviewError, ReviewedAccount, TokenReviewer};
 use async_trait::async_trait;
 use jiff::SignedDuration;
+use kubernetes::objects::MetadataView;
 use kubernetes_api::KubernetesApi;
 use model::Timestamp;
 use serde::Deserialize;
@@ -62,17 +63,6 @@ impl ReviewedUser {
     }
 }
 
-/// Nothing else of a Pod is kept in memory.
-#[derive(Deserialize)]
-struct Pod {
-    metadata: PodMetadata,
-}
-
-#[derive(Deserialize)]
-struct PodMetadata {
-    uid: String,
-}
-
 impl ClusterReviewer {
     pub(super) fn new(api: KubernetesApi) -> Self {
         Self { api, questions: Semaphore::new(QUESTIONS_MAX), answers: Mutex::default() }
@@ -100,9 +90,12 @@ impl ClusterReviewer {
         let account = account.ok_or_else(|| ReviewError::Refused("user is not a service account".to_owned()))?;
         if let Some(name) = &account.pod {
             // The API server accepts the token of a deleted Pod for some seconds more. By then another Pod can have its name.
-            let pod = self.api.find::<Pod>(&format!("/api/v1/namespaces/{}/pods/{name}", account.namespace)).await;
-            let pod = pod.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?;
-            if pod.is_none_or(|pod| status.user.extra("pod-uid") != Some(&pod.metadata.uid)) {
+            // The Dataplane names that Pod as its owner. The Pod itself can have megabytes.
+            let path = format!("/apis/kuma.io/v1alpha1/namespaces/{}/dataplanes/{name}", account.namespace);
+            let dataplane = self.api.find::<MetadataView>(&path).await;
+            let dataplane = dataplane.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?;
+            let mut owners = dataplane.iter().flat_map(|dataplane| &dataplane.metadata.owner_references);
+            if owners.any(|owner| owner.kind == "Pod" && status.user.extra("pod-uid") != Some(&owner.uid)) {
                 return Err(refused());
             }
         }
@@ -189,6 +182,7 @@ mod tests {
     async fn the_token_of_a_deleted_pod_is_refused_at_once_for_its_successor() {
         let Some(cluster) = TestCluster::start_or_skip().await else { return };
         cluster.create_namespace("shop", json!({})).await.unwrap();
+        cluster.install_definitions().await.unwrap();
         let pods = "/api/v1/namespaces/shop/pods";
         let pod = json!({"metadata": {"name": "db-0"}, "spec": {"containers": [{"name": "db", "image": "db"}]}});
         cluster.request(Method::POST, pods, &pod).await.unwrap();
@@ -200,8 +194,11 @@ mod tests {
             ClusterReviewer::new(kubernetes_api::connect(Some(cluster.config().await.unwrap())).await.unwrap());
         reviewer.ask(&token).await.unwrap();
         cluster.request(Method::DELETE, &format!("{pods}/db-0?gracePeriodSeconds=0"), &Value::Null).await.unwrap();
-        assert!(matches!(reviewer.ask(&token).await, Err(ReviewError::Refused(_))));
-        cluster.request(Method::POST, pods, &pod).await.unwrap();
+        let successor = cluster.request(Method::POST, pods, &pod).await.unwrap();
+        let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "db-0", "uid": successor["metadata"]["uid"]});
+        let metadata = json!({"name": "db-0", "ownerReferences": [owner]});
+        let dataplane = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Dataplane", "metadata": metadata});
+        cluster.request(Method::POST, "/apis/kuma.io/v1alpha1/namespaces/shop/dataplanes", &dataplane).await.unwrap();
         assert!(matches!(reviewer.ask(&token).await, Err(ReviewError::Refused(_))));
     }
 
