@@ -79,7 +79,7 @@ fn escaped(text: &str) -> String {
 fn hidden_in(json: &[u8], secrets: &Redactor) -> Result<BTreeSet<String>, serde_json::Error> {
     let mut found = BTreeSet::new();
     let mut deserializer = serde_json::Deserializer::from_slice(json);
-    Walk { secrets, found: &mut found }.deserialize(&mut deserializer)?;
+    Walk { secrets, found: &mut found, is_in_labels: false }.deserialize(&mut deserializer)?;
     deserializer.end()?;
     Ok(found)
 }
@@ -88,11 +88,13 @@ fn hidden_in(json: &[u8], secrets: &Redactor) -> Result<BTreeSet<String>, serde_
 struct Walk<'a> {
     secrets: &'a Redactor,
     found: &'a mut BTreeSet<String>,
+    /// In the metadata of an endpoint, another proxy chooses the names of the fields. They have no meaning there.
+    is_in_labels: bool,
 }
 
 impl Walk<'_> {
     fn deeper(&mut self) -> Walk<'_> {
-        Walk { secrets: self.secrets, found: self.found }
+        Walk { secrets: self.secrets, found: self.found, is_in_labels: self.is_in_labels }
     }
 }
 
@@ -148,8 +150,10 @@ impl<'de> Visitor<'de> for Walk<'_> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self::Value, A::Error> {
         let (mut is_credential, mut header) = (false, None);
         while let Some(name) = fields.next_key::<String>()? {
-            let text = fields.next_value_seed(self.deeper())?;
+            let is_in_labels = self.is_in_labels || name == "filter_metadata";
+            let text = fields.next_value_seed(Walk { is_in_labels, ..self.deeper() })?;
             match &*name {
+                _ if is_in_labels => {}
                 "key" => is_credential = text.is_some_and(|text| text.eq_ignore_ascii_case("authorization")),
                 "value" => header = text,
                 "details" => self.found.extend(text.filter(|message| has_secret(message))),
@@ -171,6 +175,14 @@ mod tests {
         let shown = String::from_utf8(redacted(dump, &Redactor::default()).unwrap()).unwrap();
         assert!(!shown.contains("eyJhbGciOi.eyJ") && shown.matches(REDACTED).count() == 2, "{shown}");
         assert!(redacted(b"no json", &Redactor::default()).is_err());
+    }
+
+    #[test]
+    fn labels_of_an_endpoint_hide_nothing() {
+        let labels = serde_json::json!({"key": "authorization", "value": "mesh.local", "details": "inline_bytes: \"a"});
+        let dump =
+            serde_json::json!({"id": "spiffe://mesh.local", "filter_metadata": {"envoy.lb": labels}}).to_string();
+        assert_eq!(redacted(dump.as_bytes(), &Redactor::default()).unwrap(), dump.as_bytes());
     }
 
     #[test]

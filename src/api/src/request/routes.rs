@@ -14,7 +14,8 @@ use http::request::Parts;
 use http::{HeaderMap, Method, header};
 use http_server::Connection;
 use identity::User;
-use limits::{Client, ParsingRoom, Shares};
+use limits::{Client, ParsingRoom, Shares, SharesByKey};
+use tokio::sync::Semaphore;
 
 use crate::request::auth;
 use crate::request::body::{self, Takes};
@@ -29,6 +30,9 @@ static READS_OF_STRANGERS: ParsingRoom = ParsingRoom::new();
 
 /// Reads of strangers that wait for other replicas, zones or proxies. They leave most of the calls to these for users.
 static RELAYED_FOR_STRANGERS: Shares<8> = Shares::for_addresses(8);
+/// The same for each user by name, and for all users. They leave calls for administrators.
+static RELAYED_FOR_USER: SharesByKey<String, 16> = SharesByKey::new();
+static RELAYED_FOR_USERS: Semaphore = Semaphore::const_new(48);
 
 fn is_relayed(call: &Call) -> bool {
     let ends = ["/propagation", "/_vitals", "faults", "/_config", "/dataplanes/{name}/{type}"];
@@ -37,11 +41,17 @@ fn is_relayed(call: &Call) -> bool {
 
 /// Runs such a read to its end, also if the client disconnects: whoever was asked goes on working, so the read must keep its
 /// share. `None` if it panicked.
-async fn relay_for_stranger(client: Client, read: impl Future<Output = Answer> + Send + 'static) -> Option<Answer> {
-    let share = RELAYED_FOR_STRANGERS.take(&client, 1).await;
+async fn relay(client: Client, user: User, read: impl Future<Output = Answer> + Send + 'static) -> Option<Answer> {
+    let (room, of_user, of_stranger) = if user.is_authenticated() {
+        // The semaphores are never closed.
+        let own = RELAYED_FOR_USER.of(&user.name).acquire_owned().await.ok();
+        (&READS_OF_USERS, Some((own, RELAYED_FOR_USERS.acquire().await.ok())), None)
+    } else {
+        (&READS_OF_STRANGERS, None, Some(RELAYED_FOR_STRANGERS.take(&client, 1).await))
+    };
     let to_its_end = async move {
-        let _share = share;
-        READS_OF_STRANGERS.run_future_for(&client, read).await
+        let _share = (of_user, of_stranger);
+        room.run_future_for(&client, read).await
     };
     tokio::spawn(to_its_end).await.ok()?.ok()
 }
@@ -117,15 +127,14 @@ where
     let (mut parts, body) = request.into_parts();
     let matched = parts.extensions.get::<MatchedPath>().map(|path| template(&api, path.as_str()));
     let template = matched.unwrap_or_default();
-    let is_user = parts.extensions.get::<User>().is_some_and(User::is_authenticated);
     let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
     let mut response = match receive(api, takes, Arc::clone(&template), &client, &mut parts, body).await {
         Ok(call) => {
             let answer = if parts.method.is_safe() {
-                if is_user {
+                if is_relayed(&call) && !call.api.settings.access.admin_resources.admits(&call.user) {
+                    relay(client.clone(), call.user.clone(), handler(call)).await
+                } else if call.user.is_authenticated() {
                     READS_OF_USERS.run_future_for(&client, handler(call)).await.ok()
-                } else if is_relayed(&call) {
-                    relay_for_stranger(client.clone(), handler(call)).await
                 } else {
                     READS_OF_STRANGERS.run_future_for(&client, handler(call)).await.ok()
                 }
@@ -217,11 +226,29 @@ mod tests {
             ended.send(()).unwrap();
             Ok(Response::default())
         };
-        let connection = tokio::spawn(relay_for_stranger(Client::default(), read));
+        let connection = tokio::spawn(relay(Client::default(), User::anonymous(), read));
         has_begun.await.unwrap();
         connection.abort();
         assert!(connection.await.is_err());
         answer.send(()).expect("the read still waits");
         has_ended.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn one_user_leaves_relayed_reads_for_others() {
+        let user = |name: &str| User { name: name.to_owned(), groups: vec![identity::user::AUTHENTICATED.to_owned()] };
+        let (began, mut has_begun) = tokio::sync::mpsc::unbounded_channel();
+        for name in std::iter::repeat_n("eve", 600).chain(["bob"]) {
+            let began = began.clone();
+            tokio::spawn(relay(Client::default(), user(name), async move {
+                began.send(name).unwrap();
+                std::future::pending().await
+            }));
+        }
+        let mut names = Vec::new();
+        while names.len() < 17 {
+            names.extend(has_begun.recv().await);
+        }
+        assert!(names.contains(&"bob") && has_begun.is_empty());
     }
 }
