@@ -123,9 +123,10 @@ fn ports(dataplane: &Resource) -> Vec<MeshServicePort> {
 
 fn port(inbound: &Inbound) -> Option<MeshServicePort> {
     let number = i32::try_from(inbound.port).ok()?;
+    // An inbound can have protocols that are invalid in a MeshService.
     let protocol = match inbound.parsed_protocol() {
-        Protocol::Unknown => Protocol::Tcp,
-        known => known,
+        known @ (Protocol::Grpc | Protocol::Http | Protocol::Http2) => known,
+        Protocol::Tcp | Protocol::Tls | Protocol::Mysql | Protocol::Unknown => Protocol::Tcp,
     };
     Some(MeshServicePort {
         name: Some(inbound.section_name()),
@@ -152,4 +153,17 @@ fn labels(existing: &Labels, key: &Key, dataplanes: &[Arc<Resource>], settings: 
         labels.insert(label.to_owned(), value.to_owned());
     }
     labels
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_generated_port_has_a_protocol_that_a_user_could_write() {
+        for (of_inbound, of_port) in [("HTTP2", "http2"), ("tls", "tcp"), ("mysql", "tcp"), ("", "tcp")] {
+            let inbound = Inbound { port: 80, protocol: of_inbound.to_owned(), ..Inbound::default() };
+            assert_eq!(port(&inbound).unwrap().app_protocol, of_port);
+        }
+    }
 }

@@ -21,6 +21,10 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Result<PodView, CniFault> {
     let (kubeconfig, options) = (Kubeconfig::read_from(kubeconfig)?, KubeConfigOptions::default());
     let config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
+    // The plugin runs as root, and with Multus the owner of a namespace may be able to name the kubeconfig.
+    if config.auth_info.exec.is_some() || config.auth_info.auth_provider.is_some() {
+        return Err(CniFault::CredentialProgram);
+    }
     let api = kubernetes_api::connect(Some(config)).await?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
     let (deadline, mut backoff) = (Instant::now() + PATIENCE, Backoff::default());
@@ -35,5 +39,28 @@ pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Resu
         }
         tracing::warn!(%error, "could not read the Pod, will retry");
         tokio::time::sleep_until(next).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_plugin_runs_no_program_of_its_kubeconfig() {
+        let provider = json!({"name": "gcp", "config": {"cmd-path": "id"}});
+        for user in [json!({"exec": {"command": "id"}}), json!({"auth-provider": provider})] {
+            let kubeconfig = json!({
+                "current-context": "own",
+                "contexts": [{"name": "own", "context": {"cluster": "own", "user": "own"}}],
+                "clusters": [{"name": "own", "cluster": {"server": "https://127.0.0.1:1"}}],
+                "users": [{"name": "own", "user": user}],
+            });
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, kubeconfig.to_string()).unwrap();
+            assert!(matches!(find(file.path(), "shop", "web").await, Err(CniFault::CredentialProgram)), "{user}");
+        }
     }
 }

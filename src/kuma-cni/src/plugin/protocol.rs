@@ -71,6 +71,10 @@ pub(super) enum CniFault {
     Kubeconfig(#[from] kube::config::KubeconfigError),
     #[error("failed to create Kubernetes client: {0}")]
     Client(#[from] ConnectError),
+    #[error(
+        "failed to create Kubernetes client: expected a token or a certificate in the kubeconfig, not exec or auth-provider"
+    )]
+    CredentialProgram,
     #[error("failed to retrieve pod data from Kubernetes API: {0}")]
     Api(#[from] ApiError),
     #[error(transparent)]
@@ -93,7 +97,7 @@ impl CniFault {
             Self::Variable(_) | Self::Command(_) => 4,
             Self::Namespace { .. } | Self::Start(_) => 5,
             Self::Config(_) => 6,
-            Self::Kubeconfig(_) | Self::Client(_) => 7,
+            Self::Kubeconfig(_) | Self::Client(_) | Self::CredentialProgram => 7,
             Self::Api(_) => 11,
             Self::Pod(_) => 100,
             Self::Rules(_) => 101,

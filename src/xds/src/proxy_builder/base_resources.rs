@@ -118,7 +118,14 @@ impl ProxyContext<'_> {
         let peers = others.flat_map(|other| peer_inbounds(&other.spec, other.labels.get(SERVICE).map(String::as_str)));
         // Peers choose their addresses. A listener for an address of this proxy would let plain text in.
         let own: Vec<_> = self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect();
-        let is_elsewhere = |ip: IpAddr| !ip.is_unspecified() && !ip.is_loopback() && !own.contains(&ip);
+        let is_elsewhere = |ip: IpAddr| {
+            // Clouds serve the credentials of a machine at a link-local address, which a MeshPassthrough may forbid.
+            let is_link_local = match ip {
+                IpAddr::V4(ip) => ip.is_link_local(),
+                IpAddr::V6(ip) => ip.is_unicast_link_local(),
+            };
+            !ip.is_unspecified() && !ip.is_loopback() && !is_link_local && !own.contains(&ip)
+        };
         let peers = peers.filter(|peer| canonical_ip(peer.address).is_some_and(is_elsewhere));
         let taken = self.outbounds.list.iter().map(|outbound| (outbound.address.as_str(), outbound.port)).collect();
         direct_access::generate(services, peers, &taken)

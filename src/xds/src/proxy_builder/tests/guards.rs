@@ -71,6 +71,17 @@ fn direct_access_is_only_for_outbound_connections() {
 }
 
 #[test]
+fn direct_access_leads_to_no_link_local_address() {
+    let mut web = dataplane("web", "10.0.0.1");
+    web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
+    for (address, is_reached) in [("10.0.0.2", true), ("169.254.169.254", false), ("fe80::1", false)] {
+        let config = World::new(&[web.clone(), dataplane("other", address)]).config("web").unwrap();
+        let listener = config.get(ResourceType::Listener, &format!("direct_access_{address}:8080"));
+        assert_eq!(listener.is_some(), is_reached, "{address}");
+    }
+}
+
+#[test]
 fn an_older_envoy_removes_the_usual_spellings_of_a_forged_identity() {
     let mut world = World::new(&[dataplane("web", "10.0.0.1"), identity(), trust("ca")]);
     world.config("web");
