@@ -46,8 +46,8 @@ pub(crate) struct SharedContext {
     pub(crate) insights: InsightRecorder,
     pub(crate) certificate_issuer: CertificateIssuer,
     pub(crate) watchers: Watchers,
-    /// The streams of tokens that are bound to a name, admitted or not.
-    pub(crate) streams_by_name: OpenCalls,
+    /// The streams of each token for each proxy. Those of a token with a name count before they are admitted.
+    pub(crate) streams_by_token: OpenCalls,
     /// Limits the work that each proxy causes, by the same names: `mesh/name`.
     budgets: Budgets,
     pub(crate) lookup_shares: LookupShares,
@@ -88,7 +88,7 @@ impl SharedContext {
             insights: InsightRecorder::default(),
             certificate_issuer,
             watchers: Watchers::default(),
-            streams_by_name: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
+            streams_by_token: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
             budgets: Budgets::default(),
             lookup_shares: LookupShares::default(),
             recent_workloads: RecentWorkloads::default(),

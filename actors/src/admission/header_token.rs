@@ -91,6 +91,16 @@ pub(super) fn require_token_of_mesh(
     }
     let claims = token.claims(settings, &shared.store.snapshot(), mesh);
     let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
-    let Some(claims) = claims.filter(|claims| !claims.name.is_empty()) else { return Ok(None) };
-    shared.streams_by_name.open(&format!("{mesh}/{}", claims.name)).map(Some).ok_or(AdmissionError::Duplicate)
+    let named = claims.filter(|claims| !claims.name.is_empty());
+    named.map(|claims| count_stream(shared, token, format_args!("{mesh}/{}", claims.name))).transpose()
+}
+
+/// Counts a stream of a verified token for a proxy, until the result is dropped. Each token counts by itself: the streams of a
+/// revoked one stay open while their responses are not read, and must not keep its successor out.
+pub(crate) fn count_stream(
+    shared: &SharedContext,
+    token: &PresentedToken,
+    proxy: impl std::fmt::Display,
+) -> Result<OpenCall, AdmissionError> {
+    shared.streams_by_token.open(&format!("{proxy} {}", token.id())).ok_or(AdmissionError::Duplicate)
 }

@@ -47,6 +47,12 @@ struct World {
     signing_key: String,
 }
 
+fn headers_with_token(key: RsaPrivateKey, issued: Timestamp) -> HeaderMap {
+    let claims = DataplaneClaims { name: "web".into(), mesh: "default".into(), ..Default::default() };
+    let token = issue(&claims, SignedDuration::from_hours(1), &SigningKey { id: "1".to_owned(), key }, issued).unwrap();
+    HeaderMap::from_iter([(AUTHORIZATION, token.parse().unwrap())])
+}
+
 impl World {
     async fn new() -> Self {
         Self::with_token_of(Timestamp::now(), ActorSettings::default()).await
@@ -55,12 +61,9 @@ impl World {
     async fn with_token_of(issued: Timestamp, settings: ActorSettings) -> Self {
         let key = RsaPrivateKey::generate().unwrap();
         let signing_key = key.to_pem().unwrap().to_string();
-        let claims = DataplaneClaims { name: "web".into(), mesh: "default".into(), ..Default::default() };
-        let signing = SigningKey { id: "1".to_owned(), key };
-        let token = issue(&claims, SignedDuration::from_hours(1), &signing, issued).unwrap();
+        let headers = headers_with_token(key, issued);
         let store = Arc::new(MemoryStore::new());
         let shared = Arc::new(SharedContext::new(settings, store, Arbiters::Local));
-        let headers = HeaderMap::from_iter([(AUTHORIZATION, token.parse().unwrap())]);
         let world = Self { shared, headers, issued, signing_key };
         world.put(Key::global(MESH, "default"), Labels::new(), json!({})).await;
         world.put_secret(SIGNING_KEY, world.signing_key.as_bytes()).await;
@@ -241,6 +244,17 @@ async fn a_token_with_a_name_has_few_streams() {
     assert_eq!(streams.len(), 8);
     streams.pop();
     assert!(HeaderToken::check(&world.shared, &world.token()).await.is_ok());
+}
+
+#[tokio::test]
+async fn streams_of_a_former_token_keep_no_proxy_out() {
+    let world = World::new().await;
+    let mut streams = Vec::new();
+    while let Ok(stream) = HeaderToken::check(&world.shared, &world.token()).await {
+        streams.push(stream);
+    }
+    let headers = headers_with_token(RsaPrivateKey::parse(world.signing_key.as_bytes()).unwrap(), world.issued);
+    assert!(HeaderToken::check(&world.shared, &PresentedToken::of(&headers, world.issued).unwrap()).await.is_ok());
 }
 
 #[tokio::test]

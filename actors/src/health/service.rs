@@ -26,7 +26,7 @@ use xds::health::{after_report, has_probes, specifier};
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{AdmissionError, PresentedToken, admit_reporter, is_same_but_for_health, require_token};
+use crate::admission::{PresentedToken, admit_reporter, count_stream, is_same_but_for_health, require_token};
 use crate::ads::request::METADATA_FACTOR;
 use crate::ads::response_body::short_status;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
@@ -168,8 +168,7 @@ async fn serve(
     // Before it takes anything from that proxy.
     reporter.check_now(shared)?;
     // The streams of a token with a name are counted already.
-    let count = || shared.streams_by_name.open(&format!("health of {id}")).ok_or(AdmissionError::Duplicate);
-    let call = call.map_or_else(count, Ok)?;
+    let call = call.map_or_else(|| count_stream(shared, &token, &id), Ok)?;
     counted.get_or_init(|| call);
     let budget = shared.budget(&id);
     let _authenticated = client.authenticated_stream(budget.clone());
