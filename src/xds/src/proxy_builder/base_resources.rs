@@ -126,7 +126,9 @@ impl ProxyContext<'_> {
             };
             !ip.is_unspecified() && !ip.is_loopback() && !is_link_local && !own.contains(&ip)
         };
-        let peers = peers.filter(|peer| canonical_ip(peer.address).is_some_and(is_elsewhere));
+        // The listener for an IPv4 address that is written as IPv6 would get no connection, and displace the one that does.
+        let peers = peers
+            .filter(|peer| peer.address.parse().is_ok_and(|ip: IpAddr| ip == ip.to_canonical() && is_elsewhere(ip)));
         let taken = self.outbounds.list.iter().map(|outbound| (outbound.address.as_str(), outbound.port)).collect();
         direct_access::generate(services, peers, &taken)
     }

@@ -83,7 +83,7 @@ impl ProxyContext<'_> {
         // While the view exists, the address identifies the rules.
         let said = self.rules.values().filter(|rules| !rules.to.is_empty());
         let rules: Vec<_> = said.map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
-        let listeners = (self.outbounds.hash, self.addresses_with_outbounds());
+        let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
         let key = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), rules));
         (key, self.view.cache.class(key, || self.make_outbound_part(traits)))
     }

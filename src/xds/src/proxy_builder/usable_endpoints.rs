@@ -4,6 +4,7 @@
 //!   Envoy connect to itself until it has no files left.
 //! - Other zones, if it has no identity. Their ingresses take only mTLS, and without TLS a zone could send requests of its
 //!   choice to any address that the caller reaches.
+//! - IPv6 addresses, if its machine has none. If the kernel has no IPv6, Envoy rejects all endpoints of a service for one of them.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -25,6 +26,7 @@ pub(super) struct UsableEndpoints<'a> {
     /// The addresses of its outbound listeners, by port.
     listeners: BTreeMap<u16, Vec<IpAddr>>,
     has_identity: bool,
+    takes_ipv6: bool,
 }
 
 impl ProxyContext<'_> {
@@ -34,6 +36,13 @@ impl ProxyContext<'_> {
             return Vec::new();
         }
         self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect()
+    }
+
+    /// `kuma-dp` does not count `::1` as an IPv6 address of its machine.
+    pub(super) fn takes_ipv6_endpoints(&self) -> bool {
+        self.inputs.metadata.ipv6_enabled
+            || self.entry.spec.address().contains(':')
+            || !self.view.settings().hardens_listeners
     }
 
     /// The listeners of a transparent proxy have no sockets.
@@ -52,14 +61,20 @@ impl ProxyContext<'_> {
             }
         }
         listeners.values_mut().for_each(|addresses| addresses.sort_unstable());
-        UsableEndpoints { view: self.view, listeners, has_identity: self.identity.is_some() }
+        UsableEndpoints {
+            view: self.view,
+            listeners,
+            has_identity: self.identity.is_some(),
+            takes_ipv6: self.takes_ipv6_endpoints(),
+        }
     }
 }
 
 impl UsableEndpoints<'_> {
     /// The endpoints of a destination that the proxy does not get.
     pub(super) fn left_out(&self, destination: &Kri) -> Vec<&Endpoint> {
-        if self.listeners.is_empty() && self.has_identity {
+        let has_ipv6 = || self.view.port(destination).is_some_and(|port| port.endpoints.has_ipv6);
+        if self.listeners.is_empty() && self.has_identity && (self.takes_ipv6 || !has_ipv6()) {
             return Vec::new();
         }
         self.endpoints(destination).iter().filter(|endpoint| !self.is_usable(endpoint)).collect()
@@ -72,7 +87,8 @@ impl UsableEndpoints<'_> {
     fn is_usable(&self, endpoint: &Endpoint) -> bool {
         let is_in_other_zone =
             endpoint.locality.as_ref().is_some_and(|locality| locality.priority == OTHER_ZONE_PRIORITY);
-        (self.has_identity || !is_in_other_zone) && !self.is_loop(endpoint)
+        let has_usable_family = self.takes_ipv6 || !endpoint.address.contains(':');
+        (self.has_identity || !is_in_other_zone) && has_usable_family && !self.is_loop(endpoint)
     }
 
     fn is_loop(&self, endpoint: &Endpoint) -> bool {

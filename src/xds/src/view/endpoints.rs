@@ -43,11 +43,19 @@ pub struct EndpointSet {
     pub endpoints: Vec<Endpoint>,
     /// A hash of the endpoints.
     pub hash: InputsHash,
+    /// Whether one of them has an IPv6 address.
+    pub has_ipv6: bool,
 }
 
 impl EndpointSet {
     fn new(endpoints: Vec<Endpoint>) -> Arc<Self> {
-        Arc::new(Self { hash: digest(endpoints.iter().map(digest).collect::<Vec<_>>()), endpoints })
+        let hashes = endpoints.iter().map(digest).collect();
+        Self::hashed(endpoints, hashes)
+    }
+
+    fn hashed(endpoints: Vec<Endpoint>, hashes: Vec<InputsHash>) -> Arc<Self> {
+        let has_ipv6 = endpoints.iter().any(|endpoint| endpoint.address.contains(':'));
+        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6 })
     }
 }
 
@@ -154,7 +162,7 @@ impl MeshView {
                 .map(|known| for_ports(known, ports))
         });
         let (endpoints, hashes): (Vec<_>, Vec<_>) = found.unzip();
-        Arc::new(EndpointSet { endpoints, hash: digest(hashes) })
+        EndpointSet::hashed(endpoints, hashes)
     }
 
     pub(super) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {

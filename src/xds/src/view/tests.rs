@@ -248,7 +248,7 @@ fn direct_access_leads_to_no_address_of_the_proxy_itself() {
     let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
     let mut other = dataplane("other", "10.0.0.2");
-    let addresses = ["10.0.0.1", "::ffff:10.0.0.1", "0.0.0.0", "::", "127.0.0.1", "10.0.0.2", "::ffff:10.0.0.2"];
+    let addresses = ["10.0.0.1", "::ffff:10.0.0.1", "0.0.0.0", "::", "127.0.0.1", "::ffff:10.0.0.2", "10.0.0.2"];
     other["spec"]["networking"]["inbound"] = json!(addresses.map(|address| json!({"address": address, "port": 22})));
     let mut listeners = World::new(&[web, other]).names("web", crate::ResourceType::Listener);
     listeners.retain(|name| name.starts_with("direct_access"));

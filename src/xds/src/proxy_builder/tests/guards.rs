@@ -93,3 +93,17 @@ fn an_older_envoy_removes_the_usual_spellings_of_a_forged_identity() {
     assert!(text.contains("x_forwarded_client_cert") && text.contains("x-forwarded.client-cert"), "{text}");
     assert!(!text.contains("x-forwarded-client-cert") && !text.contains("header_mutation"), "{text}");
 }
+
+#[test]
+fn a_machine_without_ipv6_gets_no_such_endpoints() {
+    let (api, service) = (dataplane("api", "fd00::1"), service("api", "api", "241.0.0.1"));
+    let mut world = World::new(&[dataplane("web", "10.0.0.1"), api, service, identity()]);
+    world.config("web");
+    for has_ipv6 in [true, false] {
+        let metadata = ProxyMetadata { ipv6_enabled: has_ipv6, ..(*world.inputs("web").metadata).clone() }.into();
+        let inputs = ProxyInputs { metadata, ..world.inputs("web").clone() };
+        let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
+        let mut sets = config.of(ResourceType::Endpoint).iter();
+        assert_eq!(sets.any(|set| String::from_utf8_lossy(&set.resource.body).contains("fd00::1")), has_ipv6);
+    }
+}
