@@ -1,7 +1,5 @@
 //! Which dataplanes a Prometheus server scrapes.
 
-use std::collections::BTreeSet;
-
 use model::kinds::mesh_metric::{MetricConf, Prometheus, PrometheusTlsMode};
 use model::labels::WORKLOAD;
 use model::registry::MESH_METRIC;
@@ -17,41 +15,36 @@ const TYPE: &str = "type.googleapis.com/kuma.observability.v1.MonitoringAssignme
 const DEFAULT_PORT: u32 = 5670;
 const DEFAULT_PATH: &str = "/metrics";
 
-/// A dataplane to scrape.
-struct Assignment {
-    client: String,
-    document: Value,
-}
-
 /// The dataplanes that `client` scrapes, by mesh and name. A client that no policy names counts as the
 /// default one.
-pub(super) fn of_client<'a>(views: impl Iterator<Item = &'a MeshView>, client: &str) -> Vec<Value> {
-    let all: Vec<Assignment> = views.flat_map(of_mesh).collect();
-    let known: BTreeSet<_> = all.iter().map(|assignment| assignment.client.as_str()).collect();
-    let client = if known.contains(client) { client } else { DEFAULT_CLIENT };
-    all.iter().filter(|assignment| assignment.client == client).map(|assignment| assignment.document.clone()).collect()
+pub(super) fn of_client<'a>(views: impl Iterator<Item = &'a MeshView> + Clone, client: &str) -> Vec<Value> {
+    let of = |client| views.clone().flat_map(|view| of_mesh(view, client)).collect::<Vec<_>>();
+    let own = of(client);
+    if own.is_empty() && client != DEFAULT_CLIENT { of(DEFAULT_CLIENT) } else { own }
 }
 
-fn of_mesh(view: &MeshView) -> Vec<Assignment> {
+/// Nothing is made for other clients: a policy can name thousands.
+fn of_mesh(view: &MeshView, client: &str) -> Vec<Value> {
     let Some(book) = view.policies().book(MESH_METRIC) else { return Vec::new() };
     let of = |entry: &std::sync::Arc<DataplaneEntry>| {
         let rules = book.rules(&entry.subject, Shadow::Excluded);
         // The error for an invalid conf is reported for the proxy.
         let conf = rules.proxy.as_ref().and_then(|own| own.conf.typed::<MetricConf>().ok());
-        let backends = conf.and_then(|conf| conf.backends.clone()).unwrap_or_default();
-        let scraped = backends.iter().filter_map(|backend| backend.prometheus());
-        scraped.map(|prometheus| assignment(view, entry, prometheus)).collect::<Vec<_>>()
+        let backends = conf.iter().flat_map(|conf| conf.backends.iter().flatten());
+        let scraped = backends.filter_map(|backend| backend.prometheus());
+        let own = scraped.filter(|prometheus| prometheus.client_id.as_deref().unwrap_or(DEFAULT_CLIENT) == client);
+        own.map(|prometheus| assignment(view, entry, prometheus)).collect::<Vec<_>>()
     };
     view.dataplanes().flat_map(of).collect()
 }
 
-fn assignment(view: &MeshView, entry: &DataplaneEntry, prometheus: &Prometheus) -> Assignment {
+fn assignment(view: &MeshView, entry: &DataplaneEntry, prometheus: &Prometheus) -> Value {
     let address = entry.spec.address();
     let host = if address.contains(':') { format!("[{address}]") } else { address.to_owned() };
     let port = if prometheus.port == 0 { DEFAULT_PORT } else { prometheus.port };
     let path = if prometheus.path.is_empty() { DEFAULT_PATH } else { &prometheus.path };
     let provides_tls = prometheus.tls.as_ref().is_some_and(|tls| tls.mode == Some(PrometheusTlsMode::ProvidedTls));
-    let document = json!({
+    json!({
         "@type": TYPE,
         "mesh": &**view.mesh(),
         "service": entry.labels.get(WORKLOAD).map_or("unknown", String::as_str),
@@ -61,9 +54,7 @@ fn assignment(view: &MeshView, entry: &DataplaneEntry, prometheus: &Prometheus) 
             "address": format!("{host}:{port}"),
             "metrics_path": path,
         }],
-    });
-    let client = prometheus.client_id.clone().unwrap_or_else(|| DEFAULT_CLIENT.to_owned());
-    Assignment { client, document }
+    })
 }
 
 #[cfg(test)]
