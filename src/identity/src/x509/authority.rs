@@ -91,6 +91,11 @@ impl Authority {
         if certificate.public_key().raw != key.subject_public_key_info() {
             return Err(bad("private key does not match public key"));
         }
+        // The subject is written into each certificate, and the encoder panics on an OID that begins with 2.40 or more.
+        let is_usual = |oid: &[u8]| oid.first().is_some_and(|first| *first < 120);
+        if !certificate.subject().iter_attributes().all(|attribute| is_usual(attribute.attr_type().as_bytes())) {
+            return Err(bad("the subject of the certificate has an attribute of an unsupported type"));
+        }
         let issuer = Issuer::from_ca_cert_der(first, key)?;
         Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), issuer })
     }

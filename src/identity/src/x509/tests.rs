@@ -181,3 +181,12 @@ fn a_client_that_trusts_a_generated_chain_accepts_the_server() {
     let name = "localhost".try_into().unwrap();
     verifier.verify_server_cert(&chain[0], &chain[1..], &name, &[], at).unwrap();
 }
+
+#[test]
+fn an_authority_whose_subject_cannot_be_written_again_is_refused() {
+    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+    params.distinguished_name.push(rcgen::DnType::CustomDnType(vec![2, 999, 1]), "odd");
+    let pair =
+        CertificatePair { certificate_pem: params.self_signed(&key).unwrap().pem(), key_pem: key.serialize_pem() };
+    assert!(matches!(Authority::load(&pair), Err(X509Error::KeyPair(_))));
+}
