@@ -45,14 +45,15 @@ impl Users {
 }
 
 impl Addresses {
-    /// Returns the Pods that lose an address to this one.
+    /// Returns the Pods that may lose an address to this one, or get it back.
     pub(crate) fn take_pod(&mut self, old: Option<&PodView>, new: Option<&PodView>) -> Vec<Work> {
         let Some(PodView { metadata, .. }) = new.or(old) else { return Vec::new() };
         let holder = Work::pod(&metadata.namespace, &metadata.name);
         let start = new.filter(|pod| !pod.spec.host_network).and_then(|pod| pod.status.last_start());
         let [old, new] = [old, new].map(|pod| pod.into_iter().flat_map(|pod| pod.status.addresses()).collect());
         self.replace(&holder, &old, &new);
-        let mut earlier = Vec::new();
+        let released = old.difference(&new).filter_map(|address| self.by_address.get(*address));
+        let mut others: Vec<_> = released.flat_map(|users| users.starts.keys().cloned()).collect();
         for address in new {
             let Some(Users { starts, .. }) = self.by_address.get_mut(address) else { continue };
             let Some(start) = start else {
@@ -60,10 +61,10 @@ impl Addresses {
                 continue;
             };
             if starts.insert(holder.clone(), start.to_owned()).as_deref() != Some(start) {
-                earlier.extend(starts.iter().filter(|(_, other)| other.as_str() < start).map(|(pod, _)| pod.clone()));
+                others.extend(starts.iter().filter(|(_, other)| other.as_str() < start).map(|(pod, _)| pod.clone()));
             }
         }
-        earlier
+        others
     }
 
     /// An address of the Pod that a Pod of another namespace got later.
@@ -275,6 +276,7 @@ mod tests {
                     "{status}"
                 );
                 assert_eq!(addresses.urgency(&work) == Urgency::Critical, is_lost, "{status}");
+                assert!(addresses.take_pod(Some(&other), None).contains(&work) && addresses.lost_by(&stale).is_none());
             }
         }
     }
