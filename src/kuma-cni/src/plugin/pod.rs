@@ -22,8 +22,10 @@ pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Resu
     let (kubeconfig, options) = (Kubeconfig::read_from(kubeconfig)?, KubeConfigOptions::default());
     let config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
     // The plugin runs as root, and with Multus the owner of a namespace may be able to name the kubeconfig.
-    if config.auth_info.exec.is_some() || config.auth_info.auth_provider.is_some() {
-        return Err(CniFault::CredentialProgram);
+    let user = &config.auth_info;
+    let names_file = [&user.token_file, &user.client_key, &user.client_certificate].iter().any(|file| file.is_some());
+    if names_file || user.exec.is_some() || user.auth_provider.is_some() {
+        return Err(CniFault::ForeignCredential);
     }
     let api = kubernetes_api::connect(Some(config)).await?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
@@ -49,9 +51,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_plugin_runs_no_program_of_its_kubeconfig() {
+    async fn the_plugin_uses_no_program_or_file_that_its_kubeconfig_names() {
         let provider = json!({"name": "gcp", "config": {"cmd-path": "id"}});
-        for user in [json!({"exec": {"command": "id"}}), json!({"auth-provider": provider})] {
+        let files = ["tokenFile", "client-key", "client-certificate"].map(|field| json!({field: "/etc/passwd"}));
+        for user in files.into_iter().chain([json!({"exec": {"command": "id"}}), json!({"auth-provider": provider})]) {
             let kubeconfig = json!({
                 "current-context": "own",
                 "contexts": [{"name": "own", "context": {"cluster": "own", "user": "own"}}],
@@ -60,7 +63,7 @@ mod tests {
             });
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, kubeconfig.to_string()).unwrap();
-            assert!(matches!(find(file.path(), "shop", "web").await, Err(CniFault::CredentialProgram)), "{user}");
+            assert!(matches!(find(file.path(), "shop", "web").await, Err(CniFault::ForeignCredential)), "{user}");
         }
     }
 }

@@ -72,9 +72,9 @@ pub(super) enum CniFault {
     #[error("failed to create Kubernetes client: {0}")]
     Client(#[from] ConnectError),
     #[error(
-        "failed to create Kubernetes client: expected a token or a certificate in the kubeconfig, not exec or auth-provider"
+        "failed to create Kubernetes client: expected the credential itself in the kubeconfig, not a file or a program"
     )]
-    CredentialProgram,
+    ForeignCredential,
     #[error("failed to retrieve pod data from Kubernetes API: {0}")]
     Api(#[from] ApiError),
     #[error(transparent)]
@@ -97,7 +97,7 @@ impl CniFault {
             Self::Variable(_) | Self::Command(_) => 4,
             Self::Namespace { .. } | Self::Start(_) => 5,
             Self::Config(_) => 6,
-            Self::Kubeconfig(_) | Self::Client(_) | Self::CredentialProgram => 7,
+            Self::Kubeconfig(_) | Self::Client(_) | Self::ForeignCredential => 7,
             Self::Api(_) => 11,
             Self::Pod(_) => 100,
             Self::Rules(_) => 101,
