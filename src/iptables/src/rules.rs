@@ -1,6 +1,7 @@
 //! The rules, in the format of `iptables-restore`.
 
 mod conntrack;
+mod port_owner;
 
 use transparent_proxy::{DirectionConfig, TproxySettings};
 
@@ -357,6 +358,7 @@ impl Maker<'_> {
         let mut lines = Vec::new();
         if !self.config.trust_conntrack {
             self.distrust_conntrack(&mut lines)?;
+            self.require_port_owner(&mut lines);
         }
         if self.config.drop_invalid_packets {
             let mut chain = self.chain("PREROUTING", &mut lines);

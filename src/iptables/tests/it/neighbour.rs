@@ -1,19 +1,21 @@
 //! Who answers when a neighbour sends raw packets. Needs root and iptables, and is skipped without them.
 
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 
 use iptables::{MachineRules, find};
 use nix::sched::{CloneFlags, unshare};
+use nix::unistd::{Uid, setfsuid};
 use serde_json::{Value, json};
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use transparent_proxy::{TproxySettings, defaults, merge};
 
 const MACHINE: Ipv4Addr = Ipv4Addr::new(10, 88, 0, 1);
 const NEIGHBOUR: Ipv4Addr = Ipv4Addr::new(10, 88, 0, 2);
 /// The virtual address of a service that the machine may call.
 const SERVICE: Ipv4Addr = Ipv4Addr::new(241, 0, 0, 1);
+const PROXY_USER: u32 = 5678;
 const APPLICATION_PORT: u16 = 8080;
 /// The neighbour's port in an attack.
 const ATTACK_PORT: u16 = 20000;
@@ -28,12 +30,23 @@ enum Listener {
     Neighbour = 90,
 }
 
+impl Listener {
+    fn listen(self, port: u16) -> TcpListener {
+        // The rules know the owner of a socket by this ID, which each thread has for itself.
+        let former = setfsuid(Uid::from_raw(if self == Self::Proxy { PROXY_USER } else { 0 }));
+        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).unwrap();
+        setfsuid(former);
+        listener.set_ttl(self as u32).unwrap();
+        listener
+    }
+}
+
 /// A raw TCP socket. `UdpSocket` has the calls for single packets.
 struct Host {
     address: Ipv4Addr,
     peer: Ipv4Addr,
     socket: UdpSocket,
-    _listeners: Vec<TcpListener>,
+    listeners: Vec<TcpListener>,
 }
 
 /// A SYN.
@@ -52,14 +65,14 @@ const CALL: Syn =
 impl Host {
     /// Opens the sockets in the network namespace of the calling thread.
     fn new(address: Ipv4Addr, peer: Ipv4Addr, ports: &[(Listener, u16)]) -> Self {
-        let listen = |&(who, port): &(Listener, u16)| {
-            let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).unwrap();
-            listener.set_ttl(who as u32).unwrap();
-            listener
-        };
         let socket = Socket::new(Domain::IPV4, Type::from(nix::libc::SOCK_RAW), Some(Protocol::TCP)).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        Self { address, peer, socket: socket.into(), _listeners: ports.iter().map(listen).collect() }
+        Self {
+            address,
+            peer,
+            socket: socket.into(),
+            listeners: ports.iter().map(|&(who, port)| who.listen(port)).collect(),
+        }
     }
 
     fn send(&self, Syn { from_port, to, sequence, options, data }: Syn) {
@@ -133,7 +146,7 @@ impl Network {
             merge(&mut settings, over);
         }
         let (settings, programs) = (TproxySettings::read(&settings).unwrap(), find(&Value::Null).ok()?);
-        let rules = MachineRules::new(&settings, "5678", Some(&programs), &|_| {}).unwrap();
+        let rules = MachineRules::new(&settings, &PROXY_USER.to_string(), Some(&programs), &|_| {}).unwrap();
         rules.apply(&programs, &settings, &|_| {}).ok()
     }
 }
@@ -149,8 +162,9 @@ fn set_address(address: Ipv4Addr) -> Option<()> {
 }
 
 /// Shows that an attack reaches `victim` with Kuma's rules, and nobody with ours.
-fn refused(victim: Listener, attack: fn(&Network) -> Option<Listener>) {
-    let run = |settings| std::thread::spawn(move || Network::new(settings).map(|it| attack(&it))).join().unwrap();
+fn refused(victim: Listener, attack: fn(&mut Network) -> Option<Listener>) {
+    let run =
+        |settings| std::thread::spawn(move || Network::new(settings).map(|mut it| attack(&mut it))).join().unwrap();
     let Some(with_kumas) = run(json!({"trustConntrack": true, "acceptRoutedTraffic": true})) else {
         return println!("skipped: needs root, network namespaces and iptables");
     };
@@ -208,4 +222,35 @@ fn a_call_that_conntrack_knows_already_reaches_no_neighbour() {
         network.install(json!({})).unwrap();
         network.machine.accepted_by(call)
     });
+}
+
+/// Closes the ports of the proxy, and lets an application take one of them.
+fn take_port(network: &mut Network, port: u16) {
+    // To drop them is not enough: a program that another test is starting has copies for a moment.
+    for listener in network.machine.listeners.drain(1..) {
+        SockRef::from(&listener).shutdown(Shutdown::Both).unwrap();
+    }
+    network.machine.listeners.push(Listener::Application.listen(port));
+}
+
+#[test]
+fn another_user_at_the_inbound_port_gets_no_connection() {
+    refused(Listener::Application, |network| {
+        take_port(network, 15006);
+        network.install(json!({"redirect": {"inbound": {"excludePorts": [APPLICATION_PORT]}}})).unwrap();
+        network.neighbour.accepted_by(Syn { to: (MACHINE, 80), ..CALL })
+    });
+}
+
+#[test]
+fn another_user_at_the_outbound_port_gets_no_connection() {
+    fn call(network: &mut Network, syn_cookies: &str) -> Option<Listener> {
+        take_port(network, 15001);
+        std::fs::write("/proc/sys/net/ipv4/tcp_syncookies", syn_cookies).unwrap();
+        network.install(json!({"redirect": {"outbound": {"excludePorts": [APPLICATION_PORT]}}})).unwrap();
+        network.machine.accepted_by(Syn { to: (NEIGHBOUR, 80), ..CALL })
+    }
+    refused(Listener::Application, |network| call(network, "0"));
+    // As when he keeps his queue of connections full.
+    refused(Listener::Application, |network| call(network, "2"));
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use http::Method;
 use nix::sched::{CloneFlags, setns};
+use nix::unistd::{Uid, setfsuid};
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -49,7 +50,10 @@ impl PodNetwork {
         let path = self.path();
         let connected = thread::spawn(move || {
             setns(File::open(path).unwrap(), CloneFlags::CLONE_NEWNET).unwrap();
+            // Only the user of the sidecar may answer at this port.
+            let workload = setfsuid(Uid::from_raw(5678));
             let _proxy = TcpListener::bind("127.0.0.1:15001").unwrap();
+            setfsuid(workload);
             let other: SocketAddr = "10.9.0.7:80".parse().unwrap();
             TcpStream::connect_timeout(&other, Duration::from_secs(1)).is_ok()
         });

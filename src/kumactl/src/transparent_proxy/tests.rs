@@ -146,6 +146,10 @@ fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
 -A KUMA_MESH_OUTBOUND -d 10.0.0.2 -p udp -j DROP
 -A KUMA_MESH_OUTBOUND -p tcp --dport 25 -j RETURN
 -A KUMA_MESH_OUTBOUND -p tcp -j DROP
+-I OUTPUT 1 -p tcp --sport 15006 -m owner --socket-exists ! --uid-owner 5678 -j DROP
+-I OUTPUT 2 -p tcp --sport 15001 -m owner --socket-exists ! --uid-owner 5678 -j DROP
+-I OUTPUT 3 -p udp --sport 15053 -m owner --socket-exists ! --uid-owner 5678 -j DROP
+-I OUTPUT 4 -p tcp --sport 15001 --tcp-flags SYN,ACK SYN,ACK -m owner ! --uid-owner 5678 -j DROP
 COMMIT
 ";
     assert!(text.ends_with(expected), "{text}");

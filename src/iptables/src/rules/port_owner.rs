@@ -1,0 +1,29 @@
+//! Every user can listen on a redirect port while kuma-dp is stopped, and would then get the calls of all other users, those of root too.
+//! These rules drop his answers.
+
+use super::Maker;
+
+const COMMENT: &str = "only kuma-dp answers at a redirect port";
+
+impl Maker<'_> {
+    /// The rules for the table `mangle`.
+    pub(super) fn require_port_owner(&self, lines: &mut Vec<String>) {
+        let (redirect, uid) = (&self.config.redirect, &self.machine.uid);
+        let ports = [
+            ("tcp", redirect.inbound.port, redirect.inbound.enabled),
+            ("tcp", redirect.outbound.port, redirect.outbound.enabled),
+            ("udp", redirect.dns.port, self.redirects_dns()),
+        ];
+        let mut output = self.chain("OUTPUT", lines);
+        // Packets of a closed connection have no socket, also those of Envoy.
+        for (protocol, port, _) in ports.into_iter().filter(|(_, _, is_used)| *is_used) {
+            let rule = format!("-p {protocol} --sport {port} -m owner --socket-exists ! --uid-owner {uid} -j DROP");
+            output.insert(&rule, COMMENT);
+        }
+        // Nor has a SYN cookie. The inbound port keeps them, because it needs them during a SYN flood.
+        if redirect.outbound.enabled {
+            let answer = format!("-p tcp --sport {} --tcp-flags SYN,ACK SYN,ACK", redirect.outbound.port);
+            output.insert(&format!("{answer} -m owner ! --uid-owner {uid} -j DROP"), COMMENT);
+        }
+    }
+}
