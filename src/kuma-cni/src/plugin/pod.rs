@@ -1,10 +1,13 @@
 //! Reads a Pod from the API server.
 
+use std::fs::File;
+use std::io::Read as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
 use kube::Config;
-use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
 use kubernetes::objects::PodView;
 use kubernetes_api::Backoff;
 use tokio::time::Instant;
@@ -13,20 +16,15 @@ use super::protocol::CniFault;
 
 /// How long the API server may be away. After that the runtime tries again with a new network.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// How much of a kubeconfig is read, in bytes.
+const KUBECONFIG_LEN_MAX: u64 = 1 << 20;
 
 /// Reads a Pod as the user that a kubeconfig names.
 ///
 /// # Errors
 /// When the kubeconfig cannot be used, or the API server does not answer in time.
 pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Result<PodView, CniFault> {
-    let (kubeconfig, options) = (Kubeconfig::read_from(kubeconfig)?, KubeConfigOptions::default());
-    let config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
-    // The plugin runs as root, and with Multus the owner of a namespace may be able to name the kubeconfig.
-    let user = &config.auth_info;
-    let names_file = [&user.token_file, &user.client_key, &user.client_certificate].iter().any(|file| file.is_some());
-    if names_file || user.exec.is_some() || user.auth_provider.is_some() {
-        return Err(CniFault::ForeignCredential);
-    }
+    let config = Config::from_custom_kubeconfig(read_kubeconfig(kubeconfig)?, &KubeConfigOptions::default()).await?;
     let api = kubernetes_api::connect(Some(config)).await?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
     let (deadline, mut backoff) = (Instant::now() + PATIENCE, Backoff::default());
@@ -42,6 +40,31 @@ pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Resu
         tracing::warn!(%error, "could not read the Pod, will retry");
         tokio::time::sleep_until(next).await;
     }
+}
+
+/// The plugin runs as root, and with Multus the owner of a namespace may be able to name the kubeconfig, and read the error. So it may
+/// lead to no other file or program, and no error repeats its text.
+fn read_kubeconfig(path: &Path) -> Result<Kubeconfig, CniFault> {
+    let unreadable = |source| CniFault::KubeconfigFile { path: path.to_owned(), source };
+    let invalid = || CniFault::NoKubeconfig(path.to_owned());
+    // To open a device or a pipe can block, or have an effect.
+    if !path.metadata().map_err(unreadable)?.is_file() {
+        return Err(invalid());
+    }
+    let mut text = String::new();
+    let file = File::options().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path).map_err(unreadable)?;
+    file.take(KUBECONFIG_LEN_MAX).read_to_string(&mut text).map_err(unreadable)?;
+    let kubeconfig = Kubeconfig::from_yaml(&text).map_err(|_| invalid())?;
+    let mut clusters = kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref());
+    let mut users = kubeconfig.auth_infos.iter().filter_map(|named| named.auth_info.as_ref());
+    let is_foreign = |user: &AuthInfo| {
+        let files = [&user.token_file, &user.client_key, &user.client_certificate];
+        files.iter().any(|file| file.is_some()) || user.exec.is_some() || user.auth_provider.is_some()
+    };
+    if clusters.any(|cluster| cluster.certificate_authority.is_some()) || users.any(is_foreign) {
+        return Err(CniFault::ForeignCredential);
+    }
+    Ok(kubeconfig)
 }
 
 #[cfg(test)]
@@ -64,6 +87,24 @@ mod tests {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, kubeconfig.to_string()).unwrap();
             assert!(matches!(find(file.path(), "shop", "web").await, Err(CniFault::ForeignCredential)), "{user}");
+        }
+    }
+
+    #[test]
+    fn the_authority_is_not_read_from_a_file() {
+        let cluster = json!({"server": "https://127.0.0.1:1", "certificate-authority": "/dev/zero"});
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, json!({"clusters": [{"name": "own", "cluster": cluster}]}).to_string()).unwrap();
+        assert!(matches!(read_kubeconfig(file.path()), Err(CniFault::ForeignCredential)));
+    }
+
+    #[test]
+    fn what_is_no_kubeconfig_is_refused_and_not_shown() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "root:hunter2").unwrap();
+        for path in [file.path(), Path::new("/dev/zero")] {
+            let error = read_kubeconfig(path).unwrap_err();
+            assert!(matches!(error, CniFault::NoKubeconfig(_)) && !error.to_string().contains("hunter2"), "{error}");
         }
     }
 }

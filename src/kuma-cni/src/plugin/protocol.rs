@@ -69,10 +69,14 @@ pub(super) enum CniFault {
     Config(#[from] serde_json::Error),
     #[error("failed to create Kubernetes client: {0}")]
     Kubeconfig(#[from] kube::config::KubeconfigError),
+    #[error("failed to create Kubernetes client: could not read '{}': {source}", .path.display())]
+    KubeconfigFile { path: PathBuf, source: std::io::Error },
+    #[error("failed to create Kubernetes client: expected '{}' to be a kubeconfig, in a regular file of at most 1 MiB", .0.display())]
+    NoKubeconfig(PathBuf),
     #[error("failed to create Kubernetes client: {0}")]
     Client(#[from] ConnectError),
     #[error(
-        "failed to create Kubernetes client: expected the credential itself in the kubeconfig, not a file or a program"
+        "failed to create Kubernetes client: expected the credential and the authority themselves in the kubeconfig, not a file or a program"
     )]
     ForeignCredential,
     #[error("failed to retrieve pod data from Kubernetes API: {0}")]
@@ -97,7 +101,11 @@ impl CniFault {
             Self::Variable(_) | Self::Command(_) => 4,
             Self::Namespace { .. } | Self::Start(_) => 5,
             Self::Config(_) => 6,
-            Self::Kubeconfig(_) | Self::Client(_) | Self::ForeignCredential => 7,
+            Self::Kubeconfig(_)
+            | Self::KubeconfigFile { .. }
+            | Self::NoKubeconfig(_)
+            | Self::Client(_)
+            | Self::ForeignCredential => 7,
             Self::Api(_) => 11,
             Self::Pod(_) => 100,
             Self::Rules(_) => 101,
