@@ -20,7 +20,7 @@ pub use authenticate::Authentication;
 pub(crate) use connection_slot::ConnectionSlot;
 pub use error::{AdmissionError, RegistrationError};
 pub(crate) use grants::{Claimant, Grants};
-pub(crate) use header_token::{HeaderToken, count_stream, require_token};
+pub(crate) use header_token::{CountedStream, HeaderToken, require_token};
 pub(crate) use own_dataplane::{OwnDataplane, is_same_but_for_health};
 pub(crate) use presented_token::PresentedToken;
 pub(crate) use recent_workloads::RecentWorkloads;

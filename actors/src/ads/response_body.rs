@@ -128,15 +128,16 @@ mod tests {
     #[tokio::test]
     async fn a_stream_counts_for_its_token_until_its_responses_are_sent() {
         let streams = limits::OpenCalls::at_most(1);
+        let open = || crate::admission::CountedStream::open(&streams, "default/web".to_owned(), "token").ok();
         let mut body = OutgoingBody::new(mpsc::channel(1).1, "cp".into(), CancellationToken::new());
-        body.counted().set(HeaderToken::Valid { call: streams.open("web") }).unwrap();
+        body.counted().set(HeaderToken::Valid { call: open() }).unwrap();
         body.pieces.push_back(Bytes::from_static(b"response"));
-        assert!(streams.open("web").is_none());
+        assert!(open().is_none());
         let unsent = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
         drop(body);
-        assert!(streams.open("web").is_none());
+        assert!(open().is_none());
         drop(unsent);
-        assert!(streams.open("web").is_some());
+        assert!(open().is_some());
     }
 
     #[test]

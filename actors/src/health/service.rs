@@ -9,7 +9,7 @@ use envoy_types::pb::envoy::service::health::v3::{ClusterEndpointsHealth, Health
 use futures::future::{BoxFuture, ready};
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use limits::{Client, OpenCall, counted_body};
+use limits::{Client, counted_body};
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
 use prost::Message as _;
@@ -26,7 +26,7 @@ use xds::health::{after_report, has_probes, specifier};
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{PresentedToken, admit_reporter, count_stream, is_same_but_for_health, require_token};
+use crate::admission::{CountedStream, PresentedToken, admit_reporter, is_same_but_for_health, require_token};
 use crate::ads::request::METADATA_FACTOR;
 use crate::ads::response_body::short_status;
 use crate::ads::{STREAM_BYTES, identify, unauthenticated};
@@ -45,7 +45,7 @@ const STREAM: &str = "/envoy.service.health.v3.HealthDiscoveryService/StreamHeal
 type Out = mpsc::Sender<Result<HealthCheckSpecifier, Status>>;
 
 /// What counts a stream once it is admitted. The body of the response holds it until all is sent.
-type CountedCall = Arc<OnceLock<OpenCall>>;
+type CountedCall = Arc<OnceLock<CountedStream>>;
 
 /// The health discovery service, as a gRPC service.
 #[derive(Clone)]
@@ -131,7 +131,7 @@ async fn serve(
     let token = PresentedToken::of(&headers, Timestamp::now())?;
     drop(headers);
     let call = require_token(shared, &token)?;
-    let name = identify(client, call.as_ref().map(OpenCall::caller));
+    let name = identify(client, call.as_ref().map(CountedStream::proxy));
     let budget = shared.budget_of(&name);
     // Only the streams of a token with a name are limited otherwise. Thousands of proxies can share another token.
     let read = async {
@@ -168,7 +168,8 @@ async fn serve(
     // Before it takes anything from that proxy.
     reporter.check_now(shared)?;
     // The streams of a token with a name are counted already.
-    let call = call.map_or_else(|| count_stream(shared, &token, &id), Ok)?;
+    let count = || CountedStream::open(&shared.streams_by_token, format!("{}/{}", id.mesh, id.name), &token.id());
+    let call = call.map_or_else(count, Ok)?;
     counted.get_or_init(|| call);
     let budget = shared.budget(&id);
     let _authenticated = client.authenticated_stream(budget.clone());
