@@ -14,10 +14,6 @@ pub use server::{
 };
 pub use workload::{LeafKey, WorkloadCertificate, issue_workload, validity};
 
-use aws_lc_rs::encoding::AsDer;
-use aws_lc_rs::signature::{
-    ECDSA_P256_SHA256_ASN1_SIGNING, ECDSA_P384_SHA384_ASN1_SIGNING, ECDSA_P521_SHA512_ASN1_SIGNING, EcdsaKeyPair,
-};
 use model::Timestamp;
 use rcgen::{
     KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ECDSA_P521_SHA512, PKCS_ED25519, PKCS_RSA_SHA256,
@@ -129,23 +125,20 @@ fn leaf_key(key: &KeyPair, rule: LeafKey) -> Result<KeyPair, X509Error> {
 fn key_pem(key: &KeyPair) -> Result<String, X509Error> {
     let unencodable = || X509Error::Crypto("key encoding".to_owned());
     let pkcs8 = key.serialized_der();
-    let curve = [
-        (&PKCS_ECDSA_P256_SHA256, &ECDSA_P256_SHA256_ASN1_SIGNING),
-        (&PKCS_ECDSA_P384_SHA384, &ECDSA_P384_SHA384_ASN1_SIGNING),
-        (&PKCS_ECDSA_P521_SHA512, &ECDSA_P521_SHA512_ASN1_SIGNING),
-    ]
-    .into_iter()
-    .find(|(algorithm, _)| *algorithm == key.algorithm());
-    let (tag, contents) = if let Some((_, curve)) = curve {
-        let pair = EcdsaKeyPair::from_pkcs8(curve, pkcs8).map_err(|_| unencodable())?;
-        ("EC PRIVATE KEY", pair.private_key().as_der().map_err(|_| unencodable())?.as_ref().to_vec())
+    let curves = [&PKCS_ECDSA_P256_SHA256, &PKCS_ECDSA_P384_SHA384, &PKCS_ECDSA_P521_SHA512];
+    let (tag, contents) = if curves.contains(&key.algorithm()) {
+        // The library would check the key again, which costs more than to generate it.
+        ("EC PRIVATE KEY", der::sec1_of_pkcs8(pkcs8).ok_or_else(unencodable)?)
     } else if key.algorithm() == &PKCS_ED25519 {
         ("PRIVATE KEY", pkcs8.to_vec())
     } else {
         ("RSA PRIVATE KEY", der::pkcs1_of_pkcs8(pkcs8).ok_or_else(unencodable)?.to_vec())
     };
-    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
-    Ok(pem::encode_config(&pem::Pem::new(tag, contents), config))
+    Ok(encode_pem(tag, contents))
+}
+
+fn encode_pem(tag: &str, contents: Vec<u8>) -> String {
+    pem::encode_config(&pem::Pem::new(tag, contents), pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF))
 }
 
 #[cfg(test)]

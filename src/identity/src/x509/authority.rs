@@ -2,14 +2,17 @@
 
 use model::{Timestamp, Violations};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
-    PublicKeyData as _, SanType,
+    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
+    PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SignatureAlgorithm, SigningKey,
 };
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use x509_parser::prelude::{FromDer as _, X509Certificate};
+use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
 
-use super::{AUTHORITY_VALIDITY_S, BACKDATED_S, CertificatePair, X509Error, date, key_pem, later, rsa_key, serial};
+use super::{
+    AUTHORITY_VALIDITY_S, BACKDATED_S, CertificatePair, X509Error, date, encode_pem, key_pem, later, rsa_key, serial,
+};
+use crate::der;
 
 /// The subject of a generated CA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,8 +66,29 @@ pub fn generate_authority(subject: CertificateSubject<'_>, now: Timestamp) -> Re
 pub struct Authority {
     chain: Vec<CertificateDer<'static>>,
     certificate_pem: String,
-    /// The key, and what new certificates take from the first one of the chain.
-    issuer: Issuer<'static, KeyPair>,
+    key: KeyPair,
+    /// The subject of the first certificate of the chain, in DER.
+    subject: Vec<u8>,
+    key_identifier: KeyIdMethod,
+}
+
+/// Stands in for the key of a CA while the library encodes a certificate. See [`Authority::sign`].
+struct WithoutSignature<'a>(&'a KeyPair);
+
+impl PublicKeyData for WithoutSignature<'_> {
+    fn der_bytes(&self) -> &[u8] {
+        self.0.der_bytes()
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.0.algorithm()
+    }
+}
+
+impl SigningKey for WithoutSignature<'_> {
+    fn sign(&self, _message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        Ok(Vec::new())
+    }
 }
 
 impl std::fmt::Debug for Authority {
@@ -91,13 +115,13 @@ impl Authority {
         if certificate.public_key().raw != key.subject_public_key_info() {
             return Err(bad("private key does not match public key"));
         }
-        // The subject is written into each certificate, and the encoder panics on an OID that begins with 2.40 or more.
-        let is_usual = |oid: &[u8]| oid.first().is_some_and(|first| *first < 120);
-        if !certificate.subject().iter_attributes().all(|attribute| is_usual(attribute.attr_type().as_bytes())) {
-            return Err(bad("the subject of the certificate has an attribute of an unsupported type"));
-        }
-        let issuer = Issuer::from_ca_cert_der(first, key)?;
-        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), issuer })
+        let key_identifier = certificate.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+            ParsedExtension::SubjectKeyIdentifier(identifier) => Some(KeyIdMethod::PreSpecified(identifier.0.into())),
+            _ => None,
+        });
+        let (subject, key_identifier) =
+            (certificate.subject().as_raw().to_vec(), key_identifier.unwrap_or(KeyIdMethod::Sha256));
+        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), key, subject, key_identifier })
     }
 
     /// The original PEM text of the chain, for clients that must trust it.
@@ -149,10 +173,19 @@ impl Authority {
     }
 
     pub(super) fn key(&self) -> &KeyPair {
-        self.issuer.key()
+        &self.key
     }
 
-    pub(super) fn issuer(&self) -> &Issuer<'static, KeyPair> {
-        &self.issuer
+    /// Makes a certificate for `key`, in PEM.
+    ///
+    /// Its issuer is a copy of the bytes of our subject. The library would encode the subject again: it loses repeated attributes,
+    /// as in `DC=example,DC=com`, so that nobody accepts the certificate, and it panics on some valid names.
+    pub(super) fn sign(&self, params: &CertificateParams, key: &KeyPair) -> Result<String, X509Error> {
+        let mut own = CertificateParams::default();
+        own.key_identifier_method = self.key_identifier.clone();
+        let unsigned = params.signed_by(key, &Issuer::new(own, WithoutSignature(&self.key)))?;
+        let signed = der::signed_with_issuer(unsigned.der(), &self.subject, |fields| self.key.sign(fields).ok());
+        let signed = signed.ok_or_else(|| X509Error::Crypto("signing failed".to_owned()))?;
+        Ok(encode_pem("CERTIFICATE", signed))
     }
 }

@@ -151,8 +151,7 @@ fn issue(
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
     params.extended_key_usages = purpose.extended_key_usages();
     params.use_authority_key_identifier_extension = true;
-    let certificate = params.signed_by(key, authority.issuer())?;
-    Ok(CertificatePair { certificate_pem: certificate.pem(), key_pem: key_pem(key)? })
+    Ok(CertificatePair { certificate_pem: authority.sign(&params, key)?, key_pem: key_pem(key)? })
 }
 
 /// The DNS name of a proxy's admin listener. Its certificate contains this name in addition to the address that

@@ -183,10 +183,29 @@ fn a_client_that_trusts_a_generated_chain_accepts_the_server() {
 }
 
 #[test]
-fn an_authority_whose_subject_cannot_be_written_again_is_refused() {
+fn the_issuer_of_a_certificate_is_the_subject_of_its_authority_byte_for_byte() {
     let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
-    params.distinguished_name.push(rcgen::DnType::CustomDnType(vec![2, 999, 1]), "odd");
-    let pair =
-        CertificatePair { certificate_pem: params.self_signed(&key).unwrap().pem(), key_pem: key.serialize_pem() };
-    assert!(matches!(Authority::load(&pair), Err(X509Error::KeyPair(_))));
+    params.distinguished_name.push(rcgen::DnType::OrganizationName, "example");
+    params.distinguished_name.push(rcgen::DnType::OrganizationalUnitName, "mesh");
+    let made = params.self_signed(&key).unwrap();
+    // The library can write none of these subjects, so they are patched in. Nobody checks the signature of a root.
+    let patches: [(&str, &[u8], &[u8]); 3] = [
+        ("a repeated attribute", b"\x55\x04\x0a", b"\x55\x04\x0b"),
+        ("a question mark in a PrintableString", b"\x0c\x04mesh", b"\x13\x04who?"),
+        ("the attribute 2.999.1", b"\x55\x04\x0a", b"\x88\x37\x01"),
+    ];
+    for (case, old, new) in patches {
+        let mut der = made.der().to_vec();
+        let subject = der.windows(old.len()).enumerate().filter(|(_, bytes)| *bytes == old).nth(1).unwrap().0;
+        der[subject..][..old.len()].copy_from_slice(new);
+        let pair =
+            CertificatePair { certificate_pem: encode_pem("CERTIFICATE", der.clone()), key_pem: key.serialize_pem() };
+        let leaf =
+            issue_workload(&Authority::load(&pair).unwrap(), &id(), LeafKey::Quick, validity(None), now()).unwrap();
+        let authority = X509Certificate::from_der(&der).unwrap().1;
+        check(&leaf.pair.certificate_pem, |certificate| {
+            assert_eq!(certificate.issuer().as_raw(), authority.subject().as_raw(), "{case}");
+            certificate.verify_signature(Some(authority.public_key())).unwrap();
+        });
+    }
 }

@@ -73,7 +73,6 @@ pub fn issue_workload(
         vec![KeyUsagePurpose::KeyEncipherment, KeyUsagePurpose::KeyAgreement, KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
-    let certificate = params.signed_by(&key, authority.issuer())?;
-    let pair = CertificatePair { certificate_pem: certificate.pem(), key_pem: key_pem(&key)? };
+    let pair = CertificatePair { certificate_pem: authority.sign(&params, &key)?, key_pem: key_pem(&key)? };
     Ok(WorkloadCertificate { pair, spiffe_id: spiffe_id.clone(), issued_at: now, expires_at })
 }
