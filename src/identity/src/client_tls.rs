@@ -6,7 +6,7 @@
 //! certificate that *is* one of the given roots is accepted, if its name and the signature of the handshake are
 //! valid.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use limits::check_chain_length;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -75,7 +75,7 @@ pub fn server_verifier(trust: &Trust) -> Result<Arc<dyn ServerCertVerifier>, Cli
         Trust::Pem(pem) => Arc::new(PinningVerifier::new(pem, &provider)?),
         Trust::System => {
             let webpki = Arc::new(rustls_platform_verifier::Verifier::new(provider)?);
-            Arc::new(PinningVerifier { roots: Vec::new(), webpki })
+            Arc::new(PinningVerifier { roots: OnceLock::new(), webpki })
         }
         Trust::InsecureSkipVerify => Arc::new(AcceptAnyone(provider)),
     })
@@ -84,7 +84,8 @@ pub fn server_verifier(trust: &Trust) -> Result<Arc<dyn ServerCertVerifier>, Cli
 /// Accepts a certificate with a valid path to a root, and a certificate that is itself a root.
 #[derive(Debug)]
 struct PinningVerifier {
-    roots: Vec<CertificateDer<'static>>,
+    /// Those of the system are read when they are first needed: few servers have no valid path.
+    roots: OnceLock<Vec<CertificateDer<'static>>>,
     webpki: Arc<dyn ServerCertVerifier>,
 }
 
@@ -101,12 +102,13 @@ impl PinningVerifier {
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(store), Arc::clone(provider))
             .build()
             .map_err(|_| ClientTlsError::BadCa)?;
-        Ok(Self { roots, webpki })
+        Ok(Self { roots: roots.into(), webpki })
     }
 
     fn is_valid_root(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
         let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        self.roots.iter().any(|root| root == certificate)
+        let roots = self.roots.get_or_init(|| rustls_native_certs::load_native_certs().certs);
+        roots.iter().any(|root| root == certificate)
             && x509_parser::parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| {
                 let validity = parsed.validity();
                 validity.not_before.timestamp() <= seconds && seconds <= validity.not_after.timestamp()
@@ -243,6 +245,25 @@ mod tests {
     fn a_self_signed_ca_is_accepted_as_its_own_server_when_it_is_trusted() {
         let server = self_signed_ca("localhost");
         assert_eq!(handshake(&server, &Trust::Pem(server.0.clone()), "localhost"), Ok(()));
+    }
+
+    /// The test runs itself again, because only a new process can get other authorities of the system.
+    #[test]
+    fn a_self_signed_ca_is_accepted_as_its_own_server_when_the_system_trusts_it() {
+        if let (Ok(file), Ok(key)) = (std::env::var("SSL_CERT_FILE"), std::env::var("TEST_SERVER_KEY")) {
+            let server = (std::fs::read_to_string(file).unwrap(), key);
+            assert_eq!(handshake(&server, &Trust::System, "localhost"), Ok(()));
+            assert!(handshake(&server, &Trust::System, "elsewhere").is_err());
+            assert!(handshake(&self_signed_ca("localhost"), &Trust::System, "localhost").is_err());
+            return;
+        }
+        let (certificate, key) = self_signed_ca("localhost");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, certificate).unwrap();
+        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+        test.arg("when_the_system_trusts_it").env("SSL_CERT_FILE", file.path()).env("TEST_SERVER_KEY", key);
+        let output = String::from_utf8(test.output().unwrap().stdout).unwrap();
+        assert!(output.contains("1 passed"), "{output}");
     }
 
     #[test]

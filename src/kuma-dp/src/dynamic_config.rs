@@ -46,8 +46,7 @@ impl Fetcher {
     /// # Errors
     /// When no HTTP client can be made.
     pub(crate) fn new(socket: &str, interval: Duration, handlers: Vec<Box<dyn Handler>>) -> Result<Self> {
-        let http = crate::http::client_builder()
-            .no_proxy()
+        let http = crate::http::local_client_builder()
             .timeout(REQUEST_TIMEOUT)
             .unix_socket(socket)
             .build()

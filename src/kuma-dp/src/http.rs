@@ -2,11 +2,20 @@
 
 use identity::client_tls::{Trust, client_config};
 
-/// A builder of clients. They trust the certificate authorities of the system, and refuse long certificate chains.
-pub(crate) fn client_builder() -> reqwest::ClientBuilder {
+fn new_builder() -> reqwest::ClientBuilder {
     // An error says that it was chosen before, which is as well.
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-    let builder = reqwest::Client::builder();
+    reqwest::Client::builder()
+}
+
+/// A builder of clients for Envoy on this machine. They need no TLS, so they load no certificate authorities.
+pub(crate) fn local_client_builder() -> reqwest::ClientBuilder {
+    new_builder().tls_certs_only([]).no_proxy().redirect(redirects_within_server())
+}
+
+/// A builder of clients. They trust the certificate authorities of the system, and refuse long certificate chains.
+pub(crate) fn client_builder() -> reqwest::ClientBuilder {
+    let builder = new_builder();
     // Without such authorities the caller must name others, or `build` fails for the same reason.
     let Ok(mut tls) = client_config(&Trust::System, None) else { return builder };
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

@@ -45,7 +45,7 @@ impl AdminClient {
     /// # Errors
     /// When no HTTP client can be made.
     pub(crate) fn new(address: &AdminAddress, timeout: Duration) -> Result<Self> {
-        let builder = crate::http::client_builder().no_proxy().timeout(timeout).connect_timeout(Duration::from_secs(5));
+        let builder = crate::http::local_client_builder().timeout(timeout).connect_timeout(Duration::from_secs(5));
         let (builder, base) = match address {
             AdminAddress::Socket(path) => (builder.unix_socket(path.as_str()), "http://localhost".to_owned()),
             // Envoy's admin is asked over loopback whatever it is bound to.
