@@ -48,7 +48,7 @@ pub(crate) struct SharedContext {
     pub(crate) watchers: Watchers,
     /// The streams of each token for each proxy. Those of a token with a name count before they are admitted.
     pub(crate) streams_by_token: OpenCalls,
-    /// Limits the work that each proxy causes, by the same names: `mesh/name`.
+    /// Limits the work that each proxy causes, by `mesh/name`.
     budgets: Budgets,
     pub(crate) lookup_shares: LookupShares,
     pub(crate) recent_workloads: RecentWorkloads,

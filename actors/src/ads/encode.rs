@@ -108,7 +108,8 @@ impl Pieces {
 
     fn resource(&mut self, entry: &VersionedResource, lens: ResourceLens, type_url: &str) {
         self.head(2, lens.resource);
-        self.text(1, &entry.version.to_string());
+        self.head(1, VERSION_LEN);
+        self.buffer.put_slice(&entry.version.hex_digits());
         self.head(2, lens.any);
         self.text(1, type_url);
         self.shared(2, &entry.resource.body);

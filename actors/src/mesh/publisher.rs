@@ -11,8 +11,7 @@ use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
 use xds::{ExcludedPolicies, MeshView, PolicyFault, Touched};
 
-use crate::admission::ConnectionSlot;
-use crate::admission::TokenHash;
+use crate::admission::{ConnectionSlot, TokenHash};
 use crate::propagation::{ConnectedProxy, Propagation, RejectedResource, RevisionQuery, Subscribers, ViewChanges};
 use crate::proxy_id::ProxyId;
 

@@ -30,7 +30,7 @@ pub mod yaml;
 pub use codec::{Codec, DecodeError, Document};
 pub use descriptor::{Descriptor, Form, KdsFlags, Kind, Scope};
 pub use identifiers::kri::Kri;
-pub use identifiers::{kri, names, sni, spiffe};
+pub use identifiers::{address, kri, names, sni, spiffe};
 pub use jiff::Timestamp;
 pub use key::Key;
 pub use meta::{Labels, Meta};

@@ -95,6 +95,13 @@ const ADDRESS_SHIFT: u32 = 40;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AddressMark(u64);
 
+impl ContentHash {
+    /// The same as its text, without an allocation: each resource of each response has one.
+    pub fn hex_digits(self) -> [u8; 16] {
+        std::array::from_fn(|at| b"0123456789abcdef"[(self.0 >> (60 - 4 * at)) as usize & 0xf])
+    }
+}
+
 impl fmt::Display for ContentHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::kinds::int_or_string::IntOrString;
 use model::kinds::mesh_service::{MeshService, MeshServicePort, MeshServiceSelector};
-use model::kinds::protocol::Protocol;
 use model::kinds::selector::LabelSelector;
 use model::names::is_like_synced;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE};
@@ -123,16 +122,11 @@ fn ports(dataplane: &Resource) -> Vec<MeshServicePort> {
 
 fn port(inbound: &Inbound) -> Option<MeshServicePort> {
     let number = i32::try_from(inbound.port).ok()?;
-    // An inbound can have protocols that are invalid in a MeshService.
-    let protocol = match inbound.parsed_protocol() {
-        known @ (Protocol::Grpc | Protocol::Http | Protocol::Http2) => known,
-        Protocol::Tcp | Protocol::Tls | Protocol::Mysql | Protocol::Unknown => Protocol::Tcp,
-    };
     Some(MeshServicePort {
         name: Some(inbound.section_name()),
         port: number,
         target_port: Some(IntOrString::Int(number)),
-        app_protocol: protocol.as_str().to_owned(),
+        app_protocol: inbound.parsed_protocol().of_service().as_str().to_owned(),
     })
 }
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::kinds::destination_ports::PORTS_MAX;
-use model::kinds::protocol::Protocol;
 use model::{Labels, labels, registry};
 use serde_json::{Value, json};
 
@@ -187,12 +186,7 @@ fn ports(service: &ServiceView) -> Vec<Value> {
             PortRef::Number(number) => Value::from(*number),
             PortRef::Name(name) => name.as_str().into(),
         };
-        let protocol = port.app_protocol.as_deref().and_then(known_protocol).unwrap_or(Protocol::Tcp);
-        // MeshServices know these only; anything else is carried as bytes.
-        let protocol = match protocol {
-            Protocol::Http | Protocol::Http2 | Protocol::Grpc => protocol,
-            Protocol::Tcp | Protocol::Tls | Protocol::Mysql | Protocol::Unknown => Protocol::Tcp,
-        };
+        let protocol = port.app_protocol.as_deref().and_then(known_protocol).unwrap_or_default().of_service();
         json!({"name": port.section_name(), "port": port.port, "targetPort": target, "appProtocol": protocol.as_str()})
     });
     written.collect()

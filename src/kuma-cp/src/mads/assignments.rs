@@ -1,5 +1,6 @@
 //! Which dataplanes a Prometheus server scrapes.
 
+use model::address::is_ipv6;
 use model::kinds::mesh_metric::{MetricConf, Prometheus, PrometheusTlsMode};
 use model::labels::WORKLOAD;
 use model::registry::MESH_METRIC;
@@ -40,7 +41,7 @@ fn of_mesh(view: &MeshView, client: &str) -> Vec<Value> {
 
 fn assignment(view: &MeshView, entry: &DataplaneEntry, prometheus: &Prometheus) -> Value {
     let address = entry.spec.address();
-    let host = if address.contains(':') { format!("[{address}]") } else { address.to_owned() };
+    let host = if is_ipv6(address) { format!("[{address}]") } else { address.to_owned() };
     let port = if prometheus.port == 0 { DEFAULT_PORT } else { prometheus.port };
     let path = if prometheus.path.is_empty() { DEFAULT_PATH } else { &prometheus.path };
     let provides_tls = prometheus.tls.as_ref().is_some_and(|tls| tls.mode == Some(PrometheusTlsMode::ProvidedTls));

@@ -1,5 +1,6 @@
-//! How resources and workloads are named: Kuma's identifiers (KRI), DNS names, TLS server names, SPIFFE IDs.
+//! How resources and workloads are named: Kuma's identifiers (KRI), addresses, DNS names, TLS server names, SPIFFE IDs.
 
+pub mod address;
 pub mod kri;
 pub mod names;
 pub mod sni;

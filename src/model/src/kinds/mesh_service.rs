@@ -233,8 +233,7 @@ impl SpecType for MeshService {
         let names = self.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());
         destination_ports::check(faults, "spec.ports", names);
         for (i, port) in self.ports.iter().enumerate() {
-            let known = matches!(port.protocol(), Protocol::Grpc | Protocol::Http | Protocol::Http2 | Protocol::Tcp);
-            if !port.app_protocol.is_empty() && !known {
+            if !port.app_protocol.is_empty() && port.protocol() != port.protocol().of_service() {
                 faults.add(format!("spec.ports[{i}].appProtocol"), APP_PROTOCOL);
             }
         }

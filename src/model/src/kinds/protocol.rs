@@ -53,6 +53,12 @@ impl Protocol {
     pub fn is_http(self) -> bool {
         matches!(self, Self::Http | Self::Http2 | Self::Grpc)
     }
+
+    /// The nearest protocol that a port of a MeshService can have: all but HTTP is carried as bytes.
+    #[must_use]
+    pub fn of_service(self) -> Self {
+        if self.is_http() { self } else { Self::Tcp }
+    }
 }
 
 impl fmt::Display for Protocol {

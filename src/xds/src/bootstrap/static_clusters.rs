@@ -1,5 +1,7 @@
 //! The clusters that Envoy knows from the start: the control plane, and the access log of `kuma-dp`.
 
+use model::address::is_ipv6;
+
 use std::net::IpAddr;
 
 use base64::Engine as _;
@@ -26,8 +28,7 @@ fn reads_token_file(request: &BootstrapRequest, params: &BootstrapParams) -> boo
 pub(super) fn grpc_service(request: &BootstrapRequest, params: &BootstrapParams) -> Value {
     if reads_token_file(request, params) {
         let number = |value: u64| json!({"intValue": value.to_string()});
-        let host =
-            if params.xds_host.contains(':') { format!("[{}]", params.xds_host) } else { params.xds_host.clone() };
+        let host = if is_ipv6(&params.xds_host) { format!("[{}]", params.xds_host) } else { params.xds_host.clone() };
         return json!({"googleGrpc": {
             "targetUri": format!("{host}:{}", params.xds_port),
             "statPrefix": "ads",

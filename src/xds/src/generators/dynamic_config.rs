@@ -3,9 +3,9 @@
 
 use sha2::{Digest, Sha256};
 
-use super::envoy_builders::http_connection_manager;
+use super::envoy_builders::{added_header, http_connection_manager};
 use super::internal_addresses::InternalAddresses;
-use crate::envoy::core::{DataSource, HeaderValue, HeaderValueOption, data_source::Specifier};
+use crate::envoy::core::{DataSource, data_source::Specifier};
 use crate::envoy::listener::Listener;
 use crate::envoy::matcher::{StringMatcher, string_matcher::MatchPattern};
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
@@ -98,10 +98,7 @@ fn routes_of(name: &str, body: String) -> [Route; 2] {
             name: format!("{DYNAMIC_CONFIG}_{name}"),
             r#match: Some(path()),
             action: Some(respond(200, Some(body))),
-            response_headers_to_add: vec![HeaderValueOption {
-                header: Some(HeaderValue { key: "Etag".to_owned(), value: etag, ..Default::default() }),
-                ..Default::default()
-            }],
+            response_headers_to_add: vec![added_header("Etag", &etag)],
             ..Default::default()
         },
     ]

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::internal_addresses::InternalAddresses;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType, EdsClusterConfig, LbPolicy};
-use crate::envoy::core::{Address, Metadata, address::Address as Specifier};
+use crate::envoy::core::header_value_option::HeaderAppendAction;
+use crate::envoy::core::{Address, HeaderValue, HeaderValueOption, Metadata, address::Address as Specifier};
 use crate::envoy::endpoint::{
     ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints, lb_endpoint::HostIdentifier,
 };
@@ -135,6 +136,17 @@ pub fn route_configuration(name: &str, host: &str, routes: Vec<Route>) -> RouteC
         }],
         ..Default::default()
     }
+}
+
+/// A header that Envoy adds in this way.
+pub fn header_option(name: &str, value: &str, action: HeaderAppendAction) -> HeaderValueOption {
+    let header = HeaderValue { key: name.to_owned(), value: value.to_owned(), ..Default::default() };
+    HeaderValueOption { header: Some(header), append_action: action.into(), ..Default::default() }
+}
+
+/// A header that Envoy adds beside those of the same name.
+pub fn added_header(name: &str, value: &str) -> HeaderValueOption {
+    header_option(name, value, HeaderAppendAction::AppendIfExistsOrAdd)
 }
 
 /// Matches all paths with this prefix.

@@ -3,6 +3,8 @@
 //! Envoy takes the address from the header `x-forwarded-for`, which the client chooses. It obeys the headers `x-envoy-*` of
 //! an internal request: these repeat it, change its timeouts, and create statistics that are never freed.
 
+use model::address::is_ipv6;
+
 use crate::envoy::core::CidrRange;
 use crate::envoy::{UInt32Value, hcm};
 
@@ -46,7 +48,7 @@ impl InternalAddresses {
     /// The ranges for a proxy. Without IPv6 support the IPv6 ranges are left out.
     #[must_use]
     pub fn for_proxy(&self, ipv6: bool) -> Self {
-        Self(self.0.iter().filter(|range| ipv6 || !range.address.contains(':')).cloned().collect())
+        Self(self.0.iter().filter(|range| ipv6 || !is_ipv6(&range.address)).cloned().collect())
     }
 
     /// Envoy's message; `None` without ranges, because an empty list means all private addresses.

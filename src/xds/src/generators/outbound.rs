@@ -7,12 +7,12 @@ use model::registry::MESH_EXTERNAL_SERVICE;
 use model::sni::{self, SniError};
 
 use super::envoy_builders::{
-    add_grpc_stats, eds_cluster, endpoint_of, http_options, name_metadata, route_configuration, tcp_proxy,
-    workload_connection_manager,
+    add_grpc_stats, added_header, eds_cluster, endpoint_of, http_options, name_metadata, route_configuration,
+    tcp_proxy, workload_connection_manager,
 };
 use super::internal_addresses::InternalAddresses;
 use super::tls::{TlsIdentity, transport_socket};
-use crate::envoy::core::{HeaderValue, HeaderValueOption, Locality as EnvoyLocality, Metadata, TrafficDirection};
+use crate::envoy::core::{Locality as EnvoyLocality, Metadata, TrafficDirection};
 use crate::envoy::endpoint::{ClusterLoadAssignment, LbEndpoint, LocalityLbEndpoints};
 use crate::envoy::listener::Listener;
 use crate::envoy::route::Route;
@@ -206,10 +206,7 @@ pub fn http_listener(
     let name = outbound.destination.to_string();
     let mut config = route_configuration(&name, &name, routes);
     if let Some(tags) = &traits.kuma_tags {
-        config.request_headers_to_add.push(HeaderValueOption {
-            header: Some(HeaderValue { key: KUMA_TAGS_HEADER.to_owned(), value: tags.clone(), ..Default::default() }),
-            ..Default::default()
-        });
+        config.request_headers_to_add.push(added_header(KUMA_TAGS_HEADER, tags));
     }
     let mut hcm = workload_connection_manager(&name, &traits.internal, config);
     hcm.normalize_path = Some(BoolValue { value: true });

@@ -10,13 +10,14 @@ use policy::{InboundRule, InboundRules};
 
 use super::client_routes::{add, clients, forwarding};
 use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
+use crate::envoy::core::RuntimeFractionalPercent;
 use crate::envoy::core::header_value_option::HeaderAppendAction;
-use crate::envoy::core::{HeaderValue, HeaderValueOption, RuntimeFractionalPercent};
 use crate::envoy::http::local_ratelimit::v3::LocalRateLimit as HttpRateLimit;
 use crate::envoy::network::local_ratelimit::v3::LocalRateLimit as TcpRateLimit;
 use crate::envoy::route::Route;
 use crate::envoy::types::{FractionalPercent, HttpStatus, TokenBucket};
 use crate::envoy::{UInt32Value, duration, pack};
+use crate::generators::envoy_builders::header_option;
 use crate::resource_set::{Chain, NetworkFilter, add_http_filter_last, routes_mut};
 
 pub(super) const POLICY: PolicyPlugin =
@@ -123,11 +124,6 @@ fn request_limit(http: &LocalHttp, rate: &Rate) -> HttpRateLimit {
     };
     let answer = http.on_rate_limit.clone().unwrap_or_default();
     let headers = answer.headers.unwrap_or_default();
-    let option = |name: &str, value: &str, action: HeaderAppendAction| HeaderValueOption {
-        header: Some(HeaderValue { key: name.to_owned(), value: value.to_owned(), ..Default::default() }),
-        append_action: action.into(),
-        ..Default::default()
-    };
     let added = headers.add.iter().flatten();
     let set = headers.set.iter().flatten();
     HttpRateLimit {
@@ -137,8 +133,8 @@ fn request_limit(http: &LocalHttp, rate: &Rate) -> HttpRateLimit {
         filter_enabled: Some(always("local_rate_limit_enabled")),
         filter_enforced: Some(always("local_rate_limit_enforced")),
         response_headers_to_add: added
-            .map(|h| option(&h.name, &h.value, HeaderAppendAction::AppendIfExistsOrAdd))
-            .chain(set.map(|h| option(&h.name, &h.value, HeaderAppendAction::OverwriteIfExistsOrAdd)))
+            .map(|h| header_option(&h.name, &h.value, HeaderAppendAction::AppendIfExistsOrAdd))
+            .chain(set.map(|h| header_option(&h.name, &h.value, HeaderAppendAction::OverwriteIfExistsOrAdd)))
             .collect(),
         ..Default::default()
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::address::{is_ipv6, is_remote};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
@@ -118,14 +119,8 @@ impl ProxyContext<'_> {
         let peers = others.flat_map(|other| peer_inbounds(&other.spec, other.labels.get(SERVICE).map(String::as_str)));
         // Peers choose their addresses. A listener for an address of this proxy would let plain text in.
         let own: Vec<_> = self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect();
-        let is_elsewhere = |ip: IpAddr| {
-            // Clouds serve the credentials of a machine at a link-local address, which a MeshPassthrough may forbid.
-            let is_link_local = match ip {
-                IpAddr::V4(ip) => ip.is_link_local(),
-                IpAddr::V6(ip) => ip.is_unicast_link_local(),
-            };
-            !ip.is_unspecified() && !ip.is_loopback() && !is_link_local && !own.contains(&ip)
-        };
+        // Clouds serve the credentials of a machine at an address that a MeshPassthrough may forbid.
+        let is_elsewhere = |ip: IpAddr| is_remote(ip) && !own.contains(&ip);
         // The listener for an IPv4 address that is written as IPv6 would get no connection, and displace the one that does.
         let peers = peers
             .filter(|peer| peer.address.parse().is_ok_and(|ip: IpAddr| ip == ip.to_canonical() && is_elsewhere(ip)));
@@ -235,7 +230,7 @@ impl ProxyContext<'_> {
             identity,
             internal: self.internal(),
             reuse_port: self.has(Feature::ReusePort),
-            ipv6: self.entry.spec.address().contains(':'),
+            ipv6: is_ipv6(self.entry.spec.address()),
             system_ca_path: &self.inputs.metadata.system_ca_path,
         };
         for listener in &listeners {

@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use model::Kri;
+use model::address::is_ipv6;
 use model::kinds::target_ref::BackendRef;
 
 use super::context::ProxyContext;
@@ -41,7 +42,7 @@ impl ProxyContext<'_> {
     /// `kuma-dp` does not count `::1` as an IPv6 address of its machine.
     pub(super) fn takes_ipv6_endpoints(&self) -> bool {
         self.inputs.metadata.ipv6_enabled
-            || self.entry.spec.address().contains(':')
+            || is_ipv6(self.entry.spec.address())
             || !self.view.settings().hardens_listeners
     }
 
@@ -87,7 +88,7 @@ impl UsableEndpoints<'_> {
     fn is_usable(&self, endpoint: &Endpoint) -> bool {
         let is_in_other_zone =
             endpoint.locality.as_ref().is_some_and(|locality| locality.priority == OTHER_ZONE_PRIORITY);
-        let has_usable_family = self.takes_ipv6 || !endpoint.address.contains(':');
+        let has_usable_family = self.takes_ipv6 || !is_ipv6(&endpoint.address);
         (self.has_identity || !is_in_other_zone) && has_usable_family && !self.is_loop(endpoint)
     }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::address::is_ipv6;
 use model::kinds::data_source::{DataSourceType, SecureDataSource};
 use model::kinds::dataplane::Inbound;
 use model::kinds::mesh_external_service::MeshExternalService;
@@ -54,7 +55,7 @@ impl EndpointSet {
     }
 
     fn hashed(endpoints: Vec<Endpoint>, hashes: Vec<InputsHash>) -> Arc<Self> {
-        let has_ipv6 = endpoints.iter().any(|endpoint| endpoint.address.contains(':'));
+        let has_ipv6 = endpoints.iter().any(|endpoint| is_ipv6(&endpoint.address));
         Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6 })
     }
 }

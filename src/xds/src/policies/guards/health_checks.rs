@@ -3,9 +3,10 @@
 use prost::Message;
 
 use crate::envoy::UInt32Value;
+use crate::envoy::core::RequestMethod;
 use crate::envoy::core::health_check::{GrpcHealthCheck, HealthChecker, HttpHealthCheck, Payload, payload};
-use crate::envoy::core::{HeaderValue, HeaderValueOption, RequestMethod};
 use crate::envoy::types::CodecClientType;
+use crate::generators::envoy_builders::added_header;
 use crate::resource_set::ResourceSet;
 
 /// What Envoy reads from one connection before it serves others. Its default is 1 MiB.
@@ -42,10 +43,7 @@ pub(crate) fn keep_little_of_grpc_answers(set: &mut ResourceSet) {
 
 fn as_http(grpc: &GrpcHealthCheck) -> HttpHealthCheck {
     let request = HealthCheckRequest { service: grpc.service_name.clone() };
-    let headers = [("content-type", "application/grpc"), ("te", "trailers")].map(|(key, value)| HeaderValueOption {
-        header: Some(HeaderValue { key: key.to_owned(), value: value.to_owned(), ..Default::default() }),
-        ..Default::default()
-    });
+    let headers = [added_header("content-type", "application/grpc"), added_header("te", "trailers")];
     HttpHealthCheck {
         host: grpc.authority.clone(),
         path: CHECK_PATH.to_owned(),

@@ -11,9 +11,10 @@ use crate::envoy::core::header_value_option::HeaderAppendAction;
 use crate::envoy::core::health_check::{
     GrpcHealthCheck, HealthChecker, HttpHealthCheck, Payload, TcpHealthCheck, payload,
 };
-use crate::envoy::core::{HeaderValue, HeaderValueOption, HealthCheck, TypedExtensionConfig};
+use crate::envoy::core::{HeaderValueOption, HealthCheck, TypedExtensionConfig};
 use crate::envoy::types::{CodecClientType, Int64Range};
 use crate::envoy::{BoolValue, UInt32Value, duration, pack};
+use crate::generators::envoy_builders::{added_header, header_option};
 use crate::generators::outbound::kuma_tags;
 use crate::protocol::Protocol;
 use envoy_types::pb::envoy::extensions::health_check::event_sinks::file::v3::HealthCheckEventFileSink;
@@ -96,7 +97,7 @@ fn http_checker(conf: &HttpCheck, protocol: Protocol, labels: &Labels) -> Health
     let mut headers = Vec::new();
     let mut host = String::new();
     if !labels.is_empty() {
-        headers.push(header("x-kuma-tags", &kuma_tags(labels), None));
+        headers.push(added_header("x-kuma-tags", &kuma_tags(labels)));
     }
     if let Some(additions) = &conf.request_headers_to_add {
         let is_host = |header: &&HeaderKeyValue| header.is_host();
@@ -120,11 +121,5 @@ fn http_checker(conf: &HttpCheck, protocol: Protocol, labels: &Labels) -> Health
 
 /// A comma-separated value becomes one header per item.
 fn headers_of(header_value: &HeaderKeyValue, action: HeaderAppendAction) -> Vec<HeaderValueOption> {
-    header_value.value.split(',').map(|part| header(&header_value.name, part, Some(action))).collect()
-}
-
-fn header(name: &str, value: &str, action: Option<HeaderAppendAction>) -> HeaderValueOption {
-    let value = HeaderValue { key: name.to_owned(), value: value.to_owned(), ..Default::default() };
-    let append_action = action.map(i32::from).unwrap_or_default();
-    HeaderValueOption { header: Some(value), append_action, ..Default::default() }
+    header_value.value.split(',').map(|part| header_option(&header_value.name, part, action)).collect()
 }

@@ -8,13 +8,14 @@ use model::kinds::mesh_http_route::{
 use super::matches::Twin;
 use super::redirect_port;
 use crate::envoy::core::header_value_option::HeaderAppendAction;
-use crate::envoy::core::{HeaderValue, HeaderValueOption, RuntimeFractionalPercent};
+use crate::envoy::core::{HeaderValueOption, RuntimeFractionalPercent};
 use crate::envoy::matcher::{RegexMatchAndSubstitute, RegexMatcher};
 use crate::envoy::route::redirect_action::{PathRewriteSpecifier, RedirectResponseCode, SchemeRewriteSpecifier};
 use crate::envoy::route::route::Action;
 use crate::envoy::route::route_action::{HostRewriteSpecifier, RequestMirrorPolicy};
 use crate::envoy::route::{RedirectAction, Route, RouteAction};
 use crate::envoy::types::{FractionalPercent, fractional_percent::DenominatorType};
+use crate::generators::envoy_builders::header_option;
 
 /// A filter with its backend resolved.
 #[derive(Clone, Debug)]
@@ -97,11 +98,8 @@ fn host_of(modifier: &HeaderModifier) -> Option<&str> {
 }
 
 fn added(modifier: &HeaderModifier) -> impl Iterator<Item = HeaderValueOption> {
-    let option = |header: &HeaderKeyValue, action: HeaderAppendAction| HeaderValueOption {
-        header: Some(HeaderValue { key: header.name.clone(), value: header.value.clone(), ..Default::default() }),
-        append_action: action.into(),
-        ..Default::default()
-    };
+    let option =
+        |header: &HeaderKeyValue, action: HeaderAppendAction| header_option(&header.name, &header.value, action);
     let set = modifier
         .set
         .iter()

@@ -5,11 +5,12 @@
 use model::envoy::format::literal;
 
 use super::super::mesh_http_route::matches::{header, string};
-use crate::envoy::core::{HeaderValue, HeaderValueOption};
+use crate::envoy::core::HeaderValueOption;
 use crate::envoy::matcher::{RegexMatcher, string_matcher::MatchPattern};
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
 use crate::envoy::route::route_action::{ClusterSpecifier, HashPolicy, hash_policy};
 use crate::envoy::route::{Route, route::Action};
+use crate::generators::envoy_builders::added_header;
 use crate::proxy_config::ContentHash;
 
 /// The route, after one route for the sessions of each backend.
@@ -42,9 +43,7 @@ fn set_cookie(pair: &str, like: &hash_policy::Cookie) -> HeaderValueOption {
     let age = like.ttl.map(|ttl| ttl.seconds).filter(|seconds| *seconds > 0);
     let age = age.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
     let path = if like.path.is_empty() { String::new() } else { format!("; Path={}", like.path) };
-    let value = literal(&format!("{pair}{age}{path}; HttpOnly"));
-    let header = HeaderValue { key: "set-cookie".to_owned(), value, ..Default::default() };
-    HeaderValueOption { header: Some(header), ..Default::default() }
+    added_header("set-cookie", &literal(&format!("{pair}{age}{path}; HttpOnly")))
 }
 
 /// The route for requests with this cookie. It has only this backend.

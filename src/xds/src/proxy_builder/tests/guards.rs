@@ -74,7 +74,8 @@ fn direct_access_is_only_for_outbound_connections() {
 fn direct_access_leads_to_no_link_local_address() {
     let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
-    for (address, is_reached) in [("10.0.0.2", true), ("169.254.169.254", false), ("fe80::1", false)] {
+    for address in ["10.0.0.2", "fd00::2", "169.254.169.254", "fe80::1", "fd00:ec2::254", "100.100.100.200"] {
+        let is_reached = address.ends_with(".2") || address.ends_with(":2");
         let config = World::new(&[web.clone(), dataplane("other", address)]).config("web").unwrap();
         let listener = config.get(ResourceType::Listener, &format!("direct_access_{address}:8080"));
         assert_eq!(listener.is_some(), is_reached, "{address}");
