@@ -13,6 +13,7 @@ use identity::token::{
 };
 use jiff::SignedDuration;
 use model::kinds::duration::GoDuration;
+use model::labels::{LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, ZONE};
 use model::{Key, Timestamp, Violations, registry};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -66,6 +67,17 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     }
     if !matches!(request.r#type.as_str(), "" | "dataplane") {
         faults.add("type", format!("{} is not a valid proxy type", request.r#type));
+    }
+    // Its tokens are valid in all zones, and a zone egress gets the private keys of the external services of its zone.
+    let has_tag = |tag: &str| request.tags.as_ref().is_some_and(|tags| tags.contains_key(tag));
+    if call.settings().zone().is_none()
+        && (has_tag(LISTENER_ZONE_INGRESS) || has_tag(LISTENER_ZONE_EGRESS))
+        && !has_tag(ZONE)
+    {
+        faults.add(
+            "tags",
+            format!("must have {ZONE} for a zone ingress or egress, or the token would be valid in all zones"),
+        );
     }
     let valid_for = validity(&request.valid_for, &mut faults);
     refuse(faults)?;

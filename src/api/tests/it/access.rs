@@ -185,6 +185,21 @@ async fn a_zone_of_a_global_control_plane_signs_dataplane_tokens_with_a_key_of_i
 }
 
 #[tokio::test]
+async fn a_token_of_the_global_control_plane_for_a_role_names_its_zone() {
+    let server = Server::with(Settings { site: Site::Global, ..Settings::default() });
+    server.mesh("default").await;
+    for (tags, status) in [
+        (json!({"kuma.io/listener-zoneingress": ["enabled"]}), 400),
+        (json!({"kuma.io/listener-zoneegress": ["enabled"]}), 400),
+        (json!({"kuma.io/listener-zoneegress": ["enabled"], "kuma.io/zone": ["east"]}), 200),
+        (json!({"app": ["web"]}), 200),
+    ] {
+        let answer = server.local("POST /tokens/dataplane", Some(json!({"mesh": "default", "tags": tags}))).await;
+        assert_eq!(answer.status, status, "{tags}");
+    }
+}
+
+#[tokio::test]
 async fn foreign_pages_read_answers_only_when_allowed() {
     let server =
         Server::with(Settings { cors_allowed_domains: vec!["https://gui.example".to_owned()], ..Settings::default() });
