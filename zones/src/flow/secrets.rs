@@ -5,7 +5,7 @@
 //! read the Secrets that are meant for other zones.
 
 use imbl::OrdMap;
-use model::kinds::references::{is_for_tokens, secrets_read_for};
+use model::kinds::references::{is_for_tokens, is_revocation_list, secrets_read_for};
 use model::labels::{ENABLED, KDS_SYNC};
 use model::{Change, Key, Kind, Resource, registry};
 
@@ -54,7 +54,9 @@ impl SecretReferences {
         } else {
             secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key)
         };
-        is_for_tokens(name)
+        // Keys of dataplane tokens count only as Secrets. Of a GlobalSecret with such a name, zones would get the private half.
+        secret.key.kind == registry::SECRET && is_for_tokens(name)
+            || is_revocation_list(name)
             || secret.key.kind == registry::GLOBAL_SECRET && ZONE_TOKENS.iter().any(|prefix| name.starts_with(prefix))
             || is_for_zone
     }

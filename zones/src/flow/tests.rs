@@ -59,6 +59,7 @@ fn of_keys_that_sign_tokens_zones_get_the_public_half() {
     assert_eq!(received(&of_dataplanes, &zone), (public, true));
     let kuma = ZonePeer { signing_keys: SigningKeys::Whole, ..zone };
     assert_eq!(received(&of_dataplanes, &kuma), ("dataplane-token-signing-key-default-1".to_owned(), false));
+    assert_eq!(to_zone(&secret(registry::GLOBAL_SECRET, &of_dataplanes.key.name), &kuma), None);
     let broken = resource(registry::SECRET, "dataplane-token-signing-key-default-2", &[], json!({}));
     assert_eq!(to_zone(&broken, &ZonePeer::new("east")), None, "what is no key may be a secret of another kind");
 }
