@@ -109,7 +109,7 @@ fn context(
         version: "3.0.0".to_owned(),
         authentication,
         message_len_max: 10 * 1024 * 1024,
-        zone_size_max: usize::MAX,
+        zone_size_max: crate::link::ZoneSize::MAX,
         sends_all_secrets: false,
         skipped_labels: Arc::new([]),
         insight_flush_interval: Duration::from_millis(50),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::admission::ZoneAuthentication;
 use crate::flow::ZonePeer;
+use crate::link::ZoneSize;
 
 /// Settings of the global side.
 #[derive(Clone, Debug)]
@@ -17,8 +18,8 @@ pub struct GlobalSettings {
     pub authentication: ZoneAuthentication,
     /// `multizone.global.kds.maxMsgSize`: the longest message of a zone of Kuma, in bytes.
     pub message_len_max: usize,
-    /// `multizone.global.kds.maxZoneSize`: about how many bytes of resources of one zone are stored.
-    pub zone_size_max: usize,
+    /// How much is taken from one zone.
+    pub zone_size_max: ZoneSize,
     /// `multizone.global.kds.sendAllSecrets`.
     pub sends_all_secrets: bool,
     /// `multizone.global.kds.labels.skipPrefixes`.

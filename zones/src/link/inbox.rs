@@ -12,6 +12,7 @@ use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
 use super::position::{Caller, ExchangeState, Position};
+use super::quota::{Quota, ZoneSize};
 use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
 use super::steps::{Steps, Unparsed};
@@ -67,9 +68,7 @@ pub struct Inbox {
     version: Option<u64>,
     /// What was reported of what is not taken. That is done once, however often the same comes again.
     reported: Vec<RefusedResource>,
-    /// About how many bytes may be stored of the sender, and are.
-    stored_bytes_max: usize,
-    stored_bytes: usize,
+    quota: Quota,
     /// For work that the sender can make long; `None` if it is trusted.
     budget: Option<Budget>,
 }
@@ -111,15 +110,14 @@ impl Inbox {
             exchange,
             version,
             reported,
-            stored_bytes_max: usize::MAX,
-            stored_bytes: 0,
+            quota: Quota::new(ZoneSize::MAX),
             budget: None,
         }
     }
 
-    /// Uses no more than about so many bytes of memory for the sender. What is beyond is refused.
-    pub fn limited_to(mut self, bytes: usize) -> Self {
-        self.stored_bytes_max = bytes;
+    /// Uses no more than about so much memory for the sender. What is beyond is refused.
+    pub fn limited_to(mut self, max: ZoneSize) -> Self {
+        self.quota = Quota::new(max);
         self.count_stored();
         self
     }
@@ -127,13 +125,13 @@ impl Inbox {
     fn count_stored(&mut self) {
         let state = self.store.snapshot();
         let governed = state.iter().filter(|stored| self.sender.governs(stored));
-        self.stored_bytes = governed.map(|stored| stored_size(stored)).sum();
+        self.quota.count(governed.map(Arc::as_ref));
     }
 
     /// The inbox for a zone, with its limit and its budget. It counts all that is stored of the zone, which can take long.
-    pub(crate) async fn of_zone(store: Arc<dyn Store>, zone: &str, bytes_max: usize, budget: &Budget) -> Self {
+    pub(crate) async fn of_zone(store: Arc<dyn Store>, zone: &str, max: ZoneSize, budget: &Budget) -> Self {
         let inbox = Self::new(store, Sender::Zone { name: zone.into() }).charged_to(budget.clone());
-        budget.run(|| inbox.limited_to(bytes_max)).await
+        budget.run(|| inbox.limited_to(max)).await
     }
 
     /// Charges long work to this budget.
@@ -323,7 +321,7 @@ impl Inbox {
                                   then create and delete the mesh again on the global control plane";
                     self.refuse(&self.sent_id(&key), &reason);
                 } else {
-                    self.stored_bytes = self.stored_bytes.saturating_sub(stored_size(stored));
+                    self.quota.release(stored);
                     txn = txn.delete(key);
                 }
                 continue;
@@ -333,21 +331,15 @@ impl Inbox {
                 Ok(copy) if stored.is_some_and(|stored| copy.equals(stored)) => {
                     self.exchange.refused.retain(|refused| !refused.is(&id));
                 }
-                Ok(copy) if self.has_room(&copy, stored) => {
+                Ok(copy) => {
+                    if let Err(over) = self.quota.replace(stored, &copy) {
+                        self.refuse(&id, &over);
+                        continue;
+                    }
                     self.exchange.refused.retain(|refused| !refused.is(&id));
                     // Another zone can get the name while this one waits for its validation.
                     txn.guards.extend((stored.is_none() && self.sender.zone().is_some()).then_some(Guard::Absent(key)));
                     txn = txn.put_with(self.sender.put(copy));
-                }
-                Ok(_) => {
-                    let most = self.stored_bytes_max;
-                    self.refuse(
-                        &id,
-                        &format!(
-                            "the resources of the zone need more than {most} bytes of memory here, see \
-                        multizone.global.kds.maxZoneSize of the global control plane"
-                        ),
-                    );
                 }
                 Err(refused) => self.refuse(&id, &refused),
             }
@@ -376,19 +368,6 @@ impl Inbox {
             all.extend(done);
         }
         Ok(all)
-    }
-
-    /// Whether a copy can be stored in place of `stored`. Then it counts.
-    fn has_room(&mut self, copy: &ResourceCopy, stored: Option<&Resource>) -> bool {
-        let without = self.stored_bytes.saturating_sub(stored.map_or(0, stored_size));
-        // A copy without a status keeps the stored one.
-        let status = copy.status.as_ref().or_else(|| stored?.status.as_ref());
-        let with = without.saturating_add(store::memory_of(&copy.labels, &copy.spec, status));
-        let has_room = with <= self.stored_bytes_max.max(self.stored_bytes);
-        if has_room {
-            self.stored_bytes = with;
-        }
-        has_room
     }
 
     /// How the sender calls a stored resource.
@@ -470,8 +449,4 @@ fn turn(op: &Op) -> u8 {
         Op::Delete(key) if key.kind == SECRET => 2,
         Op::Put(_) | Op::PutStatus { .. } | Op::Delete(_) => 1,
     }
-}
-
-fn stored_size(stored: &Resource) -> usize {
-    store::memory_of(&stored.meta.labels, &stored.spec, stored.status.as_ref())
 }

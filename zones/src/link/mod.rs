@@ -7,6 +7,7 @@ mod inbox;
 mod message;
 mod outbox;
 mod position;
+mod quota;
 mod receiver;
 mod refused_resource;
 mod sender;
@@ -21,6 +22,7 @@ pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResourc
 pub use outbox::Outbox;
 pub(crate) use position::{Caller, is_same_store};
 pub use position::{Position, PositionError, store_id};
+pub use quota::ZoneSize;
 pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;
 pub use sender::Sender;

@@ -192,7 +192,10 @@ impl Settings {
                 _ => ZoneAuthentication::ZoneToken,
             },
             message_len_max: length("multizone.global.kds.maxMsgSize"),
-            zone_size_max: length("multizone.global.kds.maxZoneSize"),
+            zone_size_max: zones::link::ZoneSize {
+                stored: length("multizone.global.kds.maxZoneSize"),
+                shared: length("multizone.global.kds.maxSharedSize"),
+            },
             sends_all_secrets: tree.flag("multizone.global.kds.sendAllSecrets"),
             skipped_labels: tree.list("multizone.global.kds.labels.skipPrefixes").into(),
             insight_flush_interval: tree.time("multizone.global.kds.zoneInsightFlushInterval").to_std(),
