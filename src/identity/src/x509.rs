@@ -17,7 +17,7 @@ pub use workload::{LeafKey, WorkloadCertificate, issue_workload, validity};
 use model::Timestamp;
 use rcgen::{
     KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ECDSA_P521_SHA512, PKCS_ED25519, PKCS_RSA_SHA256,
-    RsaKeySize, SerialNumber, SignatureAlgorithm,
+    RsaKeySize, SerialNumber,
 };
 use time::OffsetDateTime;
 
@@ -60,9 +60,6 @@ pub enum X509Error {
     /// Certificate and key do not belong together, or one of them is invalid.
     #[error("not a valid TLS key pair: {0}")]
     KeyPair(String),
-    /// The type of the CA's key is not supported for workloads.
-    #[error("unsupported CA key type")]
-    UnsupportedKey,
     /// A name is not valid in a certificate.
     #[error("name {0:?} cannot stand in a certificate")]
     Name(String),
@@ -107,17 +104,12 @@ fn rsa_key() -> Result<KeyPair, X509Error> {
 
 /// Generates a key for a workload whose CA has the key `key`.
 fn leaf_key(key: &KeyPair, rule: LeafKey) -> Result<KeyPair, X509Error> {
-    let algorithm = key.algorithm();
-    let same_kind = |kinds: &[&'static SignatureAlgorithm]| kinds.contains(&algorithm);
-    if same_kind(&[&PKCS_RSA_SHA256, &rcgen::PKCS_RSA_SHA384, &rcgen::PKCS_RSA_SHA512]) {
-        match rule {
-            LeafKey::Quick => Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?),
-            LeafKey::LikeAuthority => rsa_key(),
-        }
-    } else if same_kind(&[&PKCS_ECDSA_P256_SHA256, &PKCS_ECDSA_P384_SHA384, &PKCS_ECDSA_P521_SHA512, &PKCS_ED25519]) {
-        Ok(KeyPair::generate_for(algorithm)?)
+    let is_rsa = [&PKCS_RSA_SHA256, &rcgen::PKCS_RSA_SHA384, &rcgen::PKCS_RSA_SHA512].contains(&key.algorithm());
+    // Envoys make no connection with keys of other curves, but they accept signatures of such a CA.
+    if is_rsa && rule == LeafKey::LikeAuthority {
+        rsa_key()
     } else {
-        Err(X509Error::UnsupportedKey)
+        Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
     }
 }
 

@@ -77,12 +77,13 @@ fn workload_certificates_name_one_workload_and_have_the_kind_of_key_that_is_aske
         (rsa, LeafKey::LikeAuthority, "RSA PRIVATE KEY"),
         (ca(&rcgen::PKCS_ECDSA_P256_SHA256), LeafKey::LikeAuthority, "EC PRIVATE KEY"),
         (ca(&rcgen::PKCS_ECDSA_P384_SHA384), LeafKey::Quick, "EC PRIVATE KEY"),
-        (ca(&rcgen::PKCS_ED25519), LeafKey::Quick, "PRIVATE KEY"),
+        (ca(&rcgen::PKCS_ED25519), LeafKey::Quick, "EC PRIVATE KEY"),
     ] {
         let authority = Authority::load(&pair).unwrap();
         let leaf = issue_workload(&authority, &id(), leaf_key, validity(None), now()).unwrap();
         assert!(leaf.pair.key_pem.starts_with(&format!("-----BEGIN {tag}-----")), "{}", leaf.pair.key_pem);
-        Authority::load(&leaf.pair).expect("certificate and key belong together");
+        let own = Authority::load(&leaf.pair).expect("certificate and key belong together");
+        assert!([&PKCS_ECDSA_P256_SHA256, &PKCS_RSA_SHA256].contains(&own.key().algorithm()), "Envoys use no others");
         let issuer = first_certificate(&pair.certificate_pem).unwrap();
         let issuer = X509Certificate::from_der(&issuer).unwrap().1;
         check(&leaf.pair.certificate_pem, |certificate| {

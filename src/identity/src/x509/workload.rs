@@ -34,10 +34,9 @@ const VALIDITY_MIN_S: i64 = 5;
 /// The type of key for a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeafKey {
-    /// ECDSA P-256 for a CA with an RSA key: it is generated in microseconds, and handshakes cost a tenth.
-    /// Otherwise the type of the CA's key.
+    /// ECDSA P-256: it is generated in microseconds, and handshakes cost a tenth of those with RSA.
     Quick,
-    /// The type of the CA's key, as in Kuma. RSA takes tens of milliseconds.
+    /// RSA if the CA has such a key, as in Kuma. That takes tens of milliseconds. Otherwise P-256.
     LikeAuthority,
 }
 
@@ -51,7 +50,7 @@ pub fn validity(expiry: Option<SignedDuration>) -> SignedDuration {
 /// [`LeafKey::LikeAuthority`].
 ///
 /// # Errors
-/// If the type of the CA's key is not supported, or signing fails.
+/// If signing fails.
 pub fn issue_workload(
     authority: &Authority,
     spiffe_id: &SpiffeId,
