@@ -1,5 +1,5 @@
 //! Every user can listen on a redirect port while kuma-dp is stopped, and would then get the calls of all other users, those of root too.
-//! These rules drop his answers.
+//! These rules keep him from the outbound port. With SYN cookies he can still use the inbound port, see `docs/security.md`.
 
 use super::Maker;
 
@@ -24,6 +24,10 @@ impl Maker<'_> {
         if redirect.outbound.enabled {
             let answer = format!("-p tcp --sport {} --tcp-flags SYN,ACK SYN,ACK", redirect.outbound.port);
             output.insert(&format!("{answer} -m owner ! --uid-owner {uid} -j DROP"), COMMENT);
+            // So a SYN flood at this port would stop all calls.
+            let (loopback, port) = (&self.machine.loopback, redirect.outbound.port);
+            let rule = format!("! -i {loopback} -p tcp --dport {port} -m conntrack ! --ctstate DNAT -j DROP");
+            self.chain("INPUT", lines).insert(&rule, "other machines do not reach the outbound port");
         }
     }
 }

@@ -234,7 +234,7 @@ fn take_port(network: &mut Network, port: u16) {
 }
 
 #[test]
-fn another_user_at_the_inbound_port_gets_no_connection() {
+fn another_user_at_the_inbound_port_gets_no_connection_without_syn_cookies() {
     refused(Listener::Application, |network| {
         take_port(network, 15006);
         network.install(json!({"redirect": {"inbound": {"excludePorts": [APPLICATION_PORT]}}})).unwrap();
@@ -253,4 +253,12 @@ fn another_user_at_the_outbound_port_gets_no_connection() {
     refused(Listener::Application, |network| call(network, "0"));
     // As when he keeps his queue of connections full.
     refused(Listener::Application, |network| call(network, "2"));
+}
+
+#[test]
+fn a_neighbour_does_not_fill_the_queue_of_the_outbound_port() {
+    refused(Listener::Proxy, |network| {
+        network.install(json!({"redirect": {"inbound": {"enabled": false}}})).unwrap();
+        network.neighbour.accepted_by(Syn { to: (MACHINE, 15001), ..CALL })
+    });
 }

@@ -150,6 +150,7 @@ fn no_entry_in_conntrack_keeps_a_connection_or_a_query_from_being_redirected() {
 -I OUTPUT 2 -p tcp --sport 15001 -m owner --socket-exists ! --uid-owner 5678 -j DROP
 -I OUTPUT 3 -p udp --sport 15053 -m owner --socket-exists ! --uid-owner 5678 -j DROP
 -I OUTPUT 4 -p tcp --sport 15001 --tcp-flags SYN,ACK SYN,ACK -m owner ! --uid-owner 5678 -j DROP
+-I INPUT 1 ! -i lo -p tcp --dport 15001 -m conntrack ! --ctstate DNAT -j DROP
 COMMIT
 ";
     assert!(text.ends_with(expected), "{text}");
