@@ -4,9 +4,7 @@ use std::io::Write;
 
 use axum::body::{Body, HttpBody, to_bytes};
 use axum::extract::Request;
-use axum::middleware::Next;
 use axum::response::Response;
-use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, VARY};
 use http::{HeaderMap, HeaderValue};
@@ -23,21 +21,28 @@ const INLINE_LEN_MAX: usize = 32 << 10;
 static ANSWERS_FOR_USERS: ParsingRoom = ParsingRoom::new();
 static ANSWERS_FOR_STRANGERS: ParsingRoom = ParsingRoom::new();
 
-/// A layer that compresses the answer if its client accepts that.
-pub(super) async fn answer(request: Request, next: Next) -> Response {
-    let is_accepted = accepts_gzip(request.headers());
-    let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
-    let mut response = next.run(request).await;
-    if !is_compressible(&response) {
-        return response;
+/// Whether and for whom the answer to a request is compressed.
+pub(super) struct Compression {
+    /// The client, if it accepts gzip.
+    client: Option<Client>,
+}
+
+impl Compression {
+    pub(super) fn of(request: &Request) -> Self {
+        let client = || request.extensions().get::<Client>().cloned().unwrap_or_default();
+        Self { client: accepts_gzip(request.headers()).then(client) }
     }
-    response.headers_mut().append(VARY, ACCEPT_ENCODING.into());
-    if !is_accepted {
-        return response;
+
+    pub(super) async fn apply(self, mut response: Response) -> Response {
+        if !is_compressible(&response) {
+            return response;
+        }
+        response.headers_mut().append(VARY, ACCEPT_ENCODING.into());
+        let Some(client) = self.client else { return response };
+        compressed(&client, response)
+            .await
+            .unwrap_or_else(|why| Problem::internal("Could not compress the answer", why).into())
     }
-    compressed(&client, response)
-        .await
-        .unwrap_or_else(|why| Problem::internal("Could not compress the answer", why).into())
 }
 
 async fn compressed(client: &Client, response: Response) -> Result<Response, axum::BoxError> {
@@ -45,7 +50,7 @@ async fn compressed(client: &Client, response: Response) -> Result<Response, axu
     let text = to_bytes(body, usize::MAX).await?;
     let is_short = text.len() <= INLINE_LEN_MAX;
     let compress = move || {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
         encoder.write_all(&text)?;
         encoder.finish().map(Vec::into_boxed_slice)
     };

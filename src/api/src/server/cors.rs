@@ -1,10 +1,7 @@
 //! CORS: which origins may read responses (`apiServer.corsAllowedDomains`).
 
-use std::sync::Arc;
-
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, Method, header};
 use regex::Regex;
@@ -73,23 +70,27 @@ impl Cors {
         }
         response
     }
-}
 
-/// Answers preflight requests, and adds CORS headers to other responses.
-pub(crate) async fn answer(State(cors): State<Arc<Cors>>, request: Request, next: Next) -> Response {
-    let headers = request.headers();
-    let origin = headers.get(header::ORIGIN).cloned();
-    let asks_first = request.method() == Method::OPTIONS && headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-    let mut response = next.run(request).await;
-    match &origin {
-        Some(origin) if asks_first && !cors.is_empty() => {
-            // The router rejects OPTIONS and lists the methods of the path.
-            let methods = response.headers_mut().remove(header::ALLOW);
-            cors.preflight(origin, methods.unwrap_or_else(|| HeaderValue::from_static("")))
-        }
-        _ => {
-            cors.mark(origin.as_ref(), response.headers_mut());
-            response
+    /// Answers preflight requests, and adds CORS headers to other responses.
+    pub(crate) async fn answer<F>(&self, request: Request, next: impl FnOnce(Request) -> F) -> Response
+    where
+        F: Future<Output = Response>,
+    {
+        let headers = request.headers();
+        let origin = headers.get(header::ORIGIN).cloned();
+        let asks_first =
+            request.method() == Method::OPTIONS && headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+        let mut response = next(request).await;
+        match &origin {
+            Some(origin) if asks_first && !self.is_empty() => {
+                // The router rejects OPTIONS and lists the methods of the path.
+                let methods = response.headers_mut().remove(header::ALLOW);
+                self.preflight(origin, methods.unwrap_or_else(|| HeaderValue::from_static("")))
+            }
+            _ => {
+                self.mark(origin.as_ref(), response.headers_mut());
+                response
+            }
         }
     }
 }

@@ -1,14 +1,10 @@
 //! A status page for people: what is served here, and where.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-use crate::settings::{ApiState, Settings};
+use crate::settings::Settings;
 
 /// Settings for scripts on the page. The element id and the names are those of Kuma's GUI.
 #[derive(Serialize)]
@@ -37,14 +33,6 @@ pub(crate) fn url(settings: &Settings) -> &str {
 
 fn is_enabled(settings: &Settings) -> bool {
     settings.gui.enabled && !settings.is_federated_zone()
-}
-
-/// Answers requests below the path of the GUI, and passes on the rest.
-pub(crate) async fn answer(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
-    match page(&api.settings, request.uri().path()) {
-        Some(page) => page,
-        None => next.run(request).await,
-    }
 }
 
 /// The page, if the path is below that of the GUI. It needs no credential.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use axum::Router;
 use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request, State};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http::Method;
 use identity::User;
@@ -15,8 +15,9 @@ use limits::{Client, Requester};
 use crate::request::auth;
 use crate::request::routes::{Routes, Template, base_path, template};
 use crate::response::errors::Refusal;
-use crate::server::cors::{self, Cors};
-use crate::server::{compression, gui, kuma_paths};
+use crate::server::compression::Compression;
+use crate::server::cors::Cors;
+use crate::server::{gui, kuma_paths};
 use crate::settings::ApiState;
 use crate::tokens;
 
@@ -40,22 +41,26 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
         .method_not_allowed_fallback(async || Response::from(Refusal::MethodNotAllowed))
         .layer(from_fn_with_state(Arc::clone(&api), authenticate))
         .with_state(Arc::clone(&api));
-    // The last layer sees a request first.
-    Router::new()
-        .fallback_service(routes)
-        .layer(from_fn(kuma_paths::route))
-        .layer(from_fn_with_state(cors, cors::answer))
-        .layer(from_fn_with_state(api, gui::answer))
-        .layer(from_fn(refuse_several_hosts))
-        .layer(from_fn(measure))
-        .layer(from_fn(compression::answer))
+    Router::new().fallback_service(routes).layer(from_fn_with_state((api, cors), answer))
 }
 
-async fn measure(request: Request, next: Next) -> Response {
-    let started = Instant::now();
-    let method = method_label(request.method());
-    let _inflight = Inflight::begin();
-    let response = next.run(request).await;
+/// All that comes before and after routing. It is one layer, because each layer copies the inner ones for each request.
+async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: Request, next: Next) -> Response {
+    let compression = Compression::of(&request);
+    let (started, method, inflight) = (Instant::now(), method_label(request.method()), Inflight::begin());
+    let response = if auth::has_several_hosts(request.headers()) {
+        Refusal::SeveralHosts.into()
+    } else if let Some(page) = gui::page(&api.settings, request.uri().path()) {
+        page
+    } else {
+        cors.answer(request, |request| kuma_paths::route(request, next)).await
+    };
+    measure(method, started, &response);
+    drop(inflight);
+    compression.apply(response).await
+}
+
+fn measure(method: &str, started: Instant, response: &Response) {
     let labels = [
         ("service", String::new()),
         ("handler", response.extensions().get::<Template>().map(|route| route.0.to_string()).unwrap_or_default()),
@@ -66,7 +71,6 @@ async fn measure(request: Request, next: Next) -> Response {
     if let Some(bytes) = response.body().size_hint().exact() {
         metrics::histogram!("api_server_http_response_size_bytes", &labels).record(bytes as f64);
     }
-    response
 }
 
 /// The method as a label of metrics. Clients may send any word, so unknown ones share a label.
@@ -91,10 +95,6 @@ impl Drop for Inflight {
     fn drop(&mut self) {
         self.0.decrement(1.0);
     }
-}
-
-async fn refuse_several_hosts(request: Request, next: Next) -> Response {
-    if auth::has_several_hosts(request.headers()) { Refusal::SeveralHosts.into() } else { next.run(request).await }
 }
 
 /// Finds the user of a request. The index needs no credential, so that clients can discover the server.
