@@ -82,6 +82,19 @@ impl ResourceRules {
         &self.left_out
     }
 
+    /// Whether both are made of the same items of the very same policies, in the same order, for the same destinations.
+    pub fn has_same_origin(&self, other: &Self) -> bool {
+        fn items(rule: &ResourceRule) -> impl Iterator<Item = (*const Policy, usize)> {
+            rule.origin.iter().map(|item| (Arc::as_ptr(&item.policy), item.rule_index))
+        }
+        let is_same = |(own, other): (&Arc<ResourceRule>, &Arc<ResourceRule>)| {
+            Arc::ptr_eq(&own.resource, &other.resource) && own.ranks == other.ranks && items(own).eq(items(other))
+        };
+        self.left_out == other.left_out
+            && self.rules.keys().eq(other.rules.keys())
+            && self.rules.values().zip(other.rules.values()).all(is_same)
+    }
+
     /// The rule with exactly this identifier.
     pub fn get(&self, kri: &Kri) -> Option<&Arc<ResourceRule>> {
         self.rules.get(kri)

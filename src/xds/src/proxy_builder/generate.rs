@@ -29,7 +29,7 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
         return Some(cache.finish(&proxy, said, ProxyParts::whole(proxy.whole_part()), Default::default()));
     }
     let own = cache.own(&proxy, said);
-    let outbounds = proxy.outbound_part();
+    let outbounds = proxy.outbound_part(cache.outbound_part());
     Some(cache.finish(&proxy, said, own, outbounds))
 }
 

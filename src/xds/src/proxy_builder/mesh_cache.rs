@@ -27,6 +27,8 @@ pub struct Counters {
     pub generated_names: u64,
     /// Generated outbounds.
     pub generated_outbounds: u64,
+    /// Lists of all outbounds of a proxy that were put together.
+    pub assembled_outbounds: u64,
     /// Encoded clusters.
     pub encoded_clusters: u64,
     /// Encoded endpoint sets.
@@ -44,6 +46,7 @@ pub(super) enum Count {
     Inbounds,
     Names,
     Outbound,
+    OutboundPart,
     Encoded(ResourceType),
 }
 
@@ -52,7 +55,7 @@ type ResourceKey = (ResourceType, Arc<str>, ContentHash);
 /// The cache that all views of a mesh share.
 #[derive(Default)]
 struct AcrossViews {
-    counters: [AtomicU64; 9],
+    counters: [AtomicU64; 10],
     epoch: AtomicU64,
     resources: Mutex<WeakCache<ResourceKey, EncodedResource>>,
     layers: Mutex<WeakCache<InputsHash, [VersionedResource]>>,
@@ -79,7 +82,7 @@ impl<K, V, const SLACK: usize> Default for OnceCells<V, SLACK, K> {
 }
 
 impl<K: Ord, V, const SLACK: usize> OnceCells<V, SLACK, K> {
-    fn get_or_make(&self, key: K, make: impl FnOnce() -> V) -> Arc<V> {
+    fn get_or_make<M: Into<Arc<V>>>(&self, key: K, make: impl FnOnce() -> M) -> Arc<V> {
         let cell = {
             let mut cells = lock(&self.0);
             let cell = Arc::clone(cells.entries.entry(key).or_default());
@@ -90,7 +93,7 @@ impl<K: Ord, V, const SLACK: usize> OnceCells<V, SLACK, K> {
             }
             cell
         };
-        Arc::clone(cell.get_or_init(|| Arc::new(make())))
+        Arc::clone(cell.get_or_init(|| make().into()))
     }
 
     fn made(&self, key: K) -> Option<Arc<V>> {
@@ -163,19 +166,21 @@ impl MeshCache {
             Count::Encoded(ResourceType::Secret | ResourceType::Route) => 6,
             Count::Inbounds => 7,
             Count::Names => 8,
+            Count::OutboundPart => 9,
         };
         self.across_views.counters[index].fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn counters(&self) -> Counters {
-        let [matched, proxies, outbounds, clusters, endpoints, listeners, secrets, inbounds, names] =
-            [0, 1, 2, 3, 4, 5, 6, 7, 8].map(|index: usize| self.across_views.counters[index].load(Ordering::Relaxed));
+        let [matched, proxies, outbounds, clusters, endpoints, listeners, secrets, inbounds, names, parts] =
+            self.across_views.counters.each_ref().map(|counter| counter.load(Ordering::Relaxed));
         Counters {
             matched,
             generated_proxies: proxies,
             generated_inbounds: inbounds,
             generated_names: names,
             generated_outbounds: outbounds,
+            assembled_outbounds: parts,
             encoded_clusters: clusters,
             encoded_endpoints: endpoints,
             encoded_listeners: listeners,
@@ -184,7 +189,7 @@ impl MeshCache {
     }
 
     /// The outbounds of all proxies with these inputs; computed by the first caller.
-    pub(super) fn class(&self, key: InputsHash, make: impl FnOnce() -> OutboundPart) -> Arc<OutboundPart> {
+    pub(super) fn class(&self, key: InputsHash, make: impl FnOnce() -> Arc<OutboundPart>) -> Arc<OutboundPart> {
         self.classes.get_or_make(key, make)
     }
 

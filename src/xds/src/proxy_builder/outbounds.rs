@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
 use model::{Kind, Kri, registry};
-use policy::Rules;
 use policy::backend::{self, Unresolved};
+use policy::{ResourceRules, Rules};
 use prost::Message;
 
 use super::apply_policies::is_eds;
@@ -24,7 +24,7 @@ use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::proxy_config::{EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
-use crate::view::MeshView;
+use crate::view::{DestinationsVersion, MeshView};
 
 /// The resources of one outbound, without endpoints.
 #[derive(Debug)]
@@ -46,6 +46,27 @@ pub(super) struct OutboundPart {
     pub(super) faults: Vec<PolicyFault>,
     /// Keeps the cached pieces alive while a view uses them.
     _kept: Vec<Arc<OutboundResources>>,
+    inputs: Option<OutboundPartInputs>,
+}
+
+/// All that the outbounds of a proxy are made of.
+#[derive(Debug)]
+struct OutboundPartInputs {
+    /// A hash of what depends on the proxy.
+    proxy: InputsHash,
+    rules: Vec<(Kind, Arc<ResourceRules>)>,
+    destinations: DestinationsVersion,
+}
+
+impl OutboundPartInputs {
+    fn is_same(&self, other: &Self) -> bool {
+        self.proxy == other.proxy
+            && self.destinations.is_same(&other.destinations)
+            && self.rules.len() == other.rules.len()
+            && self.rules.iter().zip(&other.rules).all(|((kind, rules), (other_kind, other_rules))| {
+                kind == other_kind && (Arc::ptr_eq(rules, other_rules) || rules.has_same_origin(other_rules))
+            })
+    }
 }
 
 impl OutboundPart {
@@ -77,15 +98,23 @@ impl Destinations for WithoutEndpoints<'_> {
 }
 
 impl ProxyContext<'_> {
-    /// The outbounds and the key under which proxies of this view share them.
-    pub(super) fn outbound_part(&self) -> (InputsHash, Arc<OutboundPart>) {
+    /// The outbounds and the key under which proxies of this view share them. The `former` ones are kept if their inputs are unchanged.
+    pub(super) fn outbound_part(&self, former: Option<&Arc<OutboundPart>>) -> (InputsHash, Arc<OutboundPart>) {
         let traits = self.class_traits();
-        // While the view exists, the address identifies the rules.
-        let said = self.rules.values().filter(|rules| !rules.to.is_empty());
-        let rules: Vec<_> = said.map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
         let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
-        let key = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), rules));
-        (key, self.view.cache.class(key, || self.make_outbound_part(traits)))
+        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints)));
+        let said = || self.rules.values().filter(|rules| !rules.to.is_empty());
+        // While the view exists, the address identifies the rules.
+        let addresses: Vec<_> = said().map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
+        let key = digest((proxy, addresses));
+        let part = self.view.cache.class(key, || {
+            let rules = said().map(|rules| (rules.kind, Arc::clone(&rules.to))).collect();
+            let inputs = OutboundPartInputs { proxy, rules, destinations: self.view.destinations_version() };
+            let kept = former.filter(|former| former.inputs.as_ref().is_some_and(|former| former.is_same(&inputs)));
+            kept.cloned()
+                .unwrap_or_else(|| Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits) }))
+        });
+        (key, part)
     }
 
     /// Hash of what all outbounds depend on, besides destinations and rules.
@@ -96,6 +125,7 @@ impl ProxyContext<'_> {
     }
 
     fn make_outbound_part(&self, traits: InputsHash) -> OutboundPart {
+        self.view.cache.count(Count::OutboundPart);
         let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
         let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
         let (of_routes, destinations) = (OnceCell::new(), self.usable_endpoints());

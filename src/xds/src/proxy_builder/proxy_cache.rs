@@ -99,6 +99,11 @@ impl ProxyCache {
         self.last.as_ref().filter(is_same).map(|last| last.called.clone())
     }
 
+    /// The outbounds of the last configuration.
+    pub(super) fn outbound_part(&self) -> Option<&Arc<OutboundPart>> {
+        self.last.as_ref().map(|last| &last.outbounds)
+    }
+
     pub(super) fn rules_hashes(&self, proxy: &ProxyContext<'_>) -> RulesHashes {
         match &self.last {
             Some(last) if Arc::ptr_eq(&last.rules, &proxy.rules) => last.said,

@@ -54,6 +54,7 @@ fn cost(world: &mut World, change: impl FnOnce(&mut World) -> Touched) -> (Touch
         generated_inbounds: after.generated_inbounds - before.generated_inbounds,
         generated_names: after.generated_names - before.generated_names,
         generated_outbounds: after.generated_outbounds - before.generated_outbounds,
+        assembled_outbounds: after.assembled_outbounds - before.assembled_outbounds,
         encoded_clusters: after.encoded_clusters - before.encoded_clusters,
         encoded_endpoints: after.encoded_endpoints - before.encoded_endpoints,
         encoded_listeners: after.encoded_listeners - before.encoded_listeners,
@@ -109,7 +110,14 @@ fn one_endpoint_move_encodes_one_endpoint_set() {
     }
     let after = world.view.counters();
     assert_eq!(after.encoded_endpoints - before.encoded_endpoints, 1);
-    assert_eq!(Counters { encoded_endpoints: before.encoded_endpoints, ..after }, before);
+    assert_eq!(
+        Counters {
+            encoded_endpoints: before.encoded_endpoints,
+            assembled_outbounds: before.assembled_outbounds,
+            ..after
+        },
+        before
+    );
 }
 
 #[test]
@@ -197,6 +205,25 @@ fn a_policy_on_all_inbounds_makes_them_once_and_nothing_else() {
     assert_eq!(touched, Touched::All);
     assert_eq!((cost.generated_inbounds, cost.generated_proxies, cost.generated_outbounds), (1, 0, 0));
     assert_eq!((cost.encoded_listeners, cost.encoded_endpoints, cost.encoded_secrets), (4, 0, 0));
+}
+
+#[test]
+fn outbounds_are_put_together_again_only_if_their_rules_or_endpoints_change() {
+    let timeout = |name: &str, spec: Value| json!({"type": "MeshTimeout", "name": name, "spec": spec});
+    let to = |time: &str| json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"idleTimeout": time}}]});
+    let mut world = World::new(&mesh());
+    world.put(&timeout("outbounds", to("1s")));
+    for (change, is_assembled) in [
+        (timeout("inbounds", json!({"rules": [{"default": {"idleTimeout": "2s"}}]})), false),
+        (timeout("outbounds", to("3s")), true),
+        (timeout("more", to("4s")), true),
+        (timeout("more", json!({"rules": [{"default": {"idleTimeout": "5s"}}]})), true),
+        (dataplane("backend", "10.0.1.2"), true),
+    ] {
+        let (_, cost) = cost(&mut world, |world| world.put(&change));
+        assert_eq!(cost.assembled_outbounds > 0, is_assembled, "{change}");
+        assert_eq!(world.config("web"), world.config_anew("web"), "{change}");
+    }
 }
 
 #[test]

@@ -7,8 +7,8 @@ use imbl::OrdMap;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::references::authority_secrets;
 use model::{Change, Key, Kind, Kri, Resource, registry};
-use policy::Policy;
 use policy::target_ref::service_kind;
+use policy::{Policy, PolicyTargets};
 
 use super::dataplanes::DataplaneEntry;
 use super::destinations::{Destination, Details};
@@ -154,7 +154,7 @@ impl<'a> Fold<'a> {
         {
             return;
         }
-        let mut destinations = self.view.policies.destinations().clone();
+        let mut destinations = PolicyTargets::clone(self.view.policies.destinations());
         match after {
             Some(after) => destinations.put(after),
             None => destinations.remove(key),
@@ -188,7 +188,7 @@ impl<'a> Fold<'a> {
         }
         let policies = &self.view.policies;
         if policies.keep_much_in_vain() {
-            self.view.policies = Arc::new(policies.with_destinations(policies.destinations().clone()));
+            self.view.policies = Arc::new(policies.with_destinations(PolicyTargets::clone(policies.destinations())));
         }
         changed
     }
@@ -284,7 +284,7 @@ impl<'a> Fold<'a> {
             return;
         }
         self.touched = Touched::All;
-        let mut destinations = self.view.policies.destinations().clone();
+        let mut destinations = PolicyTargets::clone(self.view.policies.destinations());
         match after {
             Some(after) => destinations.put(after),
             None => destinations.remove(&Key::global(registry::MESH, &self.view.mesh)),

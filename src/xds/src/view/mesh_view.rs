@@ -9,6 +9,7 @@ use model::kinds::mesh_service::MeshService;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
 use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
+use policy::PolicyTargets;
 
 use super::dataplanes::{DataplaneEntry, Dataplanes};
 use super::destinations::Destinations;
@@ -44,6 +45,20 @@ pub struct MeshView {
     pub(crate) cache: crate::proxy_builder::MeshCache,
     /// Invalid resources, with the reason. They are ignored.
     pub(super) faults: OrdMap<Key, String>,
+}
+
+/// Identifies the destinations of a view with their endpoints, and all that policies can refer to.
+#[derive(Debug)]
+pub(crate) struct DestinationsVersion {
+    targets: Arc<PolicyTargets>,
+    endpoints: OrdMap<Key, DestinationEndpoints>,
+}
+
+impl DestinationsVersion {
+    /// Whether nothing has changed between both. Equal content is not enough.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.targets, &other.targets) && self.endpoints.ptr_eq(&other.endpoints)
+    }
 }
 
 impl MeshView {
@@ -165,6 +180,11 @@ impl MeshView {
         let destination = self.destination(kri)?;
         let port = destination.port(&kri.section)?;
         self.destination_endpoints.get(&destination.key)?.port(&port.section)
+    }
+
+    pub(crate) fn destinations_version(&self) -> DestinationsVersion {
+        let targets = Arc::clone(self.policies.destinations());
+        DestinationsVersion { targets, endpoints: self.destination_endpoints.clone() }
     }
 
     /// The MeshIdentity that applies to a dataplane, ready or not.

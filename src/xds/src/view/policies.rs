@@ -157,7 +157,7 @@ impl Policies {
     }
 
     /// The destinations that policies and backends can refer to.
-    pub fn destinations(&self) -> &PolicyTargets {
+    pub fn destinations(&self) -> &Arc<PolicyTargets> {
         &self.destinations
     }
 
