@@ -2,7 +2,7 @@
 //! signature is verified again only when a Secret that it depends on has changed.
 
 use std::cell::RefCell;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use http::HeaderMap;
 use identity::token::{DataplaneClaims, KeyRing, TokenError, Validator, secret_data, token_id};
@@ -22,6 +22,7 @@ pub(crate) struct PresentedToken {
     /// It must be valid at this time.
     presented: Timestamp,
     verified: Mutex<Option<Verified>>,
+    id: OnceLock<String>,
 }
 
 /// The last successful check.
@@ -49,7 +50,7 @@ impl PresentedToken {
         let mut values = headers.get_all(http::header::AUTHORIZATION).iter();
         let text = values.next().and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
         match values.count() {
-            0 => Ok(Arc::new(Self { text, presented, verified: Mutex::default() })),
+            0 => Ok(Arc::new(Self { text, presented, verified: Mutex::default(), id: OnceLock::new() })),
             more => Err(AdmissionError::Credentials(more + 1)),
         }
     }
@@ -60,8 +61,8 @@ impl PresentedToken {
         if self.verified.lock().unwrap_or_else(PoisonError::into_inner).is_none() {
             return String::new();
         }
-        let id = token_id(&self.text);
-        if id.is_empty() { format!("hash-{}", ContentHash::of(self.text.as_bytes())) } else { id }
+        let id = self.id.get_or_init(|| token_id(&self.text));
+        if id.is_empty() { format!("hash-{}", ContentHash::of(self.text.as_bytes())) } else { id.clone() }
     }
 
     /// Makes a transaction fail unless its key and the lists of revoked tokens are those of `state`. So the leader stores nothing

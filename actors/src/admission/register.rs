@@ -77,6 +77,7 @@ pub(crate) async fn register(
         match shared.store.commit(credential.guard(txn.put_with(put), &state)).await {
             Ok(committed) => {
                 ports_budget(shared, &inline.id).charge(cost);
+                shared.publisher(&inline.id.mesh).registrations.count();
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");
                 return Ok(registered(committed.revision));
             }

@@ -6,14 +6,21 @@
 //! {type_url 1, value 2}, `ControlPlane` {identifier 1}.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use xds::VersionedResource;
 use xds::session::DeltaResponse;
+use xds::{ResourceType, VersionedResource};
 
 /// Resources of at least this size in bytes are shared. Copying a smaller one is cheaper than an HTTP
 /// frame of its own.
 const SHARE_LEN_MIN: usize = 8 * 1024;
+
+/// A list of endpoint sets of at least this size in bytes is shared as a whole.
+const SHARE_LIST_LEN_MIN: usize = 64 * 1024;
+
+/// The last such list. Proxies that connect together get the same one, and it is most of their configuration.
+static LAST_LIST: Mutex<Option<Arc<EncodedList>>> = Mutex::new(None);
 
 /// Protobuf wire type of strings, bytes and messages.
 const LENGTH_DELIMITED: u64 = 2;
@@ -26,23 +33,26 @@ pub(crate) fn encode(response: &DeltaResponse, control_plane: &str) -> VecDeque<
     let type_url = response.ty.type_url();
     let version = response.revision.to_string();
     let nonce = response.nonce.to_string();
-    let resources: Vec<ResourceLens> = response.upserts.iter().map(|entry| ResourceLens::of(entry, type_url)).collect();
+    let list_len: usize =
+        response.upserts.iter().map(|entry| field_len(ResourceLens::of(entry, type_url).resource)).sum();
 
     let len = field_len(version.len())
-        + resources.iter().map(|lens| field_len(lens.resource)).sum::<usize>()
+        + list_len
         + field_len(type_url.len())
         + field_len(nonce.len())
         + response.removals.iter().map(|name| field_len(name.len())).sum::<usize>()
         + field_len(field_len(control_plane.len()));
 
-    let bodies = response.upserts.iter().map(|entry| entry.resource.body.len());
-    let shared_len: usize = bodies.filter(|len| *len >= SHARE_LEN_MIN).sum();
-    let mut pieces = Pieces { done: VecDeque::new(), buffer: BytesMut::with_capacity(PREFIX_LEN + len - shared_len) };
+    let is_shared = response.ty == ResourceType::Endpoint && list_len >= SHARE_LIST_LEN_MIN;
+    let list = is_shared.then(|| EncodedList::shared(&response.upserts, list_len));
+    let shared_len = if is_shared { list_len } else { shared_len(&response.upserts) };
+    let mut pieces = Pieces::with_capacity(PREFIX_LEN + len - shared_len);
     pieces.buffer.put_u8(0);
     pieces.buffer.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
     pieces.text(1, &version);
-    for (entry, lens) in response.upserts.iter().zip(&resources) {
-        pieces.resource(entry, *lens, type_url);
+    match list {
+        Some(list) => pieces.append(list.pieces.iter().cloned()),
+        None => response.upserts.iter().for_each(|entry| pieces.resource(entry, type_url)),
     }
     pieces.text(4, type_url);
     pieces.text(5, &nonce);
@@ -52,6 +62,34 @@ pub(crate) fn encode(response: &DeltaResponse, control_plane: &str) -> VecDeque<
     pieces.head(7, field_len(control_plane.len()));
     pieces.text(1, control_plane);
     pieces.finish()
+}
+
+/// The size of those resources that are not copied, in bytes.
+fn shared_len(entries: &[VersionedResource]) -> usize {
+    entries.iter().map(|entry| entry.resource.body.len()).filter(|len| *len >= SHARE_LEN_MIN).sum()
+}
+
+/// Endpoint sets as the field `resources`.
+struct EncodedList {
+    entries: Vec<VersionedResource>,
+    pieces: VecDeque<Bytes>,
+}
+
+impl EncodedList {
+    /// The last list if it has the very same resources; otherwise a new one of `len` bytes.
+    fn shared(entries: &[VersionedResource], len: usize) -> Arc<Self> {
+        let last = || LAST_LIST.lock().unwrap_or_else(PoisonError::into_inner);
+        let id = |entry: &VersionedResource| (Arc::as_ptr(&entry.resource), entry.version);
+        let known = last().clone();
+        if let Some(known) = known.filter(|known| known.entries.iter().map(id).eq(entries.iter().map(id))) {
+            return known;
+        }
+        let mut pieces = Pieces::with_capacity(len - shared_len(entries));
+        entries.iter().for_each(|entry| pieces.resource(entry, ResourceType::Endpoint.type_url()));
+        let list = Arc::new(Self { entries: entries.to_vec(), pieces: pieces.finish() });
+        *last() = Some(Arc::clone(&list));
+        list
+    }
 }
 
 /// Lengths of the nested messages.
@@ -88,6 +126,15 @@ struct Pieces {
 }
 
 impl Pieces {
+    fn with_capacity(len: usize) -> Self {
+        Self { done: VecDeque::new(), buffer: BytesMut::with_capacity(len) }
+    }
+
+    fn append(&mut self, shared: impl IntoIterator<Item = Bytes>) {
+        self.done.push_back(self.buffer.split().freeze());
+        self.done.extend(shared);
+    }
+
     fn head(&mut self, field: u64, len: usize) {
         self.varint(field << 3 | LENGTH_DELIMITED);
         self.varint(len as u64);
@@ -106,7 +153,8 @@ impl Pieces {
         self.buffer.put_slice(text.as_bytes());
     }
 
-    fn resource(&mut self, entry: &VersionedResource, lens: ResourceLens, type_url: &str) {
+    fn resource(&mut self, entry: &VersionedResource, type_url: &str) {
+        let lens = ResourceLens::of(entry, type_url);
         self.head(2, lens.resource);
         self.head(1, VERSION_LEN);
         self.buffer.put_slice(&entry.version.hex_digits());
@@ -121,8 +169,7 @@ impl Pieces {
         if body.len() < SHARE_LEN_MIN {
             self.buffer.put_slice(body);
         } else {
-            self.done.push_back(self.buffer.split().freeze());
-            self.done.push_back(body.clone());
+            self.append([body.clone()]);
         }
     }
 
@@ -136,12 +183,10 @@ impl Pieces {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryResponse;
     use prost::Message;
     use xds::session::Nonce;
-    use xds::{ContentHash, EncodedResource, ResourceType};
+    use xds::{ContentHash, EncodedResource};
 
     use super::*;
 
@@ -178,5 +223,27 @@ mod tests {
             assert_eq!((&*read.name, &read.version), (&*entry.resource.name, &entry.version.to_string()));
             assert_eq!((&*any.type_url, &any.value[..]), (ResourceType::Cluster.type_url(), &entry.resource.body[..]));
         }
+    }
+
+    #[test]
+    fn only_the_very_same_endpoints_are_shared() {
+        let list = |len| (0..100).map(|n| entry(&n.to_string(), len)).collect::<Vec<_>>();
+        let (first, mut forged) = (list(1000), list(1001));
+        forged.iter_mut().zip(&first).for_each(|(forged, first)| forged.version = first.version);
+        let encoded = [(1, &first), (2, &first), (3, &forged)].map(|(nonce, upserts)| {
+            let (ty, removals) = (ResourceType::Endpoint, vec!["gone".into()]);
+            let pieces = encode(
+                &DeltaResponse { ty, nonce: Nonce(nonce), revision: 1, upserts: upserts.clone(), removals },
+                "cp",
+            );
+            let wire: Vec<u8> = pieces.iter().flatten().copied().collect();
+            let decoded = DeltaDiscoveryResponse::decode(&wire[PREFIX_LEN..]).unwrap();
+            assert_eq!(wire[1..PREFIX_LEN], u32::try_from(decoded.encoded_len()).unwrap().to_be_bytes());
+            assert_eq!((decoded.nonce, decoded.removed_resources.len()), (nonce.to_string(), 1));
+            let bodies = decoded.resources.iter().map(|read| &read.resource.as_ref().unwrap().value[..]);
+            assert!(bodies.eq(upserts.iter().map(|entry| &entry.resource.body[..])));
+            pieces
+        });
+        assert_eq!(encoded[0][1].as_ptr(), encoded[1][1].as_ptr());
     }
 }

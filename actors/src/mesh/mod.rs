@@ -4,6 +4,7 @@ mod actor;
 mod addresses;
 mod lookups;
 pub(crate) mod publisher;
+pub(crate) mod registration_burst;
 mod supervisor;
 pub(crate) mod view;
 

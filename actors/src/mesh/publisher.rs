@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
 use xds::{ExcludedPolicies, MeshView, PolicyFault, Touched};
 
+use super::registration_burst::RegistrationBurst;
 use crate::admission::{ConnectionSlot, TokenHash};
 use crate::propagation::{ConnectedProxy, Propagation, RejectedResource, RevisionQuery, Subscribers, ViewChanges};
 use crate::proxy_id::ProxyId;
@@ -54,6 +55,7 @@ pub(crate) struct MeshPublisher {
     newest: watch::Sender<Option<Arc<PublishedView>>>,
     subscribers: Mutex<Subscribers<watch::Sender<Option<Arc<PublishedView>>>>>,
     pub(crate) left: Notify,
+    pub(crate) registrations: Arc<RegistrationBurst>,
     /// Notified when the propagation of a revision may have changed.
     moved: Arc<Notify>,
     /// Policies that proxies run without, by proxy: one that restarts needs a configuration that works.
@@ -77,6 +79,7 @@ impl MeshPublisher {
             newest: watch::Sender::new(None),
             subscribers: Mutex::default(),
             left: Notify::new(),
+            registrations: Arc::default(),
             moved,
             exclusions: Mutex::default(),
         }
@@ -115,11 +118,13 @@ impl MeshPublisher {
         let count = {
             let mut subscribers = self.subscribers();
             self.newest.send_replace(Some(Arc::clone(published)));
-            subscribers.publish(changes, Instant::now(), |offers, is_touched| {
-                if is_touched || published.rebuilt.is_some() {
-                    drop(offers.send_replace(Some(Arc::clone(published))));
-                }
-            })
+            let offer = |offers: &watch::Sender<_>| drop(offers.send_replace(Some(Arc::clone(published))));
+            if published.rebuilt.is_some() {
+                // The others check that their configuration is unchanged.
+                let others = subscribers.iter().filter(|(name, _)| !published.touched.contains(name));
+                others.for_each(|(_, subscriber)| offer(&subscriber.offers));
+            }
+            subscribers.publish(changes, Instant::now(), offer)
         };
         self.moved.notify_waiters();
         count

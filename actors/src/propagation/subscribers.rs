@@ -149,9 +149,8 @@ impl<T> Subscribers<T> {
         self.by_name.contains_key(name)
     }
 
-    /// Records a new view. Calls `tell` for each proxy with whether the view affects it. Returns the number of
-    /// affected proxies.
-    pub(crate) fn publish(&mut self, changes: &ViewChanges, now: Instant, mut tell: impl FnMut(&T, bool)) -> usize {
+    /// Records a new view. Calls `tell` for each proxy that it affects, and returns their number.
+    pub(crate) fn publish(&mut self, changes: &ViewChanges, now: Instant, mut tell: impl FnMut(&T)) -> usize {
         let touched = changes.touched();
         if let Some(revision) = changes.anew {
             self.history.restart(revision);
@@ -160,16 +159,22 @@ impl<T> Subscribers<T> {
         self.published = self.published.max(changes.revision);
         self.pass(changes.revision);
         let mut count = 0;
-        for (name, subscriber) in &mut self.by_name {
-            let is_touched = touched.contains(name);
-            if is_touched {
-                if !subscriber.is_behind() {
-                    subscriber.behind_since = now;
-                }
-                subscriber.told = changes.revision;
-                count += 1;
+        let mut notify = |subscriber: &mut Subscriber<T>| {
+            if !subscriber.is_behind() {
+                subscriber.behind_since = now;
             }
-            tell(&subscriber.offers, is_touched);
+            subscriber.told = changes.revision;
+            count += 1;
+            tell(&subscriber.offers);
+        };
+        match touched {
+            Touched::None => {}
+            Touched::Some(names) => {
+                for name in &names {
+                    self.by_name.get_mut(name).into_iter().for_each(&mut notify);
+                }
+            }
+            Touched::All => self.by_name.values_mut().for_each(notify),
         }
         count
     }

@@ -162,10 +162,15 @@ impl DataplaneActor {
         }
     }
 
-    /// Waits for a permit, so that only a few proxies generate their first configuration at a time.
+    /// Waits for a permit, so that only a few proxies generate their first configuration at a time, and none while many register.
     fn request_permit(&mut self, ctx: &mut Context<Self>) {
         self.readiness = Readiness::AwaitsPermit;
-        let permit = Arc::clone(&self.shared.first_configurations).acquire_owned();
+        let burst = Arc::clone(&self.slot.publisher().registrations);
+        let permits = Arc::clone(&self.shared.first_configurations);
+        let permit = async move {
+            burst.ended().await;
+            permits.acquire_owned().await
+        };
         ctx.spawn(permit.into_actor(self).map(|permit, actor, ctx| {
             actor.readiness = Readiness::Ready(None);
             actor.update_certificates(ctx);
