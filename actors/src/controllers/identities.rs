@@ -1,7 +1,7 @@
 //! MeshIdentities: creates their certificate authorities, publishes their MeshTrusts, and sets their
 //! conditions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use identity::x509::{Authority, CertificateSubject, append_to_bundle, generate_authority};
@@ -12,7 +12,7 @@ use model::kinds::references::{authority_secrets, is_reserved_for_tokens};
 use model::kinds::secret::Secret;
 use model::kri::Kri;
 use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST};
-use model::{Key, Labels, Resource, Spec};
+use model::{Key, Labels, Resource, Spec, Timestamp};
 
 use super::pass::Pass;
 use super::settings::ControllerSettings;
@@ -37,11 +37,39 @@ impl WaitingMeshes {
     }
 }
 
-/// Updates CA, trust and conditions of the MeshIdentities in the work set, and of those that wait for their CA.
-pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, waiting: &mut WaitingMeshes) {
-    let meshes = waiting.take_with(pass.work_set().identities.clone());
+/// For each mesh with CAs of users, when the first of them expires or has expired.
+#[derive(Clone, Debug, Default)]
+pub struct ExpiryTimes(BTreeMap<Arc<str>, Timestamp>);
+
+impl ExpiryTimes {
+    fn add(&mut self, mesh: &Arc<str>, at: Timestamp) {
+        self.0.entry(Arc::clone(mesh)).and_modify(|first| *first = at.min(*first)).or_insert(at);
+    }
+
+    /// The meshes with an expired CA. Requests a pass for the time when that of another mesh expires.
+    fn due(&self, pass: &mut Pass) -> Vec<Arc<str>> {
+        let (expired, valid): (Vec<_>, Vec<_>) = self.0.iter().partition(|(_, at)| **at <= pass.now());
+        valid.into_iter().for_each(|(_, at)| pass.wake_at(*at));
+        expired.into_iter().map(|(mesh, _)| Arc::clone(mesh)).collect()
+    }
+}
+
+/// Updates CA, trust and conditions of the MeshIdentities in the work set, and of those that wait for their CA. A `timed` pass
+/// also looks for CAs that have expired.
+pub fn reconcile(
+    pass: &mut Pass,
+    timed: bool,
+    settings: &ControllerSettings,
+    waiting: &mut WaitingMeshes,
+    expiry: &mut ExpiryTimes,
+) {
+    let mut changed = pass.work_set().identities.clone();
+    if timed {
+        changed.extend(expiry.due(pass));
+    }
     let (mut created, mut had_their_turn) = (0, Vec::new());
-    for mesh in meshes {
+    for mesh in waiting.take_with(changed) {
+        expiry.0.remove(&mesh);
         let (created_before, mut waits) = (created, false);
         for identity in pass.in_mesh(MESH_IDENTITY, &mesh) {
             let is_new = lacks_authority(pass, &identity);
@@ -50,7 +78,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, waiting: &mut W
                 pass.wake_at(pass.now());
                 continue;
             }
-            let conditions = conditions_of(pass, &identity, settings);
+            let conditions = conditions_of(pass, &identity, settings, expiry);
             pass.put_status(&identity.key, MeshIdentityStatus { conditions });
             // An invalid identity gets no CA, and so takes no turn of others.
             created += usize::from(is_new && !lacks_authority(pass, &identity));
@@ -71,7 +99,12 @@ fn lacks_authority(pass: &Pass, identity: &Resource) -> bool {
         && authority_secrets(identity).iter().all(|secret| pass.state().get(secret).is_none())
 }
 
-fn conditions_of(pass: &mut Pass, identity: &Resource, settings: &ControllerSettings) -> Vec<Condition> {
+fn conditions_of(
+    pass: &mut Pass,
+    identity: &Resource,
+    settings: &ControllerSettings,
+    expiry: &mut ExpiryTimes,
+) -> Vec<Condition> {
     let Some(provider) = identity.spec::<MeshIdentity>().and_then(|spec| spec.provider.as_ref()) else {
         return vec![
             Condition::holds("SpiffeIDProvider", "SpiffeIDProvided", "Providing only SpiffeIDs for services."),
@@ -80,7 +113,7 @@ fn conditions_of(pass: &mut Pass, identity: &Resource, settings: &ControllerSett
     };
     let mut conditions = Vec::new();
     match (&provider.kind, &provider.bundled) {
-        (ProviderType::Bundled, Some(bundled)) => match prepare(pass, identity, bundled, settings) {
+        (ProviderType::Bundled, Some(bundled)) => match prepare(pass, identity, bundled, settings, expiry) {
             Ok(certificate_pem) => {
                 conditions.push(initialised());
                 if bundled.mesh_trust_creation != Some(MeshTrustCreation::Disabled) {
@@ -118,6 +151,7 @@ fn prepare(
     identity: &Resource,
     bundled: &Bundled,
     settings: &ControllerSettings,
+    expiry: &mut ExpiryTimes,
 ) -> Result<String, Condition> {
     let initialization = |why: String| Condition::fails("Provider", "ProviderInitializationError", why);
     let validation = |why: String| Condition::fails("Provider", "ProviderValidationError", why);
@@ -148,6 +182,12 @@ fn prepare(
     let loaded = Authority::load(&pair).map_err(|e| validation(format!("cert: {e}")))?;
     if !bundled.is_autogenerated() {
         loaded.check_given(allow_self_signed).into_result().map_err(|e| validation(e.to_string()))?;
+        let expires_at = loaded.expires_at();
+        expiry.add(&identity.key.mesh, expires_at);
+        if expires_at <= pass.now() {
+            return Err(validation(format!("cert[0]: has expired at {expires_at}; replace the certificate authority")));
+        }
+        pass.wake_at(expires_at);
     }
     Ok(pair.certificate_pem)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::Key;
 use model::registry::MESH;
 
-use super::identities::WaitingMeshes;
+use super::identities::{ExpiryTimes, WaitingMeshes};
 use super::pass::Pass;
 use super::services::{hostnames, mesh_services, multi_zone_services, service_status};
 use super::settings::ControllerSettings;
@@ -19,6 +19,7 @@ pub struct ReconcileState {
     last_allocated: LastAllocated,
     heartbeats: Heartbeats,
     waiting_for_authorities: WaitingMeshes,
+    expiry_of_authorities: ExpiryTimes,
 }
 
 /// Runs all controllers over the work set. A `timed` pass also handles timeouts and expired resources.
@@ -45,7 +46,8 @@ pub fn reconcile_all(
         revoked_tokens::deregister(pass, settings);
     }
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
-    identities::reconcile(pass, settings, &mut reconcile_state.waiting_for_authorities);
+    let ReconcileState { waiting_for_authorities, expiry_of_authorities, .. } = reconcile_state;
+    identities::reconcile(pass, timed, settings, waiting_for_authorities, expiry_of_authorities);
     if !settings.kubernetes {
         mesh_services::reconcile(pass, settings);
         workloads::reconcile(pass, settings);

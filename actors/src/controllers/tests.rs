@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use identity::x509::{CertificateSubject, generate_authority};
+use jiff::SignedDuration;
 use model::kinds::conditions::ConditionsStatus;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus};
@@ -265,6 +267,23 @@ async fn an_authority_that_may_not_sign_itself_is_reported() {
     let provider = identity.status::<MeshIdentityStatus>().unwrap().condition("Provider").unwrap().clone();
     assert_eq!(provider.message, "self-signed certificates are not allowed");
     assert_eq!(world.store.snapshot().count(SECRET), 0);
+}
+
+#[tokio::test]
+async fn an_identity_is_not_ready_when_its_authority_has_expired() {
+    let world = World::new(ControllerSettings::default());
+    // It expires in two seconds, when nothing else happens.
+    let issued = Timestamp::now() - SignedDuration::from_hours(10 * 365 * 24) + SignedDuration::from_secs(2);
+    let pair = generate_authority(CertificateSubject::Named("old"), issued).unwrap();
+    let inline = |value: &str| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
+    let ca = json!({"certificate": inline(&pair.certificate_pem), "privateKey": inline(&pair.key_pem)});
+    let provider = json!({"type": "Bundled", "bundled": {"ca": ca, "insecureAllowSelfSigned": true}});
+    world.put(MESH_IDENTITY, "default", "main", &[], json!({"selector": {"dataplane": {}}, "provider": provider}));
+    let has_expired = |identity: &Resource| {
+        let provider = identity.status::<MeshIdentityStatus>().and_then(|status| status.condition("Provider"));
+        provider.is_some_and(|provider| provider.message.starts_with("cert[0]: has expired at"))
+    };
+    world.until(MESH_IDENTITY, "main", has_expired).await;
 }
 
 #[tokio::test]

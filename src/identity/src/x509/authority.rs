@@ -70,6 +70,7 @@ pub struct Authority {
     /// The subject of the first certificate of the chain, in DER.
     subject: Vec<u8>,
     key_identifier: KeyIdMethod,
+    expires_at: Timestamp,
 }
 
 /// Stands in for the key of a CA while the library encodes a certificate. See [`Authority::sign`].
@@ -121,7 +122,14 @@ impl Authority {
         });
         let (subject, key_identifier) =
             (certificate.subject().as_raw().to_vec(), key_identifier.unwrap_or(KeyIdMethod::Sha256));
-        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), key, subject, key_identifier })
+        // The usual date for "never", the end of the year 9999, is beyond the range of timestamps.
+        let expires_at = Timestamp::from_second(certificate.validity().not_after.timestamp()).unwrap_or(Timestamp::MAX);
+        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), key, subject, key_identifier, expires_at })
+    }
+
+    /// When the first certificate of the chain expires.
+    pub fn expires_at(&self) -> Timestamp {
+        self.expires_at
     }
 
     /// The original PEM text of the chain, for clients that must trust it.
