@@ -1,7 +1,7 @@
 //! The Dataplane that a proxy sends in its node metadata, and the labels that it is stored with.
 
 use model::kinds::dataplane::Dataplane;
-use model::labels::{self, DISPLAY_NAME, LabelSubject, ORIGIN, ZONE};
+use model::labels::{self, DISPLAY_NAME, KDS_SYNC, LabelSubject, ORIGIN, ZONE};
 use model::registry::DATAPLANE;
 use model::{Document, Labels, Resource, Spec, names};
 use serde_json::{Map, Value};
@@ -80,9 +80,14 @@ impl InlineDataplane {
                 faults.add(format!("labels[{label:?}]"), format!("must be {value:?} or left out"));
             }
         }
+        let remedy = "store the Dataplane with kumactl apply and start kuma-dp without --dataplane-file";
+        if self.labels.get(KDS_SYNC).is_some_and(|value| value != labels::ENABLED) {
+            let fault = format!("a proxy may not hide from the global control plane; leave the label out, or {remedy}");
+            faults.add(format!("labels[{KDS_SYNC:?}]"), fault);
+        }
         if self.spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.inbounds().len() > INBOUNDS_MAX) {
-            let remedy = "for more, store the Dataplane with kumactl apply and start kuma-dp without --dataplane-file";
-            faults.add("networking.inbound", format!("a proxy may register at most {INBOUNDS_MAX} inbounds; {remedy}"));
+            let fault = format!("a proxy may register at most {INBOUNDS_MAX} inbounds; for more, {remedy}");
+            faults.add("networking.inbound", fault);
         }
         faults.into_result().map_err(|faults| RegistrationError::Invalid(faults.to_string()))
     }

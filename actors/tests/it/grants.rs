@@ -208,6 +208,7 @@ async fn a_proxy_brings_nothing_that_burdens_others() {
     for (field, value, text) in [
         ("/labels", json!({"kuma.io/zone": "other", "kuma.io/origin": "global"}), "kuma.io/zone label should have"),
         ("/labels", json!({"kuma.io/env": "kubernetes"}), r#"must be "universal" or left out"#),
+        ("/labels", json!({"kuma.io/kds-sync": "disabled"}), "may not hide from the global control plane"),
         ("/labels", json!({"app": "\0"}), "a valid label must be"),
         ("/labels", json!(many_labels), "labels: must be at most 128"),
         ("/labels", json!({"app": "a".repeat(400_000)}), "expected at most 327680 bytes"),
