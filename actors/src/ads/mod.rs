@@ -5,6 +5,7 @@ pub(crate) mod request;
 pub(crate) mod response_body;
 mod service;
 mod stream;
+pub(crate) mod stream_memory;
 
 pub use service::AdsService;
-pub(crate) use stream::{STREAM_BYTES, identify, unauthenticated};
+pub(crate) use stream::{STREAM_BYTES, StreamCounts, identify, unauthenticated};

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame};
+use limits::Reservation;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::Status;
@@ -29,8 +30,8 @@ pub(crate) fn short_status(status: Status) -> Status {
 /// A message on the stream.
 #[derive(Debug)]
 pub(crate) enum Outgoing {
-    /// A response, and when it was queued.
-    Response(DeltaResponse, Instant),
+    /// A response, when it was queued, and what counts its memory until it is sent.
+    Response(DeltaResponse, Instant, Option<Reservation>),
     /// The end of the stream, with the reason.
     End(Status),
 }
@@ -41,6 +42,7 @@ pub(crate) struct OutgoingBody {
     control_plane: Arc<str>,
     /// What remains of the current response.
     pieces: VecDeque<Bytes>,
+    reservation: Option<Reservation>,
     /// Cancelled when this side closes the connection.
     closing: Pin<Box<WaitForCancellationFutureOwned>>,
     ended: bool,
@@ -59,6 +61,7 @@ impl OutgoingBody {
             responses,
             control_plane,
             pieces: VecDeque::new(),
+            reservation: None,
             closing,
             ended: false,
             counted: CountedToken::default(),
@@ -88,8 +91,11 @@ impl Body for OutgoingBody {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         loop {
             if let Some(data) = self.pieces.pop_front() {
-                let is_last = self.pieces.is_empty();
-                let piece = if is_last { limits::counted_until_sent(data, self.counted()) } else { data };
+                let counted = self.pieces.is_empty().then(|| (self.counted(), self.reservation.take()));
+                let piece = match counted {
+                    Some(counted) => limits::counted_until_sent(data, counted),
+                    None => data,
+                };
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }
             if self.ended {
@@ -101,12 +107,12 @@ impl Body for OutgoingBody {
             }
             match self.responses.poll_recv(cx) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(Outgoing::Response(response, since))) => {
+                Poll::Ready(Some(Outgoing::Response(response, since, reservation))) => {
                     let pieces = encode(&response, &self.control_plane);
                     let len: usize = pieces.iter().map(Bytes::len).sum();
                     crate::metrics::RESPONSES_SENT_BYTES.increment(response.ty, len as u64);
                     crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
-                    self.pieces = pieces;
+                    (self.pieces, self.reservation) = (pieces, reservation);
                 }
                 Poll::Ready(Some(Outgoing::End(status))) => return Poll::Ready(Some(Ok(self.end(&status)))),
                 // The actor ended without a status, so the proxy must reconnect.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use http::HeaderMap;
 use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
-use limits::{Client, LogLimit, Requester, Reservation, SharesByKey, Unauthenticated};
+use limits::{AuthenticatedStream, Client, LogLimit, Requester, Reservation, SharesByKey, Unauthenticated};
 use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
@@ -15,6 +15,7 @@ use wire::BoundedDecoder;
 
 use super::request::WireRequest;
 use super::response_body::{CountedToken, Outgoing, short_status};
+use super::stream_memory::StreamMemory;
 use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit};
 use crate::context::{CHANGE_COST, SharedContext};
 use crate::dataplane::DataplaneActor;
@@ -35,6 +36,13 @@ pub(super) struct Opened<B> {
     /// The body with its requests. Nothing of it was read.
     pub(super) requests: B,
     pub(super) counted: CountedToken,
+}
+
+/// What counts an admitted stream for its token and its connection, until it is dropped.
+pub(crate) struct StreamCounts {
+    pub(crate) token: CountedToken,
+    pub(crate) memory: StreamMemory,
+    _authenticated: AuthenticatedStream,
 }
 
 /// Admits the proxy and starts its actor, or ends the stream with the reason.
@@ -64,7 +72,8 @@ where
     }
     // One token can open many streams that finish no request, or that wait for their admission.
     let reservation = (!matches!(token, HeaderToken::Invalid)).then(|| Arc::new(client.reserve(STREAM_BYTES)));
-    let read = read_first(&client, reservation.as_ref(), requests);
+    let memory = StreamMemory::new(client.clone());
+    let read = read_first(&client, reservation.as_ref(), memory.clone(), requests);
     let (requests, first) = match shared.draining.run_until_cancelled(read).await {
         Some(Ok(Some(read))) => read,
         Some(Ok(None)) | None => return,
@@ -75,7 +84,8 @@ where
     }
     match admit(&shared, presented, &first, token, out.closed()).await {
         Ok(admitted) => {
-            let counted = (counted, client.authenticated_stream(shared.budget(&admitted.slot.id)));
+            let authenticated = client.authenticated_stream(shared.budget(&admitted.slot.id));
+            let counted = StreamCounts { token: counted, memory, _authenticated: authenticated };
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
             DataplaneActor::start(&shared, admitted, first, requests, out, counted);
         }
@@ -117,6 +127,7 @@ pub(crate) fn identify(client: &Client, proxy: Option<&str>) -> String {
 async fn read_first<B>(
     client: &Client,
     reservation: Option<&Arc<Reservation>>,
+    memory: StreamMemory,
     body: B,
 ) -> Result<Option<(Streaming<WireRequest>, WireRequest)>, Status>
 where
@@ -129,9 +140,11 @@ where
     let length_max = if is_stranger { client.message_bytes() } else { REQUEST_LEN_MAX };
     let counted = reservation.map_or_else(Weak::new, Arc::downgrade);
     let body = body.map_frame(move |frame| {
-        if let (Some(reservation), Some(data)) = (counted.upgrade(), frame.data_ref()) {
-            reservation.grow(data.len());
+        let len = frame.data_ref().map_or(0, bytes::Bytes::len);
+        if let Some(reservation) = counted.upgrade() {
+            reservation.grow(len);
         }
+        memory.read(len);
         frame
     });
     let mut requests = Streaming::new_request(BoundedDecoder::default(), body, None, Some(length_max));
@@ -188,7 +201,8 @@ mod tests {
             // The header announces 4 MiB.
             let start = Bytes::from([&[0, 0, 64, 0, 0][..], &vec![0; len]].concat());
             let body = StreamBody::new(iter([Ok::<_, Status>(Frame::data(start))]).chain(pending()));
-            assert!(read_first(client, Some(&reservation), body).now_or_never().is_none());
+            let memory = StreamMemory::new(client.clone());
+            assert!(read_first(client, Some(&reservation), memory, body).now_or_never().is_none());
             assert_eq!(client.clone().closed().now_or_never().is_some(), is_closed);
         }
     }

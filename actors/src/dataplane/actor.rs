@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use futures::StreamExt;
-use limits::{AuthenticatedStream, Budget};
+use limits::Budget;
 use model::Timestamp;
 use store::Revision;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
-use xds::session::RequestKind;
+use xds::session::{DeltaRequest, RequestKind};
 use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
 
@@ -28,8 +28,9 @@ use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
 use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, OwnDataplane, TokenHash, check_node};
+use crate::ads::StreamCounts;
 use crate::ads::request::{WireRequest, delta_request};
-use crate::ads::response_body::{CountedToken, Outgoing, short_status};
+use crate::ads::response_body::{Outgoing, short_status};
 use crate::context::SharedContext;
 use crate::identities::{AdminCertificate, CertificateState};
 use crate::insights::StreamInsight;
@@ -51,9 +52,6 @@ struct Draining;
 
 /// The proxy's token no longer counts.
 struct TokenEnded(AdmissionError);
-
-/// What counts a stream among those of its token and of its connection, until it is dropped.
-type CountedStream = (CountedToken, AuthenticatedStream);
 
 pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,
@@ -93,7 +91,9 @@ pub(crate) struct DataplaneActor {
     offers_later: bool,
     /// For each queue, whether the causes of a rejection are being searched.
     is_diagnosing: [bool; Queue::ALL.len()],
-    _counted: CountedStream,
+    /// Whether names may have come or gone since their memory was counted.
+    has_uncounted_names: bool,
+    counted: StreamCounts,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
 }
@@ -106,7 +106,7 @@ impl DataplaneActor {
         first: WireRequest,
         requests: Streaming<WireRequest>,
         out: mpsc::Sender<Outgoing>,
-        counted: CountedStream,
+        counted: StreamCounts,
     ) {
         let actor_shared = Arc::clone(shared);
         shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
@@ -150,7 +150,8 @@ impl DataplaneActor {
                 budget,
                 offers_later: false,
                 is_diagnosing: Default::default(),
-                _counted: counted,
+                has_uncounted_names: false,
+                counted,
                 slot: admitted.slot,
             }
         });
@@ -234,8 +235,8 @@ impl DataplaneActor {
     /// Sends all responses that may be sent now, and reports the state of the proxy.
     fn pump(&mut self, ctx: &mut Context<Self>) {
         while let Some(response) = self.session.next_response() {
-            let ty = response.ty;
-            match self.out.try_send(Outgoing::Response(response, Instant::now())) {
+            let (ty, reservation) = (response.ty, self.counted.memory.reserve_for(&response));
+            match self.out.try_send(Outgoing::Response(response, Instant::now(), reservation)) {
                 Ok(()) => {
                     self.log.sent(ty, Timestamp::now());
                     crate::metrics::RESPONSES_SENT.increment(ty, 1);
@@ -294,6 +295,7 @@ impl DataplaneActor {
             Ok(heard) => heard,
             Err(reason) => return self.end(Status::resource_exhausted(reason.to_string()), ctx),
         };
+        self.count_names(&request);
         if !matches!(heard, RequestKind::Ack) {
             self.budget.charge(REQUEST_COST);
         }
@@ -316,6 +318,15 @@ impl DataplaneActor {
         }
         self.pump(ctx);
         self.retry_excluded(ctx);
+    }
+
+    /// Counts the memory of names when a request has some, and again when all responses to it are answered.
+    fn count_names(&mut self, request: &DeltaRequest) {
+        let has_names = request.subscribe.len() + request.unsubscribe.len() + request.initial_versions.len() > 0;
+        if has_names || self.has_uncounted_names && !self.session.is_busy() {
+            self.has_uncounted_names = has_names;
+            self.counted.memory.set_names(self.session.memory_of_names());
+        }
     }
 
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {
@@ -377,6 +388,7 @@ impl Drop for DataplaneActor {
         if std::thread::panicking() {
             metrics::counter!(crate::metrics::PANICS, "actor" => "dataplane").increment(1);
         }
+        self.shared.runtime.spawn(self.counted.memory.close_unless_sent(Arc::downgrade(&self.counted.token)));
         debug!(proxy = %self.slot.id, stream = self.slot.stream, "disconnected");
     }
 }
@@ -385,6 +397,7 @@ impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
     fn handle(&mut self, request: Result<WireRequest, Status>, ctx: &mut Self::Context) {
         match request {
             Ok(request) => {
+                self.counted.memory.decoded();
                 let started = tokio::time::Instant::now();
                 self.receive(request, ctx);
                 self.budget.charge_work(started);

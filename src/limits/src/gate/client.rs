@@ -275,9 +275,14 @@ impl Client {
         const REQUEST_LEN: usize = 256;
         self.count_read(REQUEST_LEN);
         if self.0.requests.fetch_add(1, Ordering::Relaxed) == most && !self.is_authenticated() {
-            self.late();
-            self.0.end.cancel();
+            self.close_late();
         }
+    }
+
+    /// Closes the connection, because the client took too long. It may have authenticated.
+    pub fn close_late(&self) {
+        self.late();
+        self.0.end.cancel();
     }
 
     /// Counts a connection that is closed because the client took too long.

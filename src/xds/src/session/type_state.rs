@@ -9,6 +9,7 @@ use std::sync::Arc;
 use next_response::Difference;
 pub(super) use next_response::Part;
 
+use super::NAME_OVERHEAD;
 use super::in_flight::InFlight;
 use super::known_versions::{KnownVersions, ProxyHas};
 use super::message::{DeltaRequest, Rejection, RequestKind, RevisionRange, and_then};
@@ -127,6 +128,14 @@ impl TypeState {
         exceeds(&mut self.subscription.names().iter())
             || exceeds(&mut self.known.differences().keys())
             || exceeds(&mut self.in_flight.removed().chain(&self.refused_removals))
+    }
+
+    /// About the bytes of the names in these places.
+    pub(super) fn memory_of_names(&self) -> usize {
+        // What the proxy lacks has the names of the configuration, which are shared.
+        let had = self.known.differences().iter().filter(|(_, has)| **has != ProxyHas::Nothing).map(|(name, _)| name);
+        let names = self.subscription.names().iter().chain(had);
+        names.chain(self.in_flight.removed()).chain(&self.refused_removals).map(|name| name.len() + NAME_OVERHEAD).sum()
     }
 
     /// The configuration of this type was changed by these revisions. If they bring back a rejected version, they are
