@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod kds;
+mod quota;
 mod takeover;
 mod trust;
 
@@ -104,12 +105,22 @@ fn context(
     connected: &ConnectedZones,
     authentication: ZoneAuthentication,
 ) -> Arc<GlobalContext> {
+    context_with(instances, store, connected, authentication, crate::link::ZoneSize::MAX)
+}
+
+fn context_with(
+    instances: &'static [&'static str],
+    store: &Arc<dyn Store>,
+    connected: &ConnectedZones,
+    authentication: ZoneAuthentication,
+    zone_size_max: crate::link::ZoneSize,
+) -> Arc<GlobalContext> {
     let settings = GlobalSettings {
         instance_id: instances[0].to_owned(),
         version: "3.0.0".to_owned(),
         authentication,
         message_len_max: 10 * 1024 * 1024,
-        zone_size_max: crate::link::ZoneSize::MAX,
+        zone_size_max,
         sends_all_secrets: false,
         skipped_labels: Arc::new([]),
         insight_flush_interval: Duration::from_millis(50),

@@ -24,6 +24,10 @@ use super::subscription::Subscription;
 use super::unanswered::{Shipped, Unanswered};
 use crate::link::{Caller, Inbox, InboxError, Outbox, RefusedResource};
 
+/// How long a link is still used when refused resources would fit. Otherwise a user who creates and deletes large resources could keep
+/// all changes out of the zone.
+const RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(10);
+
 /// A link on which both sides said hello.
 pub(super) struct OpenedLink {
     pub(super) slot: ZoneSlot,
@@ -50,6 +54,8 @@ pub(super) struct ZoneActor {
     outgoing: Outgoing,
     questions: Questions,
     unanswered: Unanswered,
+    /// Whether the link will be ended, so that refused resources come again.
+    retries_refused: bool,
     /// Cancelled when the link must end, or the actor has stopped.
     ended: CancellationToken,
     _stopped: DropGuard,
@@ -89,6 +95,7 @@ impl ZoneActor {
                 outgoing,
                 questions: Questions::default(),
                 unanswered: Unanswered::default(),
+                retries_refused: false,
                 _stopped: ended.clone().drop_guard(),
                 ended,
             }
@@ -119,12 +126,30 @@ impl ZoneActor {
                 let refused = received.refused.iter().map(RefusedResource::from).collect();
                 self.slot.status.send_modify(|status| status.refused_by_global = refused);
                 self.outgoing.answer(received);
+                self.retry_refused(ctx);
             }
             Err(error) => {
                 tracing::warn!(zone = %self.slot.zone, %error, "changes of a zone could not be stored");
                 self.close(Status::aborted(error.to_string()), ctx);
             }
         }
+    }
+
+    /// Ends the link after a while, if there is room for what was refused. The zone then connects again, and sends everything.
+    fn retry_refused(&mut self, ctx: &mut Context<Self>) {
+        if self.retries_refused || !self.inbox.as_ref().is_some_and(Inbox::has_room_again) {
+            return;
+        }
+        self.retries_refused = true;
+        ctx.run_later(RETRY_DELAY, |actor, ctx| {
+            // No timer runs while a message is committed, so the inbox is there.
+            let Some(mut inbox) = actor.inbox.take() else { return };
+            ctx.wait(async move { inbox.begin().await }.into_actor(actor).map(|begun, actor, ctx| {
+                let why = begun
+                    .map_or_else(|error| error.to_string(), |()| "there is room for refused resources now".to_owned());
+                actor.close(Status::aborted(why), ctx);
+            }));
+        });
     }
 
     /// The zone has stored everything up to a revision.

@@ -150,6 +150,11 @@ impl Inbox {
         self.position().filter(|_| self.refused().is_empty())
     }
 
+    /// Whether something was refused for its size that would fit now. The sender has to send everything again, see [`Self::begin`].
+    pub(crate) fn has_room_again(&self) -> bool {
+        self.quota.has_room_again()
+    }
+
     /// Resources that are not taken.
     pub fn refused(&self) -> &[RefusedResource] {
         &self.exchange.refused

@@ -1,12 +1,19 @@
 //! How much memory the resources of one zone may take, here and in all other zones.
 
+use std::collections::BTreeMap;
+
 use model::kinds::mesh_service::MeshService;
+use model::labels::NAMESPACE;
 use model::{KdsFlags, Kind, Labels, Resource, Spec};
 
 use crate::flow::ResourceCopy;
 
 /// What a port of a service counts, in bytes. It is a listener and a cluster in each transparent proxy of each zone.
 const PORT_BYTES: usize = 32 * 1024;
+
+/// A namespace may use so many times what remains free. So it cannot take the room of the others, and many small ones can use nearly all.
+/// Switches share their buffers among ports in this way ("dynamic threshold").
+const NAMESPACE_FACTOR: usize = 3;
 
 /// Estimated memory of resources of a zone, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +50,7 @@ impl ZoneSize {
     }
 }
 
-/// A resource does not fit. The number is the limit.
+/// A resource does not fit. A number is the limit.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OverQuota {
     #[error(
@@ -56,6 +63,10 @@ pub(super) enum OverQuota {
          multizone.global.kds.maxSharedSize of the global control plane"
     )]
     Shared(usize),
+    #[error(
+        "its namespace would leave too little of multizone.global.kds.{0} of the global control plane for the rest of the zone"
+    )]
+    Namespace(&'static str),
 }
 
 /// The limits of a zone, and what it uses.
@@ -63,37 +74,73 @@ pub(super) enum OverQuota {
 pub(super) struct Quota {
     max: ZoneSize,
     used: ZoneSize,
+    by_namespace: BTreeMap<String, ZoneSize>,
+    /// The smallest growth that was refused, with its namespace.
+    refused: Option<(Option<String>, ZoneSize)>,
 }
 
 impl Quota {
     pub(super) fn new(max: ZoneSize) -> Self {
-        Self { max, used: ZoneSize::default() }
+        Self { max, used: ZoneSize::default(), by_namespace: BTreeMap::new(), refused: None }
     }
 
     /// Counts these resources, and no others.
     pub(super) fn count<'a>(&mut self, stored: impl Iterator<Item = &'a Resource>) {
-        self.used = stored.map(ZoneSize::of_stored).fold(ZoneSize::default(), ZoneSize::plus);
+        (self.used, self.by_namespace) = Default::default();
+        stored.for_each(|stored| self.change(stored.label(NAMESPACE), |used| used.plus(ZoneSize::of_stored(stored))));
     }
 
     /// A resource is deleted.
     pub(super) fn release(&mut self, stored: &Resource) {
-        self.used = self.used.minus(ZoneSize::of_stored(stored));
+        self.change(stored.label(NAMESPACE), |used| used.minus(ZoneSize::of_stored(stored)));
     }
 
     /// Counts a copy in place of `stored`. A zone that is above a limit may make changes that do not add to that.
     pub(super) fn replace(&mut self, stored: Option<&Resource>, copy: &ResourceCopy) -> Result<(), OverQuota> {
         // A copy without a status keeps the stored one.
         let status = copy.status.as_ref().or_else(|| stored?.status.as_ref());
-        let without = self.used.minus(stored.map(ZoneSize::of_stored).unwrap_or_default());
-        let with = without.plus(ZoneSize::of(copy.key.kind, &copy.labels, &copy.spec, status));
-        if with.stored > self.max.stored.max(self.used.stored) {
-            return Err(OverQuota::Stored(self.max.stored));
+        let size = ZoneSize::of(copy.key.kind, &copy.labels, &copy.spec, status);
+        let growth = size.minus(stored.map(ZoneSize::of_stored).unwrap_or_default());
+        let namespace = copy.labels.get(NAMESPACE).map(String::as_str);
+        if let Err(over) = self.check(namespace, growth) {
+            let weight = |growth: &ZoneSize| growth.stored.max(growth.shared);
+            if self.refused.as_ref().is_none_or(|(_, smallest)| weight(&growth) < weight(smallest)) {
+                self.refused = Some((namespace.map(str::to_owned), growth));
+            }
+            return Err(over);
         }
-        if with.shared > self.max.shared.max(self.used.shared) {
-            return Err(OverQuota::Shared(self.max.shared));
-        }
-        self.used = with;
+        stored.into_iter().for_each(|stored| self.release(stored));
+        self.change(namespace, |used| used.plus(size));
         Ok(())
+    }
+
+    /// Whether something that was refused would fit now.
+    pub(super) fn has_room_again(&self) -> bool {
+        self.refused.as_ref().is_some_and(|(namespace, growth)| self.check(namespace.as_deref(), *growth).is_ok())
+    }
+
+    fn check(&self, namespace: Option<&str>, growth: ZoneSize) -> Result<(), OverQuota> {
+        let own = namespace.map(|namespace| self.by_namespace.get(namespace).copied().unwrap_or_default());
+        let limits = [
+            ((|size| size.stored) as fn(ZoneSize) -> usize, OverQuota::Stored(self.max.stored), "maxZoneSize"),
+            (|size| size.shared, OverQuota::Shared(self.max.shared), "maxSharedSize"),
+        ];
+        for (part, over, setting) in limits.into_iter().filter(|(part, ..)| part(growth) > 0) {
+            let free = part(self.max).checked_sub(part(self.used.plus(growth))).ok_or(over)?;
+            if own.is_some_and(|own| part(own.plus(growth)) > free.saturating_mul(NAMESPACE_FACTOR)) {
+                return Err(OverQuota::Namespace(setting));
+            }
+        }
+        Ok(())
+    }
+
+    fn change(&mut self, namespace: Option<&str>, change: impl Fn(ZoneSize) -> ZoneSize) {
+        self.used = change(self.used);
+        let Some(namespace) = namespace else { return };
+        let own = change(self.by_namespace.remove(namespace).unwrap_or_default());
+        if own != ZoneSize::default() {
+            self.by_namespace.insert(namespace.to_owned(), own);
+        }
     }
 }
 
@@ -135,5 +182,37 @@ mod tests {
         quota.replace(Some(&stored), &service(20)).unwrap();
         quota.release(&stored);
         quota.replace(None, &service(9)).unwrap();
+    }
+
+    #[test]
+    fn a_namespace_leaves_room_for_the_others() {
+        let of = |namespace: &str| ResourceCopy {
+            labels: Labels::from([(NAMESPACE.into(), namespace.into())]),
+            ..service(1)
+        };
+        let ZoneSize { stored, shared } = ZoneSize::of(MESH_SERVICE, &of("a").labels, &of("a").spec, None);
+        for max in
+            [ZoneSize { shared: 400 * shared, ..ZoneSize::MAX }, ZoneSize { stored: 400 * stored, ..ZoneSize::MAX }]
+        {
+            let mut quota = Quota::new(max);
+            let taken =
+                ["a", "b", "c"].map(|name| (0..1000).filter(|_| quota.replace(None, &of(name)).is_ok()).count());
+            assert_eq!(taken, [300, 75, 18]);
+            assert!(matches!(quota.replace(None, &of("a")), Err(OverQuota::Namespace(_))));
+        }
+    }
+
+    #[test]
+    fn a_deletion_makes_room_for_what_was_refused() {
+        let ResourceCopy { key, spec, .. } = service(4);
+        let stored = Resource { key, meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None };
+        let mut quota = Quota::new(ZoneSize { shared: 10 * PORT_BYTES, ..ZoneSize::MAX });
+        quota.count([&stored, &stored].into_iter());
+        assert!(!quota.has_room_again());
+        for ports in [20, 3, 20] {
+            assert!(quota.replace(None, &service(ports)).is_err() && !quota.has_room_again());
+        }
+        quota.release(&stored);
+        assert!(quota.has_room_again());
     }
 }
