@@ -20,6 +20,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         internal_addresses: settings.internal_addresses.clone(),
         trusts_producers: settings.trusts_producers,
         resolves_backends_anywhere: settings.resolves_backends_anywhere,
+        ports_of_namespace_max: settings.ports_of_namespace_max,
         hardens_listeners: settings.hardens_listeners,
         spire_socket_path: settings.spire_socket_path.clone(),
     })

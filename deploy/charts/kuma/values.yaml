@@ -12,7 +12,7 @@ global:
   # Secrets for that registry: [{name: ...}].
   imagePullSecrets: []
 
-# The only namespaces in which the control plane may write. Empty: all.
+# The only namespaces whose Pods and Services can be in a mesh, beside that of the control plane. Empty: all.
 namespaceAllowList: []
 # Whether roles and their bindings are made by somebody else.
 skipRBAC: false
@@ -81,7 +81,7 @@ controlPlane:
   terminationGracePeriodSeconds: 30
   resources:
     requests: {cpu: 500m, memory: 256Mi}
-    # Kuma has 256Mi. What clients may keep in memory is limited to fit 1Gi.
+    # Kuma has 256Mi. The memory pools for clients are sized for 1Gi. Each connected proxy comes on top.
     limits: {memory: 1Gi}
   podSecurityContext:
     runAsNonRoot: true

@@ -19,7 +19,7 @@ use store::State;
 use crate::actions::Action;
 use crate::compare::Wanted;
 use crate::events::Report;
-use crate::view::ClusterView;
+use crate::view::{ClusterView, NamespaceView};
 use crate::work::Work;
 
 /// A task has so many writes at most. Then other work has its turn.
@@ -110,6 +110,7 @@ pub(crate) struct Planner<'a> {
     pub(crate) view: &'a ClusterView,
     pub(crate) state: &'a State,
     pub(crate) settings: &'a DataplaneSettings,
+    pub(crate) allowed_namespaces: &'a [String],
     pub(crate) zone: &'a str,
 }
 
@@ -172,6 +173,14 @@ impl Planner<'_> {
         plan
     }
 
+    /// A namespace that exists and may be in a mesh. The owner of another one can set the annotations and labels of the injector himself.
+    fn namespace(&self, name: &str) -> Option<(&NamespaceView, &ObjectMeta)> {
+        let listed = self.allowed_namespaces;
+        let is_allowed =
+            listed.is_empty() || name == self.settings.system_namespace || listed.iter().any(|one| one == name);
+        self.view.namespace(name).filter(|_| is_allowed)
+    }
+
     fn meshes(&self) -> BTreeSet<String> {
         self.state.of_kind(MESH).map(|mesh| mesh.key.name.to_string()).collect()
     }
@@ -179,7 +188,7 @@ impl Planner<'_> {
     fn pod(&self, namespace: &str, name: &str) -> Plan {
         let full_name = format!("{name}.{namespace}");
         let stored: Vec<_> = self.named(DATAPLANE, &full_name).collect();
-        let found = self.view.namespace(namespace).and_then(|(space, metadata)| {
+        let found = self.namespace(namespace).and_then(|(space, metadata)| {
             Some((space, metadata, space.pods.iter().find(|pod| pod.metadata.name == name)?))
         });
         let Some((space, metadata, pod)) = found else {
@@ -252,7 +261,7 @@ impl Planner<'_> {
         let services: Vec<_> = self.state.of_kind(MESH_SERVICE).filter(is_of_service).collect();
         let addresses: Vec<_> =
             self.named(MESH_ZONE_ADDRESS, &format!("{name}.{namespace}")).filter(|r| is_managed(r)).collect();
-        let found = self.view.namespace(namespace).and_then(|(space, metadata)| {
+        let found = self.namespace(namespace).and_then(|(space, metadata)| {
             Some((space, metadata, space.services.iter().find(|service| service.metadata.name == name)?))
         });
         let Some((space, metadata, service)) = found else {

@@ -41,6 +41,8 @@ const FAR: Duration = Duration::from_secs(3600);
 pub struct KubernetesControllerSettings {
     /// How Dataplanes are made.
     pub dataplane: DataplaneSettings,
+    /// The only namespaces whose Pods and Services get resources, beside that of the control plane. Empty means all.
+    pub allowed_namespaces: Vec<String>,
     /// Name of the zone.
     pub zone: String,
     /// So many objects are written at the same time, and one more for each namespace that would have to wait.
@@ -211,7 +213,8 @@ impl Runner<'_> {
         }
         let state = self.store.snapshot();
         let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
-        let planner = Planner { view: &self.view, state: &state, settings, zone };
+        let allowed_namespaces = &self.settings.allowed_namespaces;
+        let planner = Planner { view: &self.view, state: &state, settings, allowed_namespaces, zone };
         if let Some(mut progress) = self.unfinished.remove(work) {
             let part = planner.next_part(&mut progress.rest);
             return Some((Task::Write(Box::new(part)), progress));

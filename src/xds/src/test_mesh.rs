@@ -92,7 +92,11 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(documents: &[Value]) -> Self {
-        let settings = Arc::new(ViewSettings { zone: "east".into(), ..ViewSettings::default() });
+        Self::with_settings(documents, ViewSettings::default())
+    }
+
+    pub(crate) fn with_settings(documents: &[Value], settings: ViewSettings) -> Self {
+        let settings = Arc::new(ViewSettings { zone: "east".into(), ..settings });
         let mesh = json!({"type": "Mesh", "name": MESH, "spec": {}});
         let resources: Vec<_> = std::iter::once(&mesh).chain(documents).map(resource).collect();
         Self { view: MeshView::build(MESH, &resources, &settings), caches: BTreeMap::new() }

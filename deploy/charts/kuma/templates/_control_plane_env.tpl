@@ -70,6 +70,9 @@ KUMA_MONITORING_ASSIGNMENT_SERVER_ENABLED: "false"
 KUMA_BOOTSTRAP_SERVER_PARAMS_ENVOY_ADMIN_UNIX_SOCKET: "true"
 KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT: {{ $cp.admissionServerPort | quote }}
 KUMA_RUNTIME_KUBERNETES_ALLOWED_USERS: {{ include "kuma.controlPlane.user" . | quote }}
+{{- with .Values.namespaceAllowList }}
+KUMA_RUNTIME_KUBERNETES_NAMESPACE_ALLOW_LIST: "{{ range $i, $name := . }}{{ if $i }},{{ end }}{{ $name }}{{ end }}"
+{{- end }}
 KUMA_RUNTIME_KUBERNETES_CONTROL_PLANE_SERVICE_NAME: {{ include "kuma.controlPlane.service" . | quote }}
 {{- if include "kuma.tls.isMounted" . }}
 KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_CERT_DIR: /var/run/secrets/kuma.io/tls-cert

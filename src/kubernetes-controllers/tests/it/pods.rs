@@ -1,10 +1,11 @@
 //! Pods and Services as Dataplanes, MeshServices and Workloads.
 
 use http::Method;
+use kubernetes_controllers::KubernetesControllerSettings;
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
 
-use crate::running::{KUMA, cluster, create_mesh, request, start, until};
+use crate::running::{KUMA, cluster, create_mesh, request, settings, start, start_with, until};
 
 async fn pod(cluster: &TestCluster, name: &str, address: &str) -> Value {
     let pod = json!({"metadata": {"name": name, "labels": {"app": "web"}, "annotations": {"kuma.io/sidecar-injected": "true"}},
@@ -279,4 +280,21 @@ async fn a_pod_whose_end_was_not_stored_loses_its_address_to_a_later_one() {
     request(&cluster, Method::PATCH, &format!("{pods}/db/status"), started("2026-01-01T11:00:00Z")).await;
     until(&cluster, &dataplane, "/metadata", Value::Null).await;
     store.close().await;
+}
+
+#[tokio::test]
+async fn a_namespace_that_is_not_allowed_has_no_resources() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    pod(&cluster, "web-1", "10.0.0.1").await;
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+    for (allowed, namespace) in [("shop", json!("shop")), ("other", Value::Null)] {
+        let settings = KubernetesControllerSettings { allowed_namespaces: vec![allowed.to_owned()], ..settings() };
+        let (store, _) = start_with(&cluster, settings).await;
+        for path in ["dataplanes/web-1", "meshservices/web"] {
+            until(&cluster, &format!("{KUMA}/{path}"), "/metadata/namespace", namespace.clone()).await;
+        }
+        store.close().await;
+    }
 }

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 
 pub(crate) const KUMA: &str = "/apis/kuma.io/v1alpha1/namespaces/shop";
 
-fn settings() -> KubernetesControllerSettings {
+pub(crate) fn settings() -> KubernetesControllerSettings {
     KubernetesControllerSettings {
         dataplane: DataplaneSettings {
             site: Site::Zone { name: "east".to_owned(), federated: false, kubernetes: true },
@@ -26,6 +26,7 @@ fn settings() -> KubernetesControllerSettings {
             node_labels_to_copy: Vec::new(),
             workload_labels: Vec::new(),
         },
+        allowed_namespaces: Vec::new(),
         zone: "east".to_owned(),
         concurrency: 10,
         instance: "test".to_owned(),
@@ -69,6 +70,14 @@ pub(crate) async fn create_mesh(cluster: &TestCluster) {
 
 /// The store of running controllers, and the names of Dataplanes whose sidecars they ask to end.
 pub(crate) async fn start(cluster: &TestCluster) -> (KubernetesStore, mpsc::UnboundedReceiver<String>) {
+    start_with(cluster, settings()).await
+}
+
+/// The same with other settings.
+pub(crate) async fn start_with(
+    cluster: &TestCluster,
+    settings: KubernetesControllerSettings,
+) -> (KubernetesStore, mpsc::UnboundedReceiver<String>) {
     let api = kubernetes_api::connect(Some(cluster.config().await.unwrap())).await.unwrap();
     let election = ElectionSettings {
         identity: "test".to_owned(),
@@ -78,7 +87,7 @@ pub(crate) async fn start(cluster: &TestCluster) -> (KubernetesStore, mpsc::Unbo
     let store = KubernetesStore::open(api.clone(), "kuma-system", election).await.unwrap();
     let (names, asked) = mpsc::unbounded_channel();
     let sidecars = Arc::new(AskedSidecars { names, has_answered: AtomicBool::new(false) });
-    tokio::spawn(kubernetes_controllers::run(api, store.clone(), sidecars, settings()));
+    tokio::spawn(kubernetes_controllers::run(api, store.clone(), sidecars, settings));
     (store, asked)
 }
 

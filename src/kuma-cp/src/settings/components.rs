@@ -103,6 +103,7 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
+            ports_of_namespace_max: self.ports_of_namespace_max(),
             hardens_listeners: self.tree.flag("policies.hardenListeners"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
@@ -142,6 +143,10 @@ impl Settings {
         }
     }
 
+    fn ports_of_namespace_max(&self) -> Option<std::num::NonZeroUsize> {
+        usize::try_from(self.tree.number("policies.maxPortsPerNamespace")).ok()?.try_into().ok()
+    }
+
     /// Settings for views of meshes in the API, on top of `base`.
     pub(crate) fn view(&self, base: &ViewSettings) -> ViewSettings {
         ViewSettings {
@@ -149,6 +154,7 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
+            ports_of_namespace_max: self.ports_of_namespace_max(),
             hardens_listeners: self.tree.flag("policies.hardenListeners"),
             ..base.clone()
         }
@@ -239,6 +245,7 @@ impl Settings {
                 node_labels_to_copy: self.tree.list(&at("injector.nodeLabelsToCopy")),
                 workload_labels: self.tree.list(&at("workloadLabels")),
             },
+            allowed_namespaces: self.tree.list(&at("namespaceAllowList")),
             zone: self.site_name().to_owned(),
             concurrency: usize::try_from(concurrency).unwrap_or_default().max(1),
             instance: instance.to_owned(),

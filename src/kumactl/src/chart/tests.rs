@@ -122,6 +122,12 @@ fn resources_are_checked_in_all_namespaces() {
 }
 
 #[test]
+fn the_control_plane_knows_the_allowed_namespaces() {
+    let manifests = json!(render(&["--set", "namespaceAllowList={a,b}"]).unwrap()).to_string();
+    assert!(manifests.contains(r#""name":"KUMA_RUNTIME_KUBERNETES_NAMESPACE_ALLOW_LIST","value":"a,b""#));
+}
+
+#[test]
 fn values_that_cannot_work_are_refused() {
     for (args, reason) in [
         ("--mode sideways", "controlPlane.mode: expected zone or global, got \"sideways\""),

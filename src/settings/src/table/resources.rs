@@ -1,6 +1,6 @@
 //! Settings of resources: which kinds there are, what is created by default, and what controllers do with them.
 
-use super::{Entry, flag, list, text, time};
+use super::{Entry, flag, list, number, text, time};
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[Entry] = &[
@@ -10,6 +10,7 @@ pub(super) const KEYS: &[Entry] = &[
     flag("policies.trustProducers", "POLICIES_TRUST_PRODUCERS", false),
     flag("policies.hardenListeners", "POLICIES_HARDEN_LISTENERS", true),
     flag("policies.resolveBackendsAnywhere", "POLICIES_RESOLVE_BACKENDS_ANYWHERE", false),
+    number("policies.maxPortsPerNamespace", "POLICIES_MAX_PORTS_PER_NAMESPACE", 1024),
     list("policies.pluginPoliciesEnabled", "PLUGIN_POLICIES_ENABLED", &["meshaccesslogs", "meshcircuitbreakers", "meshfaultinjections", "meshhealthchecks", "meshhttproutes", "meshloadbalancingstrategies", "meshmetrics", "meshpassthroughs", "meshproxypatches", "meshratelimits", "meshretries", "meshtcproutes", "meshtimeouts", "meshtlses", "meshtraces", "meshtrafficpermissions"]),
     list("coreResources.enabled", "CORE_RESOURCES_ENABLED", &["hostnamegenerators", "meshexternalservices", "meshidentities", "meshmultizoneservices", "meshopentelemetrybackends", "meshservices", "meshtrusts", "meshzoneaddresses", "workloads"]),
     time("coreResources.status.meshServiceInterval", "CORE_RESOURCES_STATUS_MESH_SERVICE_INTERVAL", "5s"),

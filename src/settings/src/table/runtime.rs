@@ -12,6 +12,7 @@ pub(super) const KEYS: &[Entry] = &[
     list("runtime.kubernetes.admissionServer.certificate.webhooks", "RUNTIME_KUBERNETES_ADMISSION_SERVER_CERTIFICATE_WEBHOOKS", &["kuma-admission-mutating-webhook-configuration", "kuma-validating-webhook-configuration"]),
     text("runtime.kubernetes.controlPlaneServiceName", "RUNTIME_KUBERNETES_CONTROL_PLANE_SERVICE_NAME", "kuma-control-plane"),
     list("runtime.kubernetes.allowedUsers", "RUNTIME_KUBERNETES_ALLOWED_USERS", &[]),
+    list("runtime.kubernetes.namespaceAllowList", "RUNTIME_KUBERNETES_NAMESPACE_ALLOW_LIST", &[]),
     flag("runtime.kubernetes.allowUserAddresses", "RUNTIME_KUBERNETES_ALLOW_USER_ADDRESSES", false),
     time("runtime.kubernetes.marshalingCacheExpirationTime", "RUNTIME_KUBERNETES_MARSHALING_CACHE_EXPIRATION_TIME", "5m"),
     number("runtime.kubernetes.controllersConcurrency.podController", "RUNTIME_KUBERNETES_CONTROLLERS_CONCURRENCY_POD_CONTROLLER", 10),

@@ -188,7 +188,10 @@ impl ProxyContext<'_> {
             Details::MultiZone(_) => true,
             Details::External(_) => false,
         };
-        let offered = self.view.destinations().filter(|d| is_offered(&d.details, d.is_local));
+        let offered = self
+            .view
+            .destinations()
+            .filter(|d| is_offered(&d.details, d.is_local) && !self.view.is_beyond_port_limit(&d.key));
         let destination_endpoints = offered.filter_map(|destination| self.view.endpoints_of(&destination.key));
         let ingresses = self.ingress_addresses();
         let destinations: Vec<_> = destination_endpoints

@@ -16,6 +16,7 @@ mod identities;
 pub mod label_index;
 mod mesh_view;
 mod policies;
+mod port_limit;
 pub(crate) mod reachable_backends;
 mod settings;
 #[cfg(test)]

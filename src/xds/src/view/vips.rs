@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use model::labels::IS_HEADLESS_SERVICE;
 
 use super::destinations::{Destination, Details, Port};
+use super::port_limit::{BeyondLimit, Namespace};
 use super::{DataplaneEntry, MeshView};
 use crate::generators::outbound::OutboundListener;
 use crate::proxy_config::PolicyFault;
@@ -19,7 +20,7 @@ pub struct Outbounds {
     pub list: Arc<Vec<OutboundListener>>,
     /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
-    /// Outbounds of the Dataplane that its owner has to correct.
+    /// Why outbounds are left out.
     pub faults: Vec<PolicyFault>,
     /// A hash of the other fields.
     pub hash: InputsHash,
@@ -50,16 +51,39 @@ impl Outbounds {
 /// All destination ports with their virtual addresses.
 #[derive(Debug)]
 pub(crate) struct Vips {
-    outbounds: Outbounds,
+    all: Outbounds,
     addresses: BTreeSet<String>,
+    beyond_limit: BTreeMap<Namespace, BeyondLimit>,
+    /// For proxies of namespaces within the limit.
+    limited: OnceLock<Outbounds>,
+    /// For those of the others, which get all services of their own.
+    with_own: BTreeMap<Namespace, OnceLock<Outbounds>>,
 }
 
 impl Vips {
     fn of(view: &MeshView) -> Self {
-        let outbounds =
-            view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
-        let addresses = outbounds.list.iter().map(|outbound| outbound.address.clone()).collect();
-        Self { outbounds, addresses }
+        let all = view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
+        let addresses = all.list.iter().map(|outbound| outbound.address.clone()).collect();
+        let beyond_limit = view.beyond_port_limit();
+        let with_own = beyond_limit.keys().map(|namespace| (namespace.clone(), OnceLock::new())).collect();
+        Self { all, addresses, beyond_limit, limited: OnceLock::new(), with_own }
+    }
+
+    /// The outbounds for the proxies of a namespace.
+    fn for_namespace(&self, view: &MeshView, own: &Namespace) -> &Outbounds {
+        if self.beyond_limit.is_empty() {
+            return &self.all;
+        }
+        self.with_own.get(own).unwrap_or(&self.limited).get_or_init(|| {
+            let others = self.beyond_limit.iter().filter(|(namespace, _)| *namespace != own).map(|(_, beyond)| beyond);
+            let left_out: BTreeSet<_> = others.clone().flat_map(|beyond| &beyond.services).collect();
+            let stays = |outbound: &&OutboundListener| {
+                view.destination(&outbound.destination).is_none_or(|service| !left_out.contains(&service.key))
+            };
+            let kept = |list: &[OutboundListener]| list.iter().filter(stays).cloned().collect();
+            let faults = others.map(|beyond| beyond.fault.clone()).collect();
+            Outbounds::new(kept(&self.all.list), kept(&self.all.names_only), faults)
+        })
     }
 }
 
@@ -130,12 +154,19 @@ impl MeshView {
         of_inbounds.chain([entry.spec.address()]).chain(of_services).collect()
     }
 
-    /// The outbounds of a proxy that can call every destination, without those at its own addresses.
-    pub(crate) fn vip_outbounds_without(&self, own: &BTreeSet<&str>) -> Outbounds {
+    /// Whether a service is one of those that its namespace has too many.
+    pub(crate) fn is_beyond_port_limit(&self, service: &model::Key) -> bool {
         let vips = self.vips.get_or_init(|| Vips::of(self));
+        vips.beyond_limit.values().any(|beyond| beyond.services.contains(service))
+    }
+
+    /// The outbounds of a proxy in this namespace that can call every destination, without those at its own addresses.
+    pub(crate) fn vip_outbounds_without(&self, namespace: &str, own: &BTreeSet<&str>) -> Outbounds {
+        let vips = self.vips.get_or_init(|| Vips::of(self));
+        let outbounds = vips.for_namespace(self, &(Arc::clone(&self.settings.zone), namespace.into()));
         if !own.iter().any(|address| vips.addresses.contains(*address)) {
-            return vips.outbounds.clone();
+            return outbounds.clone();
         }
-        vips.outbounds.without(own)
+        outbounds.without(own)
     }
 }

@@ -7,6 +7,7 @@ use crate::ResourceType;
 use crate::envoy::listener::Listener;
 use crate::json::to_json;
 use crate::test_mesh::{World, dataplane, identity, service};
+use crate::view::ViewSettings;
 
 fn named(name: &str) -> Value {
     json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}})
@@ -163,5 +164,40 @@ fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
     for (path, expected) in [("/a", 2), ("/b", 100)] {
         let route = routes.iter().rfind(|route| route["match"]["path"] == path).unwrap();
         assert_eq!(route["route"]["retryPolicy"]["numRetries"], expected, "{path}");
+    }
+}
+
+#[test]
+fn other_namespaces_get_a_limited_number_of_ports() {
+    let in_namespace = |namespace: &str, mut document: Value| {
+        document["labels"][model::labels::NAMESPACE] = json!(namespace);
+        document
+    };
+    let of = |namespace, n: u8| in_namespace(namespace, service(&format!("s{n}"), "app", &format!("241.0.0.{n}")));
+    let mut documents =
+        vec![of("large", 1), of("large", 2), of("large", 3), of("small", 4), of("small", 5), identity()];
+    documents.extend((6..9).map(|n| of("", n)));
+    documents.extend(["large", "small", "naming"].map(|name| in_namespace(name, dataplane(name, "10.0.0.1"))));
+    let naming = &mut documents.last_mut().unwrap()["spec"]["networking"]["transparentProxying"];
+    let labels = json!({model::labels::NAMESPACE: "large", "kuma.io/display-name": "s3"});
+    naming["reachableBackends"] = json!({"refs": [{"kind": "MeshService", "labels": labels}]});
+    documents.push(json!({"type": "Dataplane", "name": "ingress", "spec": {"networking": {"address": "10.0.0.9",
+        "listeners": [{"type": "ZoneIngress", "address": "10.0.0.9", "port": 10001, "name": "ingress"}]}}}));
+    let settings = ViewSettings { ports_of_namespace_max: 2.try_into().ok(), ..ViewSettings::default() };
+    let mut world = World::with_settings(&documents, settings);
+    let reached = |world: &mut World, proxy| -> String {
+        let clusters = world.names(proxy, ResourceType::Cluster);
+        ('1'..='8').filter(|n| clusters.iter().any(|name| name.ends_with(&format!("_s{n}_http")))).collect()
+    };
+    for (proxy, services) in [("large", "12345678"), ("small", "1245678"), ("ingress", "1245678"), ("naming", "3")] {
+        assert_eq!(reached(&mut world, proxy), services, "{proxy}");
+    }
+    let faults = &world.config("small").unwrap().faults;
+    assert!(faults.len() == 1 && &*faults[0].key.name == "s3", "{faults:?}");
+
+    assert!(world.delete(&of("large", 1)).contains("small"));
+    for proxy in ["small", "ingress"] {
+        assert_eq!(reached(&mut world, proxy), "2345678");
+        assert_eq!(world.config(proxy).unwrap().faults, []);
     }
 }
