@@ -252,6 +252,11 @@ fn is_producer(target: &TargetRef, namespace: &str) -> bool {
 /// The label by which the MeshHTTPRoutes of an HTTPRoute are found. Its value begins with the namespace and `_`.
 pub const HTTP_ROUTE_OWNER: &str = "gateways.kuma.io/gateway.networking.k8s.io-owner";
 
+/// The namespace of the HTTPRoute that a policy with the role `system` was made of. Other policies can have any such label.
+pub fn namespace_of_http_route(labels: &Labels) -> Option<&str> {
+    labels.get(HTTP_ROUTE_OWNER)?.split('_').next()
+}
+
 /// Checks the number and the size of labels. Those of a Dataplane are copied into each of its endpoints.
 pub fn check_size(labels: &Labels) -> Violations {
     const COUNT_MAX: usize = 128;

@@ -4,7 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
 use model::kinds::target_ref::RefKind;
-use model::labels::HTTP_ROUTE_OWNER;
+use model::labels::{HTTP_ROUTE_OWNER, namespace_of_http_route};
 use model::producer::Footprint;
 use model::{Key, Resource, producer, registry};
 
@@ -134,7 +134,7 @@ impl Policy {
     /// Zone and namespace of its author; `None` for the operator.
     pub(crate) fn author(&self) -> Option<(&str, &str)> {
         let namespace = match self.role {
-            PolicyRole::System => self.resource.label(HTTP_ROUTE_OWNER)?.split('_').next()?,
+            PolicyRole::System => namespace_of_http_route(&self.resource.meta.labels)?,
             PolicyRole::Producer | PolicyRole::Consumer | PolicyRole::WorkloadOwner => &self.kri.namespace,
         };
         Some((&self.kri.zone, namespace))

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use model::kinds::mesh_service::MeshService;
-use model::labels::NAMESPACE;
+use model::labels::{NAMESPACE, POLICY_ROLE, namespace_of_http_route};
+use model::registry::MESH_HTTP_ROUTE;
 use model::{KdsFlags, Kind, Labels, Resource, Spec};
 
 use crate::flow::ResourceCopy;
@@ -50,6 +51,12 @@ impl ZoneSize {
     }
 }
 
+/// The namespace that a resource counts for. Those that are made of HTTPRoutes are stored in the namespace of the control plane.
+fn author(kind: Kind, labels: &Labels) -> Option<&str> {
+    let is_system_route = kind == MESH_HTTP_ROUTE && labels.get(POLICY_ROLE).is_none_or(|role| role == "system");
+    namespace_of_http_route(labels).filter(|_| is_system_route).or_else(|| labels.get(NAMESPACE).map(String::as_str))
+}
+
 /// A resource does not fit. A number is the limit.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OverQuota {
@@ -87,12 +94,14 @@ impl Quota {
     /// Counts these resources, and no others.
     pub(super) fn count<'a>(&mut self, stored: impl Iterator<Item = &'a Resource>) {
         (self.used, self.by_namespace) = Default::default();
-        stored.for_each(|stored| self.change(stored.label(NAMESPACE), |used| used.plus(ZoneSize::of_stored(stored))));
+        stored.for_each(|stored| {
+            self.change(author(stored.key.kind, &stored.meta.labels), |used| used.plus(ZoneSize::of_stored(stored)))
+        });
     }
 
     /// A resource is deleted.
     pub(super) fn release(&mut self, stored: &Resource) {
-        self.change(stored.label(NAMESPACE), |used| used.minus(ZoneSize::of_stored(stored)));
+        self.change(author(stored.key.kind, &stored.meta.labels), |used| used.minus(ZoneSize::of_stored(stored)));
     }
 
     /// Counts a copy in place of `stored`. A zone that is above a limit may make changes that do not add to that.
@@ -101,7 +110,7 @@ impl Quota {
         let status = copy.status.as_ref().or_else(|| stored?.status.as_ref());
         let size = ZoneSize::of(copy.key.kind, &copy.labels, &copy.spec, status);
         let growth = size.minus(stored.map(ZoneSize::of_stored).unwrap_or_default());
-        let namespace = copy.labels.get(NAMESPACE).map(String::as_str);
+        let namespace = author(copy.key.kind, &copy.labels);
         if let Err(over) = self.check(namespace, growth) {
             let weight = |growth: &ZoneSize| growth.stored.max(growth.shared);
             if self.refused.as_ref().is_none_or(|(_, smallest)| weight(&growth) < weight(smallest)) {
@@ -199,6 +208,20 @@ mod tests {
                 ["a", "b", "c"].map(|name| (0..1000).filter(|_| quota.replace(None, &of(name)).is_ok()).count());
             assert_eq!(taken, [300, 75, 18]);
             assert!(matches!(quota.replace(None, &of("a")), Err(OverQuota::Namespace(_))));
+        }
+    }
+
+    #[test]
+    fn a_route_counts_for_the_namespace_that_wrote_it() {
+        for (kind, role, expected) in [
+            (MESH_HTTP_ROUTE, "system", "author"),
+            (MESH_HTTP_ROUTE, "producer", "stored"),
+            (MESH_SERVICE, "system", "stored"),
+        ] {
+            let labels =
+                [(NAMESPACE, "stored"), (POLICY_ROLE, role), (model::labels::HTTP_ROUTE_OWNER, "author_route-1")];
+            let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+            assert_eq!(author(kind, &labels), Some(expected), "{kind} {role}");
         }
     }
 
