@@ -270,8 +270,9 @@ impl MeshView {
         let destinations = |view: &Self| view.destinations().cloned().collect::<Vec<_>>();
         let policies = |view: &Self| {
             let sets = view.policies.kinds().filter_map(|kind| view.policies.of_kind(kind));
-            sets.flat_map(|set| set.policies().iter().map(|p| Arc::clone(&p.resource)).collect::<Vec<_>>())
-                .collect::<Vec<_>>()
+            // A policy is not read again when only its status changes.
+            let content = |policy: &Resource| (policy.key.clone(), policy.meta.labels.clone(), policy.spec.clone());
+            sets.flat_map(|set| set.policies()).map(|policy| content(&policy.resource)).collect::<Vec<_>>()
         };
         let named = [
             ("resources", self.resources == other.resources),
