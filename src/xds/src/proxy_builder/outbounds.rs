@@ -2,7 +2,10 @@
 //! cached pieces, whose keys are hashes of all their inputs, so most of them survive a change of the
 //! mesh.
 
+mod namespace_memory;
+
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
@@ -11,6 +14,7 @@ use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
 use prost::Message;
 
+use self::namespace_memory::NamespaceMemory;
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
@@ -24,7 +28,7 @@ use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::proxy_config::{EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
-use crate::view::{DestinationsVersion, MeshView};
+use crate::view::{DataplaneEntry, DestinationsVersion, MeshView, Namespace};
 
 /// The resources of one outbound, without endpoints.
 #[derive(Debug)]
@@ -47,6 +51,8 @@ pub(super) struct OutboundPart {
     /// Keeps the cached pieces alive while a view uses them.
     _kept: Vec<Arc<OutboundResources>>,
     inputs: Option<OutboundPartInputs>,
+    /// The namespaces whose outbounds are left out in part, because they need too much memory.
+    exceeded: BTreeSet<Namespace>,
 }
 
 /// All that the outbounds of a proxy are made of.
@@ -70,6 +76,11 @@ impl OutboundPartInputs {
 }
 
 impl OutboundPart {
+    /// Whether it lacks services of the proxy's own namespace, for which the limit does not hold.
+    pub(super) fn lacks_own_services(&self, view: &MeshView, entry: &DataplaneEntry) -> bool {
+        !self.exceeded.is_empty() && self.exceeded.contains(&view.namespace_of_proxy(entry))
+    }
+
     pub(super) fn of(&self, ty: ResourceType) -> Layer {
         match ty {
             ResourceType::Cluster => self.clusters.clone(),
@@ -100,9 +111,23 @@ impl Destinations for WithoutEndpoints<'_> {
 impl ProxyContext<'_> {
     /// The outbounds and the key under which proxies of this view share them. The `former` ones are kept if their inputs are unchanged.
     pub(super) fn outbound_part(&self, former: Option<&Arc<OutboundPart>>) -> (InputsHash, Arc<OutboundPart>) {
+        // As long as no limit is exceeded, proxies of all namespaces share them.
+        let (key, shared) = self.outbound_part_for(None, former);
+        if !shared.lacks_own_services(self.view, self.entry) {
+            return (key, shared);
+        }
+        self.outbound_part_for(Some(&self.view.namespace_of_proxy(self.entry)), former)
+    }
+
+    /// The same without a limit for the services of the namespace `own`.
+    fn outbound_part_for(
+        &self,
+        own: Option<&Namespace>,
+        former: Option<&Arc<OutboundPart>>,
+    ) -> (InputsHash, Arc<OutboundPart>) {
         let traits = self.class_traits();
         let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
-        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints)));
+        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), own));
         let said = || self.rules.values().filter(|rules| !rules.to.is_empty());
         // While the view exists, the address identifies the rules.
         let addresses: Vec<_> = said().map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
@@ -111,8 +136,9 @@ impl ProxyContext<'_> {
             let rules = said().map(|rules| (rules.kind, Arc::clone(&rules.to))).collect();
             let inputs = OutboundPartInputs { proxy, rules, destinations: self.view.destinations_version() };
             let kept = former.filter(|former| former.inputs.as_ref().is_some_and(|former| former.is_same(&inputs)));
-            kept.cloned()
-                .unwrap_or_else(|| Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits) }))
+            kept.cloned().unwrap_or_else(|| {
+                Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits, own) })
+            })
         });
         (key, part)
     }
@@ -124,14 +150,18 @@ impl ProxyContext<'_> {
         digest((&self.outbound_traits, is_old, &self.identity, tls, self.proxy_read_for(Part::Outbound)))
     }
 
-    fn make_outbound_part(&self, traits: InputsHash) -> OutboundPart {
+    fn make_outbound_part(&self, traits: InputsHash, own: Option<&Namespace>) -> OutboundPart {
         self.view.cache.count(Count::OutboundPart);
         let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
         let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
         let (of_routes, destinations) = (OnceCell::new(), self.usable_endpoints());
         // Without rules that edit endpoints, all proxies have the same ones.
         let endpoint_traits = self.has_rules_for(Part::Endpoints).then(|| self.proxy_read_for(Part::Endpoints));
+        let mut memory = NamespaceMemory::new(self.view, own);
         for outbound in self.outbounds.list.iter() {
+            if memory.is_exceeded(&outbound.destination) {
+                continue;
+            }
             let Some(port) = self.view.port(&outbound.destination) else { continue };
             let rules = self.rules_digest(&outbound.destination);
             let routed = self.is_routed(&outbound.destination);
@@ -143,6 +173,9 @@ impl ProxyContext<'_> {
             let own: Vec<_> = resources.backends.iter().map(|(backend, _)| self.rules_digest(backend)).collect();
             if resources.backends.iter().map(|(_, rules)| rules).ne(&own) {
                 part._kept.push(std::mem::replace(&mut resources, cached(digest((key, own)))));
+            }
+            if !memory.add(&outbound.destination, &resources.listeners, &resources.clusters) {
+                continue;
             }
             listeners.extend(resources.listeners.iter().map(entry));
             for (cluster, destination) in &resources.clusters {
@@ -160,6 +193,8 @@ impl ProxyContext<'_> {
             part.faults
                 .push(PolicyFault { key: key.clone(), message: format!("an item of spec.to is left out: {why}") });
         }
+        part.faults.append(&mut memory.faults);
+        part.exceeded = memory.exceeded;
         let cache = &self.view.cache;
         part.listeners = cache.intern_layer(listeners);
         part.clusters = cache.intern_layer(clusters);

@@ -46,6 +46,8 @@ pub struct EndpointSet {
     pub hash: InputsHash,
     /// Whether one of them has an IPv6 address.
     pub has_ipv6: bool,
+    /// The number of tags of all of them.
+    pub tag_count: usize,
 }
 
 impl EndpointSet {
@@ -56,7 +58,8 @@ impl EndpointSet {
 
     fn hashed(endpoints: Vec<Endpoint>, hashes: Vec<InputsHash>) -> Arc<Self> {
         let has_ipv6 = endpoints.iter().any(|endpoint| is_ipv6(&endpoint.address));
-        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6 })
+        let tag_count = endpoints.iter().map(|endpoint| endpoint.tags.len()).sum();
+        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6, tag_count })
     }
 }
 

@@ -32,6 +32,7 @@ pub use identities::ZoneEgress;
 pub use mesh_view::MeshView;
 pub(crate) use mesh_view::{DESTINATION_KINDS, DestinationsVersion};
 pub use policies::Policies;
+pub(crate) use port_limit::Namespace;
 pub use reachable_backends::{BackendSelector, ReachableBackends};
 pub use settings::{Mode, ViewSettings};
 pub use touched::Touched;

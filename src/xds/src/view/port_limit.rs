@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Key, registry};
+use model::labels::NAMESPACE;
+use model::{Key, Kri, registry};
 
-use super::MeshView;
 use super::destinations::Destination;
+use super::{DataplaneEntry, MeshView};
 use crate::proxy_config::PolicyFault;
 
 /// A zone, and a namespace in it.
-pub(super) type Namespace = (Arc<str>, Arc<str>);
+pub(crate) type Namespace = (Arc<str>, Arc<str>);
 
 /// The services of one namespace that are beyond its limit.
 #[derive(Debug)]
@@ -22,14 +23,24 @@ pub(super) struct BeyondLimit {
 }
 
 impl MeshView {
+    /// The namespace of a destination, if it has one.
+    pub(crate) fn namespace_of(&self, destination: &Kri) -> Option<Namespace> {
+        let zone = if destination.zone.is_empty() { &self.settings.zone } else { &destination.zone };
+        (!destination.namespace.is_empty()).then(|| (Arc::clone(zone), Arc::clone(&destination.namespace)))
+    }
+
+    /// The namespace of a proxy. Its name is empty on Universal.
+    pub(crate) fn namespace_of_proxy(&self, entry: &DataplaneEntry) -> Namespace {
+        (Arc::clone(&self.settings.zone), entry.resource.label(NAMESPACE).unwrap_or_default().into())
+    }
+
     /// The namespaces with too many ports. Their oldest services stay.
     pub(super) fn beyond_port_limit(&self) -> BTreeMap<Namespace, BeyondLimit> {
         let Some(limit) = self.settings.ports_of_namespace_max else { return BTreeMap::new() };
         let mut by_namespace: BTreeMap<Namespace, Vec<&Destination>> = BTreeMap::new();
         let services = self.destinations.of_kind(&self.mesh, registry::MESH_SERVICE);
-        for service in services.filter(|service| !service.kri.namespace.is_empty()) {
-            let zone = if service.is_local { &self.settings.zone } else { &service.kri.zone };
-            by_namespace.entry((Arc::clone(zone), Arc::clone(&service.kri.namespace))).or_default().push(service);
+        for (namespace, service) in services.filter_map(|service| Some((self.namespace_of(&service.kri)?, service))) {
+            by_namespace.entry(namespace).or_default().push(service);
         }
         let beyond = |(namespace, services)| Some((namespace, BeyondLimit::of(services, limit.get())?));
         by_namespace.into_iter().filter_map(beyond).collect()

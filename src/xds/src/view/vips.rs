@@ -160,10 +160,10 @@ impl MeshView {
         vips.beyond_limit.values().any(|beyond| beyond.services.contains(service))
     }
 
-    /// The outbounds of a proxy in this namespace that can call every destination, without those at its own addresses.
-    pub(crate) fn vip_outbounds_without(&self, namespace: &str, own: &BTreeSet<&str>) -> Outbounds {
+    /// The outbounds of a proxy that can call every destination, without those at its own addresses.
+    pub(crate) fn vip_outbounds_without(&self, entry: &DataplaneEntry, own: &BTreeSet<&str>) -> Outbounds {
         let vips = self.vips.get_or_init(|| Vips::of(self));
-        let outbounds = vips.for_namespace(self, &(Arc::clone(&self.settings.zone), namespace.into()));
+        let outbounds = vips.for_namespace(self, &self.namespace_of_proxy(entry));
         if !own.iter().any(|address| vips.addresses.contains(*address)) {
             return outbounds.clone();
         }

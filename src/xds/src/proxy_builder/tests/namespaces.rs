@@ -201,3 +201,46 @@ fn other_namespaces_get_a_limited_number_of_ports() {
         assert_eq!(world.config(proxy).unwrap().faults, []);
     }
 }
+
+#[test]
+fn a_namespace_takes_limited_memory_in_the_proxies_of_others() {
+    let in_namespace = |namespace: &str, mut document: Value| {
+        document["labels"][model::labels::NAMESPACE] = json!(namespace);
+        document
+    };
+    let pods = (0..100).map(|n| {
+        let mut pod = dataplane(&format!("pod-{n}"), &format!("10.1.0.{n}"));
+        pod["labels"]["app"] = json!("front");
+        pod
+    });
+    let mut ports = service("ports", "ports", "241.0.0.9");
+    ports["spec"]["ports"] = (1..=10).map(|port| json!({"port": port, "appProtocol": "http"})).collect();
+    let backend = |port| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "ports"}, "port": port});
+    let rule = json!({"matches": [{}], "default": {"backendRefs": (1..=10).map(backend).collect::<Vec<_>>()}});
+    let route = json!({"type": "MeshHTTPRoute", "name": "r", "labels": {"kuma.io/policy-role": "producer"},
+        "spec": {"to": [{"targetRef": named("front"), "rules": [rule]}]}});
+    for (case, added) in [("endpoints", pods.collect()), ("backends beyond the ports", vec![ports, route])] {
+        let mut documents = vec![identity(), in_namespace("large", service("front", "front", "241.0.0.1"))];
+        documents.push(in_namespace("small", service("other", "other", "241.0.0.2")));
+        documents.extend(["large", "small"].map(|name| in_namespace(name, dataplane(name, "10.0.0.1"))));
+        let settings = ViewSettings { ports_of_namespace_max: 2.try_into().ok(), ..ViewSettings::default() };
+        let mut world = World::with_settings(&documents, settings);
+        let reached = |world: &mut World| {
+            ["small", "large"].map(|proxy| {
+                assert_eq!(world.config(proxy), world.config_anew(proxy), "{case}");
+                let listeners = world.names(proxy, ResourceType::Listener);
+                ["_front_", "_other_"].map(|service| listeners.iter().any(|name| name.contains(service)))
+            })
+        };
+        assert_eq!(reached(&mut world), [[true, true], [true, true]], "{case}");
+        let added: Vec<_> = added.into_iter().map(|document| in_namespace("large", document)).collect();
+        for document in &added {
+            world.put(document);
+            reached(&mut world);
+        }
+        assert_eq!(reached(&mut world), [[false, true], [true, true]], "{case}");
+        assert!(world.config("small").unwrap().faults.iter().any(|fault| &*fault.key.name == "front"), "{case}");
+        added.iter().for_each(|document| drop(world.delete(document)));
+        assert_eq!(reached(&mut world), [[true, true], [true, true]], "{case}");
+    }
+}
