@@ -57,10 +57,12 @@ impl BeyondLimit {
                 None => drop(beyond.insert(service.key.clone())),
             }
         }
+        let key = beyond.first()?.clone();
         let message = format!(
-            "the services of its namespace have more than {limit} ports (policies.maxPortsPerNamespace), so this one and \
-             maybe others are left out. Other namespaces need reachableBackends to call them, and other zones cannot"
+            "MeshService {} and maybe others are left out, because their namespace has more than {limit} ports \
+             (policies.maxPortsPerNamespace). Other namespaces need reachableBackends to call them, and other zones cannot call them",
+            key.name
         );
-        Some(Self { fault: PolicyFault { key: beyond.first()?.clone(), message }, services: beyond })
+        Some(Self { fault: PolicyFault { key, message }, services: beyond })
     }
 }

@@ -71,14 +71,15 @@ impl<'a> NamespaceMemory<'a> {
             return true;
         }
         self.exceeded.insert(namespace);
-        let message = format!(
-            "the services of its namespace would need more than {} MiB in this Envoy, so this one and maybe others are left out: \
-             use reachableBackends, or raise policies.maxPortsPerNamespace",
-            limit >> 20
-        );
-        self.faults.extend(
-            self.view.destination(destination).map(|service| PolicyFault { key: service.key.clone(), message }),
-        );
+        if let Some(service) = self.view.destination(destination) {
+            let message = format!(
+                "MeshService {} and maybe others are left out, because their namespace would need more than {} MiB in this Envoy: \
+                 name fewer services in reachableBackends, or raise policies.maxPortsPerNamespace",
+                service.key.name,
+                limit >> 20
+            );
+            self.faults.push(PolicyFault { key: service.key.clone(), message });
+        }
         false
     }
 
