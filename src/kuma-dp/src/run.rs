@@ -175,6 +175,9 @@ async fn request(
     let runtime = &settings.dataplane_runtime;
     let (resources, metrics_resources, spire_resources) = bootstrap::resources(settings);
     let mut dynamic_metadata = Map::new();
+    if let Some(bytes) = settings.memory_bytes() {
+        dynamic_metadata.insert(model::kinds::dataplane_insight::MEMORY_BYTES.to_owned(), bytes.to_string().into());
+    }
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
     }

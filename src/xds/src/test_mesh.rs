@@ -131,6 +131,13 @@ impl World {
         inputs.identity = Some(Arc::new(WorkloadIdentity { source, ..former.clone() }));
     }
 
+    /// Lets a proxy say that it has so many bytes of memory.
+    pub(crate) fn set_memory(&mut self, dataplane: &str, bytes: usize) {
+        self.config(dataplane);
+        let metadata = Arc::make_mut(&mut self.caches.get_mut(dataplane).unwrap().0.metadata);
+        metadata.dynamic_metadata.insert(model::kinds::dataplane_insight::MEMORY_BYTES.to_owned(), bytes.to_string());
+    }
+
     /// The inputs from the last call of `config`.
     pub(crate) fn inputs(&self, dataplane: &str) -> &ProxyInputs {
         &self.caches[dataplane].0

@@ -10,6 +10,9 @@ use super::proto_json::{self, ProtoTime, is_default, u64_text};
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
+/// The key in the `dynamicMetadata` of a proxy whose value says how much memory it has, in bytes.
+pub const MEMORY_BYTES: &str = "memoryBytes";
+
 /// Spec of a DataplaneInsight.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -234,6 +234,11 @@ impl ProxyMetadata {
         self.features.contains(feature.flag())
     }
 
+    /// How much memory the proxy has. Kuma's `kuma-dp` does not say it.
+    pub fn memory_bytes(&self) -> Option<usize> {
+        self.dynamic_metadata.get(model::kinds::dataplane_insight::MEMORY_BYTES)?.parse().ok()
+    }
+
     /// The effective transparent proxy configuration. `described` comes from the Dataplane; everything is
     /// off when it has none.
     pub fn effective_transparent_proxy(&self, of_dataplane: TransparentProxyConfig) -> TransparentProxyConfig {

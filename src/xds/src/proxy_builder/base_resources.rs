@@ -13,6 +13,7 @@ use model::{Key, Resource, registry};
 
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
+use super::outbounds::envoy_memory::MemoryEstimate;
 use super::{IdentitySource, WorkloadIdentity};
 use crate::bootstrap::Feature;
 use crate::envoy::canonical_ip;
@@ -41,7 +42,7 @@ impl ProxyContext<'_> {
             set.append(transparent_proxy::generate(inputs));
         }
         set.append(self.direct_access());
-        self.zone_ingress(&mut set);
+        self.zone_ingress(&mut set, faults);
         self.zone_egress(&mut set, faults);
         set
     }
@@ -178,7 +179,7 @@ impl ProxyContext<'_> {
         listeners.filter_map(|listener| Some((canonical_ip(&listener.address)?, listener.port))).chain(public).collect()
     }
 
-    fn zone_ingress(&self, set: &mut ResourceSet) {
+    fn zone_ingress(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
         let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneIngress);
         if listeners.is_empty() {
             return;
@@ -193,12 +194,21 @@ impl ProxyContext<'_> {
             .destinations()
             .filter(|d| is_offered(&d.details, d.is_local) && !self.view.is_beyond_port_limit(&d.key));
         let destination_endpoints = offered.filter_map(|destination| self.view.endpoints_of(&destination.key));
-        let ingresses = self.ingress_addresses();
-        let destinations: Vec<_> = destination_endpoints
-            .flat_map(|resolved| &resolved.ports)
+        let ports: Vec<_> = destination_endpoints.flat_map(|resolved| &resolved.ports).collect();
+        let limits = self.memory_limits();
+        let mut memory = MemoryEstimate::new(self.view, &limits);
+        ports.iter().for_each(|port| memory.add_offered(&port.port.kri));
+        let (left_out, ingresses) = (memory.finish(), self.ingress_addresses());
+        faults.extend(left_out.faults());
+        let destinations: Vec<_> = ports
+            .iter()
+            .filter(|port| !left_out.has(&port.port.kri))
             .map(|port| {
                 let kri = port.port.kri.clone();
-                let mut endpoints = Cow::from(port.local.endpoints.as_slice());
+                let mut endpoints = match left_out.kept_sources(self.view, &kri) {
+                    Some(sources) => sources.iter().flat_map(|source| &source.local.endpoints).cloned().collect(),
+                    None => Cow::from(port.local.endpoints.as_slice()),
+                };
                 let is_workload = |endpoint: &Endpoint| {
                     canonical_ip(&endpoint.address)
                         .is_some_and(|ip| !ip.is_unspecified() && !ingresses.contains(&(ip, endpoint.port)))

@@ -40,7 +40,16 @@ impl ProxyContext<'_> {
         let mut set = self.base_resources(&mut faults);
         self.dns(&mut set);
         set.append(self.inbound_resources());
-        set.append(self.routed(&self.outbounds.list, &self.usable_endpoints(), &mut faults));
+        // What fits into the proxy is estimated without these policies, from the outbounds that it shares with others.
+        let shared =
+            self.view.settings().ports_of_namespace_max.map(|_| self.outbound_part(None).1).unwrap_or_default();
+        let fitting = self.outbounds.list.iter().filter(|outbound| !shared.left_out.has(&outbound.destination));
+        faults.extend(shared.left_out.faults());
+        set.append(self.routed(
+            &fitting.cloned().collect::<Vec<_>>(),
+            &self.usable_endpoints(&shared.left_out),
+            &mut faults,
+        ));
         self.view.cache.count(Count::Proxy);
         let (mut set, mut faults) = self.edited(Part::Whole, set, faults);
         self.secrets(&mut set, &mut faults);

@@ -2,10 +2,9 @@
 //! cached pieces, whose keys are hashes of all their inputs, so most of them survive a change of the
 //! mesh.
 
-mod namespace_memory;
+pub(super) mod envoy_memory;
 
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
@@ -14,7 +13,7 @@ use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
 use prost::Message;
 
-use self::namespace_memory::NamespaceMemory;
+use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
@@ -28,7 +27,7 @@ use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::proxy_config::{EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
-use crate::view::{DataplaneEntry, DestinationsVersion, MeshView, Namespace};
+use crate::view::{DestinationsVersion, MeshView};
 
 /// The resources of one outbound, without endpoints.
 #[derive(Debug)]
@@ -51,8 +50,8 @@ pub(super) struct OutboundPart {
     /// Keeps the cached pieces alive while a view uses them.
     _kept: Vec<Arc<OutboundResources>>,
     inputs: Option<OutboundPartInputs>,
-    /// The namespaces whose outbounds are left out in part, because they need too much memory.
-    exceeded: BTreeSet<Namespace>,
+    /// What needs too much memory in Envoy.
+    pub(super) left_out: LeftOut,
 }
 
 /// All that the outbounds of a proxy are made of.
@@ -76,11 +75,6 @@ impl OutboundPartInputs {
 }
 
 impl OutboundPart {
-    /// Whether it lacks services of the proxy's own namespace, for which the limit does not hold.
-    pub(super) fn lacks_own_services(&self, view: &MeshView, entry: &DataplaneEntry) -> bool {
-        !self.exceeded.is_empty() && self.exceeded.contains(&view.namespace_of_proxy(entry))
-    }
-
     pub(super) fn of(&self, ty: ResourceType) -> Layer {
         match ty {
             ResourceType::Cluster => self.clusters.clone(),
@@ -112,22 +106,25 @@ impl ProxyContext<'_> {
     /// The outbounds and the key under which proxies of this view share them. The `former` ones are kept if their inputs are unchanged.
     pub(super) fn outbound_part(&self, former: Option<&Arc<OutboundPart>>) -> (InputsHash, Arc<OutboundPart>) {
         // As long as no limit is exceeded, proxies of all namespaces share them.
-        let (key, shared) = self.outbound_part_for(None, former);
-        if !shared.lacks_own_services(self.view, self.entry) {
+        let (key, shared) = self.outbound_part_for(&ProxyLimits::default(), former);
+        if shared.left_out.holds_for(self.view, self.entry, &self.inputs.metadata) {
             return (key, shared);
         }
-        self.outbound_part_for(Some(&self.view.namespace_of_proxy(self.entry)), former)
+        self.outbound_part_for(&self.memory_limits(), former)
     }
 
-    /// The same without a limit for the services of the namespace `own`.
+    pub(super) fn memory_limits(&self) -> ProxyLimits {
+        ProxyLimits::of(self.view, self.entry, &self.inputs.metadata)
+    }
+
     fn outbound_part_for(
         &self,
-        own: Option<&Namespace>,
+        limits: &ProxyLimits,
         former: Option<&Arc<OutboundPart>>,
     ) -> (InputsHash, Arc<OutboundPart>) {
         let traits = self.class_traits();
         let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
-        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), own));
+        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), limits));
         let said = || self.rules.values().filter(|rules| !rules.to.is_empty());
         // While the view exists, the address identifies the rules.
         let addresses: Vec<_> = said().map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
@@ -137,7 +134,7 @@ impl ProxyContext<'_> {
             let inputs = OutboundPartInputs { proxy, rules, destinations: self.view.destinations_version() };
             let kept = former.filter(|former| former.inputs.as_ref().is_some_and(|former| former.is_same(&inputs)));
             kept.cloned().unwrap_or_else(|| {
-                Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits, own) })
+                Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits, limits) })
             })
         });
         (key, part)
@@ -150,16 +147,16 @@ impl ProxyContext<'_> {
         digest((&self.outbound_traits, is_old, &self.identity, tls, self.proxy_read_for(Part::Outbound)))
     }
 
-    fn make_outbound_part(&self, traits: InputsHash, own: Option<&Namespace>) -> OutboundPart {
-        self.view.cache.count(Count::OutboundPart);
-        let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
-        let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
-        let (of_routes, destinations) = (OnceCell::new(), self.usable_endpoints());
-        // Without rules that edit endpoints, all proxies have the same ones.
-        let endpoint_traits = self.has_rules_for(Part::Endpoints).then(|| self.proxy_read_for(Part::Endpoints));
-        let mut memory = NamespaceMemory::new(self.view, own);
+    /// The resources of the outbounds that fit into the proxy, and what does not. All cached pieces that were used are added to `used`.
+    fn fitting_outbounds(
+        &self,
+        traits: InputsHash,
+        limits: &ProxyLimits,
+        used: &mut Vec<Arc<OutboundResources>>,
+    ) -> (Vec<Arc<OutboundResources>>, LeftOut) {
+        let (of_routes, mut memory, mut made) = (OnceCell::new(), MemoryEstimate::new(self.view, limits), Vec::new());
         for outbound in self.outbounds.list.iter() {
-            if memory.is_exceeded(&outbound.destination) {
+            if memory.skips(&outbound.destination) {
                 continue;
             }
             let Some(port) = self.view.port(&outbound.destination) else { continue };
@@ -172,11 +169,25 @@ impl ProxyContext<'_> {
             // Only now the backends are known. This proxy may have other rules for them than the one that came first.
             let own: Vec<_> = resources.backends.iter().map(|(backend, _)| self.rules_digest(backend)).collect();
             if resources.backends.iter().map(|(_, rules)| rules).ne(&own) {
-                part._kept.push(std::mem::replace(&mut resources, cached(digest((key, own)))));
+                used.push(std::mem::replace(&mut resources, cached(digest((key, own)))));
             }
-            if !memory.add(&outbound.destination, &resources.listeners, &resources.clusters) {
-                continue;
-            }
+            memory.add_outbound(&outbound.destination, &resources.listeners, &resources.clusters);
+            used.push(Arc::clone(&resources));
+            made.push((&outbound.destination, resources));
+        }
+        let left_out = memory.finish();
+        (made.into_iter().filter(|(port, _)| !left_out.has(port)).map(|(_, resources)| resources).collect(), left_out)
+    }
+
+    fn make_outbound_part(&self, traits: InputsHash, limits: &ProxyLimits) -> OutboundPart {
+        self.view.cache.count(Count::OutboundPart);
+        let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
+        let (outbounds, left_out) = self.fitting_outbounds(traits, limits, &mut part._kept);
+        let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
+        let destinations = self.usable_endpoints(&left_out);
+        // Without rules that edit endpoints, all proxies have the same ones.
+        let endpoint_traits = self.has_rules_for(Part::Endpoints).then(|| self.proxy_read_for(Part::Endpoints));
+        for resources in outbounds {
             listeners.extend(resources.listeners.iter().map(entry));
             for (cluster, destination) in &resources.clusters {
                 clusters.push(entry(cluster));
@@ -187,14 +198,13 @@ impl ProxyContext<'_> {
                 }
             }
             part.faults.extend(resources.faults.iter().cloned());
-            part._kept.push(resources);
         }
         for (key, why) in self.rules.values().flat_map(|rules| rules.to.left_out()) {
             part.faults
                 .push(PolicyFault { key: key.clone(), message: format!("an item of spec.to is left out: {why}") });
         }
-        part.faults.append(&mut memory.faults);
-        part.exceeded = memory.exceeded;
+        part.faults.extend(left_out.faults());
+        part.left_out = left_out;
         let cache = &self.view.cache;
         part.listeners = cache.intern_layer(listeners);
         part.clusters = cache.intern_layer(clusters);
@@ -299,7 +309,7 @@ impl ProxyContext<'_> {
     ) -> Arc<EncodedResource> {
         let endpoints = self.view.port(destination).map(|port| port.endpoints.hash);
         let rules = traits.map(|traits| (self.rules_digest(destination), traits));
-        let key = digest((cluster, destination, endpoints, destinations.left_out(destination), rules));
+        let key = digest((cluster, destination, endpoints, destinations.difference(destination), rules));
         self.view.cache.endpoints(key, || {
             let mut set = ResourceSet::new();
             set.add_endpoints(EndpointsResource {

@@ -133,7 +133,8 @@ impl ProxyCache {
         entry: &Arc<DataplaneEntry>,
     ) -> Option<Arc<ProxyConfig>> {
         let last = self.last.as_mut().filter(|last| last.is_unaffected(view, inputs, entry))?;
-        let outbounds = view.cache.made_class(last.class).filter(|made| !made.lacks_own_services(view, entry))?;
+        let outbounds =
+            view.cache.made_class(last.class).filter(|made| made.left_out.holds_for(view, entry, &inputs.metadata))?;
         if !Arc::ptr_eq(&last.outbounds, &outbounds) {
             last.config = last.own.with(&outbounds, Some(&last.config));
             last.outbounds = outbounds;

@@ -3,6 +3,7 @@
 mod cost;
 mod egress;
 mod guards;
+mod memory;
 mod namespaces;
 mod outbounds;
 mod policies;

@@ -5,8 +5,10 @@
 //! - Other zones, if it has no identity. Their ingresses take only mTLS, and without TLS a zone could send requests of its
 //!   choice to any address that the caller reaches.
 //! - IPv6 addresses, if its machine has none. If the kernel has no IPv6, Envoy rejects all endpoints of a service for one of them.
+//! - Those that need too much of its memory.
 
 use std::collections::BTreeMap;
+use std::hash::Hash;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
@@ -15,6 +17,7 @@ use model::address::is_ipv6;
 use model::kinds::target_ref::BackendRef;
 
 use super::context::ProxyContext;
+use super::outbounds::envoy_memory::LeftOut;
 use crate::envoy::canonical_ip;
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{self, DestinationPort, Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
@@ -28,6 +31,7 @@ pub(super) struct UsableEndpoints<'a> {
     listeners: BTreeMap<u16, Vec<IpAddr>>,
     has_identity: bool,
     takes_ipv6: bool,
+    too_large: &'a LeftOut,
 }
 
 impl ProxyContext<'_> {
@@ -51,7 +55,7 @@ impl ProxyContext<'_> {
         self.outbound_traits.bind_to_port.then(|| self.outbounds.list.iter()).into_iter().flatten()
     }
 
-    pub(super) fn usable_endpoints(&self) -> UsableEndpoints<'_> {
+    pub(super) fn usable_endpoints<'a>(&'a self, too_large: &'a LeftOut) -> UsableEndpoints<'a> {
         let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let own = self.addresses_with_outbounds();
         for listener in self.bound_outbounds() {
@@ -67,13 +71,20 @@ impl ProxyContext<'_> {
             listeners,
             has_identity: self.identity.is_some(),
             takes_ipv6: self.takes_ipv6_endpoints(),
+            too_large,
         }
     }
 }
 
 impl UsableEndpoints<'_> {
-    /// The endpoints of a destination that the proxy does not get.
-    pub(super) fn left_out(&self, destination: &Kri) -> Vec<&Endpoint> {
+    /// How the endpoints that the proxy gets differ from all endpoints of a destination.
+    pub(super) fn difference(&self, destination: &Kri) -> impl Hash {
+        let sources = self.too_large.kept_sources(self.view, destination);
+        let kept: Option<Vec<_>> = sources.map(|sources| sources.iter().map(|source| source.endpoints.hash).collect());
+        (kept, self.unusable(destination))
+    }
+
+    fn unusable(&self, destination: &Kri) -> Vec<&Endpoint> {
         let has_ipv6 = || self.view.port(destination).is_some_and(|port| port.endpoints.has_ipv6);
         if self.listeners.is_empty() && self.has_identity && (self.takes_ipv6 || !has_ipv6()) {
             return Vec::new();
@@ -116,10 +127,14 @@ impl Destinations for UsableEndpoints<'_> {
     }
 
     fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment> {
-        if self.left_out(destination).is_empty() {
-            return Destinations::load_assignment(self.view, cluster, destination);
-        }
-        let others = self.endpoints(destination).iter().filter(|endpoint| self.is_usable(endpoint));
+        let fitting = match self.too_large.kept_sources(self.view, destination) {
+            Some(sources) => sources.iter().map(|source| source.endpoints.endpoints.as_slice()).collect(),
+            None if self.unusable(destination).is_empty() => {
+                return Destinations::load_assignment(self.view, cluster, destination);
+            }
+            None => vec![self.endpoints(destination)],
+        };
+        let others = fitting.into_iter().flatten().filter(|endpoint| self.is_usable(endpoint));
         Arc::new(outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>()))
     }
 }

@@ -32,6 +32,9 @@ const PROTOCOL: &str = "kuma.io/protocol";
 const INBOUNDS_OF_PORT_MAX: usize = 4;
 const ZONE_ADDRESSES_MAX: usize = 64;
 
+/// Another zone, or a namespace of this one, adds so many bytes of SPIFFE IDs to a MeshMultiZoneService, however many members it has.
+const MEMBER_IDS_LEN_MAX: usize = 256 << 10;
+
 /// The labels of one Dataplane are tags of its endpoint for each port of a service, in every client. Beyond so many bytes for
 /// all ports, only those are left that load balancing and retries usually read.
 const TAGS_LEN_MAX: usize = 64 << 10;
@@ -144,8 +147,10 @@ impl MeshView {
                     (ids, EndpointSet::new(self.egress_endpoints(destination, spec)), Arc::clone(&none))
                 }
                 Details::MultiZone(members) => {
-                    let (ids, endpoints, local) = self.member_endpoints(members, port);
-                    (Some(Arc::new(ids)), EndpointSet::new(endpoints), EndpointSet::new(local))
+                    let ports = self.member_ports(members, &port.section);
+                    let endpoints = ports.iter().flat_map(|port| &port.endpoints.endpoints).cloned().collect();
+                    let local = ports.iter().flat_map(|port| &port.local.endpoints).cloned().collect();
+                    (Some(Arc::new(self.member_ids(members))), EndpointSet::new(endpoints), EndpointSet::new(local))
                 }
             };
             let port = DestinationPort { kri, protocol: port.protocol, spiffe_ids };
@@ -232,25 +237,39 @@ impl MeshView {
         secrets_of(spec).all(|(name, takes)| self.secret_material(name, takes).is_some())
     }
 
-    /// The SPIFFE IDs and endpoints of the ports with the same name in all MeshServices of a
-    /// MeshMultiZoneService, and the endpoints in this zone.
-    fn member_endpoints(&self, members: &[Kri], port: &Port) -> (BTreeSet<String>, Vec<Endpoint>, Vec<Endpoint>) {
-        let (mut ids, mut endpoints, mut local) = (BTreeSet::new(), Vec::new(), Vec::new());
+    /// The ports of MeshServices whose endpoints a port has: itself, or those of the members of a MeshMultiZoneService.
+    pub(crate) fn service_ports(&self, kri: &Kri) -> Vec<&PortEndpoints> {
+        match self.destination(kri).map(|destination| &destination.details).zip(self.port(kri)) {
+            Some((Details::Service { .. }, port)) => vec![port],
+            Some((Details::MultiZone(members), port)) => self.member_ports(members, &port.port.kri.section),
+            Some((Details::External(_), _)) | None => Vec::new(),
+        }
+    }
+
+    /// The ports with this name of the members that are in this zone, or available in theirs.
+    fn member_ports(&self, members: &[Kri], section: &str) -> Vec<&PortEndpoints> {
+        let members = members.iter().filter_map(|member| self.destinations.by_kri(member));
+        members
+            .filter(
+                |member| matches!(member.details, Details::Service { available, .. } if available || member.is_local),
+            )
+            .filter_map(|member| Some(&**self.destination_endpoints.get(&member.key)?.port(section)?))
+            .collect()
+    }
+
+    /// The SPIFFE IDs of all members of a MeshMultiZoneService, up to [`MEMBER_IDS_LEN_MAX`].
+    fn member_ids(&self, members: &[Kri]) -> BTreeSet<String> {
+        let (mut ids, mut lens) = (BTreeSet::new(), BTreeMap::new());
         for member in members.iter().filter_map(|member| self.destinations.by_kri(member)) {
-            let Details::Service { available, spiffe_ids, .. } = &member.details else { continue };
-            ids.extend(spiffe_ids.iter().cloned());
-            if !member.is_local && !available {
-                continue;
-            }
-            let resolved =
-                self.destination_endpoints.get(&member.key).and_then(|resolved| resolved.port(&port.section));
-            let found = resolved.map(|resolved| resolved.endpoints.endpoints.as_slice()).unwrap_or_default();
-            endpoints.extend_from_slice(found);
-            if member.is_local {
-                local.extend_from_slice(found);
+            let Details::Service { spiffe_ids, .. } = &member.details else { continue };
+            let len = lens.entry((&member.kri.zone, member.is_local.then_some(&member.kri.namespace))).or_insert(0);
+            for id in spiffe_ids.iter() {
+                if *len < MEMBER_IDS_LEN_MAX && ids.insert(id.clone()) {
+                    *len += id.len();
+                }
             }
         }
-        (ids, endpoints, local)
+        ids
     }
 }
 

@@ -1,0 +1,152 @@
+//! Other namespaces and zones take limited memory in every kind of proxy.
+
+use model::labels::NAMESPACE;
+use prost::Message as _;
+use serde_json::{Value, json};
+
+use crate::ResourceType;
+use crate::envoy::endpoint::ClusterLoadAssignment;
+use crate::test_mesh::{World, dataplane, identity, service};
+use crate::view::ViewSettings;
+
+const PROXIES: [&str; 3] = ["sidecar", "patched", "ingress"];
+
+fn of(namespace: &str, mut document: Value) -> Value {
+    document["labels"][NAMESPACE] = json!(namespace);
+    document
+}
+
+/// The [`PROXIES`], in the namespace `own`. Another namespace may take 4 MiB of each.
+fn world() -> World {
+    let listeners = json!([{"type": "ZoneIngress", "address": "10.0.0.9", "port": 10001}]);
+    let ingress = json!({"type": "Dataplane", "name": "ingress",
+        "spec": {"networking": {"address": "10.0.0.9", "listeners": listeners}}});
+    let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {
+        "targetRef": {"kind": "Dataplane", "labels": {"app": "patched"}},
+        "default": {"appendModifications": [{"cluster": {"operation": "Add", "value": "name: added"}}]}}});
+    let proxies = [dataplane("sidecar", "10.0.0.1"), dataplane("patched", "10.0.0.2"), ingress];
+    let documents: Vec<_> = proxies.into_iter().map(|proxy| of("own", proxy)).chain([identity(), patch]).collect();
+    let settings = ViewSettings { ports_of_namespace_max: 16.try_into().ok(), ..ViewSettings::default() };
+    let mut world = World::with_settings(&documents, settings);
+    assert!(world.names("patched", ResourceType::Cluster).contains(&"added".to_owned()));
+    world
+}
+
+/// A service with the name of its namespace, and its Pods.
+fn add_pods(world: &mut World, namespace: &str, network: u8, count: u16) {
+    world.put(&of(namespace, service(namespace, namespace, &format!("241.0.0.{network}"))));
+    for n in 0..count {
+        let mut pod = dataplane(&format!("{namespace}-{n}"), &format!("10.{network}.{}.{}", n / 256, n % 256));
+        pod["labels"]["app"] = json!(namespace);
+        world.put(&of(namespace, pod));
+    }
+}
+
+/// The number of endpoints in each cluster whose name has this part.
+fn endpoints(world: &mut World, proxy: &str, part: &str) -> Vec<usize> {
+    let config = world.config(proxy).unwrap();
+    assert_eq!(config, world.config_anew(proxy).unwrap(), "{proxy}");
+    let sets = config.of(ResourceType::Endpoint).iter().filter(|set| set.resource.name.contains(part));
+    let sets = sets.map(|set| ClusterLoadAssignment::decode(&*set.resource.body).unwrap());
+    sets.map(|set| set.endpoints.iter().map(|locality| locality.lb_endpoints.len()).sum()).collect()
+}
+
+fn services_in_faults(world: &mut World, proxy: &str) -> Vec<String> {
+    world.config(proxy).unwrap().faults.iter().map(|fault| fault.key.name.to_string()).collect()
+}
+
+fn multi_zone_service(members: &[(&str, &str)]) -> Value {
+    let member =
+        |(namespace, name): &(&str, &str)| json!({"name": name, "mesh": "m", "zone": "east", "namespace": namespace});
+    json!({"type": "MeshMultiZoneService", "name": "all",
+        "spec": {"selector": {"meshService": {}}, "ports": [{"port": 80, "name": "http", "appProtocol": "http"}]},
+        "status": {"vips": [{"ip": "242.0.0.1"}], "meshServices": members.iter().map(member).collect::<Vec<_>>()}})
+}
+
+#[test]
+fn endpoints_of_a_namespace_are_limited_on_every_way_into_a_proxy() {
+    let mut world = world();
+    add_pods(&mut world, "small", 1, 2);
+    world.put(&multi_zone_service(&[("large", "large"), ("small", "small")]));
+    for (pods, of_large, of_all) in [(3, vec![3], 5), (400, vec![], 2)] {
+        add_pods(&mut world, "large", 2, pods);
+        for proxy in PROXIES {
+            let found = ["_small_", "_large_", "_all_"].map(|service| endpoints(&mut world, proxy, service));
+            assert_eq!(found, [vec![2], of_large.clone(), vec![of_all]], "{proxy}");
+            assert_eq!(services_in_faults(&mut world, proxy) == ["large"], of_large.is_empty(), "{proxy}");
+        }
+    }
+    assert_eq!(endpoints(&mut world, "large-0", "_all_"), [402], "its own proxies get all");
+}
+
+#[test]
+fn a_backend_takes_no_memory_from_the_namespace_that_leads_to_it() {
+    let mut world = world();
+    add_pods(&mut world, "small", 1, 2);
+    add_pods(&mut world, "large", 2, 400);
+    let named = |name| of(name, json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}}));
+    let rule = json!({"matches": [{}], "default": {"backendRefs": [named("small"), named("large")]}});
+    let to = json!([{"targetRef": named("small"), "rules": [rule]}]);
+    world.put(&json!({"type": "MeshHTTPRoute", "name": "r", "spec": {"to": to}}));
+    for proxy in ["sidecar", "patched"] {
+        assert_eq!(["_small_", "_large_"].map(|service| endpoints(&mut world, proxy, service)), [[2], [0]], "{proxy}");
+        assert_eq!(services_in_faults(&mut world, proxy), ["large"]);
+    }
+
+    // A backend that fits keeps its endpoints, although a later service of its namespace does not.
+    world.put(&of("large", service("large", "few", "241.0.0.2")));
+    world.put(&of("large", dataplane("few", "10.3.0.1")));
+    world.put(&of("large", service("later", "large", "241.0.0.3")));
+    assert_eq!(endpoints(&mut world, "sidecar", "_large_"), [1]);
+    assert_eq!(services_in_faults(&mut world, "sidecar"), ["later"]);
+}
+
+#[test]
+fn namespaces_together_take_a_part_of_the_memory_and_the_largest_give_way() {
+    let mut world = world();
+    PROXIES.into_iter().for_each(|proxy| world.set_memory(proxy, 6 << 20));
+    for (network, (namespace, pods)) in (1..).zip([("own", 400), ("small", 2), ("a", 150), ("b", 140), ("c", 160)]) {
+        add_pods(&mut world, namespace, network, pods);
+        // Proxies with much memory come first, so that the others find their outbounds in the cache.
+        ["small-0"].into_iter().chain(PROXIES).for_each(|proxy| drop(world.config(proxy)));
+    }
+    for proxy in PROXIES {
+        assert_eq!(endpoints(&mut world, proxy, "_msvc_"), [140, 400, 2], "{proxy}");
+        assert_eq!(services_in_faults(&mut world, proxy), ["a", "c"]);
+        world.set_memory(proxy, 64 << 20);
+        assert_eq!(endpoints(&mut world, proxy, "_msvc_"), [150, 140, 160, 400, 2], "{proxy}");
+    }
+}
+
+#[test]
+fn a_zone_gets_no_more_memory_by_inventing_namespaces() {
+    for has_namespaces in [false, true] {
+        let mut world = world();
+        world.set_memory("sidecar", 6 << 20);
+        add_pods(&mut world, "local", 1, 50);
+        for n in 0..100 {
+            let mut copy = service(&format!("s{n}"), "far", &format!("241.1.0.{n}"));
+            copy["labels"] = json!({"kuma.io/zone": "west", "kuma.io/origin": "global"});
+            world.put(&if has_namespaces { of(&format!("n{n}"), copy) } else { copy });
+        }
+        assert_eq!(endpoints(&mut world, "sidecar", "_local_"), [50]);
+        assert!((10..30).contains(&endpoints(&mut world, "sidecar", "_west_").len()));
+        assert_eq!(endpoints(&mut world, "patched", "_west_").len(), 100, "its memory is not known");
+    }
+}
+
+#[test]
+fn identities_of_a_namespace_do_not_multiply_by_its_members() {
+    let mut world = world();
+    let members = [("large", "a"), ("large", "b"), ("large", "c"), ("small", "d")];
+    for (namespace, name) in members {
+        let id = |n| json!({"type": "SpiffeID", "value": format!("spiffe://m/{namespace}/{name}/{n:01000}")});
+        let mut member = of(namespace, service(name, name, ""));
+        member["spec"]["identities"] = (0..200).map(id).collect();
+        world.put(&member);
+    }
+    world.put(&multi_zone_service(&members));
+    let service = world.view.destinations().last().unwrap();
+    let ids = world.view.port(&service.kri).unwrap().port.spiffe_ids.as_ref().unwrap();
+    assert_eq!(["/large/", "/small/"].map(|part| ids.iter().filter(|id| id.contains(part)).count()), [258, 200]);
+}
