@@ -7,7 +7,8 @@ use std::time::Duration;
 use limits::Budget;
 use model::kinds::dataplane::{Dataplane, Registration, registering_token};
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::labels::WORKLOAD;
+use model::labels::{NAMESPACE, WORKLOAD};
+use model::names::DISPLAY_NAME_LEN_MAX;
 use model::registry::MESH;
 use model::{Key, Labels, Resource, Spec};
 use store::{CommitError, GuardFailure, Put, State, StatusChange, Txn};
@@ -55,6 +56,7 @@ pub(crate) async fn register(
         let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
         let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
+        check_name_at_global(&inline.id, &grants, &claimed_labels)?;
         let token_id = credential.id();
         let registration = Registration { claimed_labels, token_id: token_id.clone() };
         let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
@@ -89,6 +91,24 @@ pub(crate) async fn register(
         }
     }
     Err(RegistrationError::Contended.into())
+}
+
+/// Name and namespace decide the name of a copy at the global control plane. A proxy could hide there by choosing one that is refused.
+fn check_name_at_global(
+    id: &ProxyId,
+    grants: &Grants,
+    claimed_labels: &BTreeSet<String>,
+) -> Result<(), RegistrationError> {
+    if claimed_labels.contains(NAMESPACE) {
+        let fault = format!("labels[{NAMESPACE:?}]: leave the label out, or use a token that names it as a tag");
+        return Err(RegistrationError::Invalid(fault));
+    }
+    if grants.is_for_any_name() && id.name.len() > DISPLAY_NAME_LEN_MAX {
+        return Err(RegistrationError::Invalid(format!(
+            "name: must be no more than {DISPLAY_NAME_LEN_MAX} characters"
+        )));
+    }
+    Ok(())
 }
 
 /// Refuses a proxy that has changed its ports too often, or the workload that it has `chosen`.

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::{Key, Labels, Spec};
+use model::labels::NAMESPACE;
+use model::{Key, Spec};
 use store::{State, Txn};
 use tracing::debug;
 
@@ -28,13 +29,18 @@ pub(super) fn transaction(state: &State, batch: &[StreamInsight]) -> Txn {
             }
         };
         let stored = state.get(&key);
+        let mut labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();
+        // The global control plane joins both by the names of their copies, which depend on this label.
+        match state.get(&connection.id.dataplane()).and_then(|dataplane| dataplane.label(NAMESPACE)) {
+            Some(namespace) => labels.insert(NAMESPACE.to_owned(), namespace.to_owned()),
+            None => labels.remove(NAMESPACE),
+        };
         if stored.is_some_and(|stored| stored.spec == spec) {
             metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "equal").increment(1);
             continue;
         }
         txn = txn.require_as_in(state, key.clone());
-        let labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();
-        txn = txn.put_owned(key, labels as Labels, spec, connection.id.dataplane());
+        txn = txn.put_owned(key, labels, spec, connection.id.dataplane());
     }
     txn
 }

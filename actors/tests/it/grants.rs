@@ -308,6 +308,27 @@ async fn a_proxy_does_not_join_a_service_by_avoiding_its_identity() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_does_not_hide_from_the_global_control_plane_by_its_name() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let (name, of_mesh) = ("a".repeat(236), issue(claims(|c| c.name.clear())));
+    let status =
+        world.refusal(&format!("default.{name}"), &[(RESOURCE, &dataplane_document(&name, &[]))], &[&of_mesh]).await;
+    assert!(status.message().contains("no more than 235 characters"), "{status}");
+
+    let namespace = model::labels::NAMESPACE;
+    let document = dataplane_document("web", &[(namespace, "prod")]);
+    assert!(refusal(&world, &issue(claims(|_| ())), &document).await.unwrap().contains("names it as a tag"));
+    let granting = issue(claims(|c| c.tags = [(namespace.to_owned(), ["prod".to_owned()].into())].into()));
+    let mut proxy =
+        Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&granting]).await;
+    proxy.begin().await;
+    let insight = model::Key::new(model::registry::DATAPLANE_INSIGHT, "default", "web");
+    world
+        .until_stored(|state| state.get(&insight).is_some_and(|insight| insight.label(namespace) == Some("prod")))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_proxy_leaves_few_services_behind() {
     let (world, issue) = world_with_tokens(settings()).await;
     let (unbound, bound) = (issue(claims(|_| ())), issue(claims(|c| c.workload = "d".into())));

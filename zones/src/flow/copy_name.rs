@@ -5,13 +5,10 @@
 use std::borrow::Cow;
 
 use model::labels::{DISPLAY_NAME, NAMESPACE, ZONE};
-use model::names::synced_name;
+use model::names::{DISPLAY_NAME_LEN_MAX, synced_name};
 use model::registry::MESH;
 use model::{Key, Labels};
 use store::State;
-
-/// Longer display names are cut in the names of copies. Then those of two resources may differ only in the hash.
-const DISPLAY_NAME_LEN_MAX: usize = 235;
 
 /// What stands in the names of keys that sign tokens, and instead of it in a zone, which has the public half only.
 pub(super) const PUBLIC: (&str, &str) = ("-signing-key", "-signing-public-key");

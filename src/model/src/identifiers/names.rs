@@ -149,6 +149,9 @@ pub fn check_new_mesh_name(name: &str) -> Violations {
 /// Bytes of a name that a synchronised copy keeps; a dash and the hash come after them.
 const SYNCED_PREFIX_LEN_MAX: usize = DNS_NAME_LEN_MAX - 17;
 
+/// Longer display names are cut in the names of copies. Then those of two resources may differ only in the hash.
+pub const DISPLAY_NAME_LEN_MAX: usize = 235;
+
 /// The name under which a resource is stored on another side: its own name and a hash of its mesh,
 /// its name and `extra`, which is its zone and its Kubernetes namespace as far as it has them.
 pub fn synced_name(mesh: &str, name: &str, extra: &[&str]) -> String {
