@@ -6,7 +6,7 @@ use envoy_types::pb::google::protobuf::{Struct, Value, value::Kind};
 use prost::Message;
 use wire::{BadMessage, decode_within};
 use xds::bootstrap::MetadataError;
-use xds::session::{DeltaRequest, Nonce};
+use xds::session::{DeltaRequest, NAME_OVERHEAD, Nonce};
 use xds::{ContentHash, ResourceType};
 
 /// Maximum size of node metadata, in bytes: the longest inline Dataplane and 64 KiB more. It is stored in the insight.
@@ -65,14 +65,12 @@ struct WireStatus {
 }
 
 impl WireRequest {
-    /// About its memory while its stream is admitted, in bytes.
+    /// About its memory while it waits, in bytes.
     pub(crate) fn decoded_len(&self) -> usize {
-        /// A string in a list, with the smallest allocation.
-        const STRING_BYTES: usize = 64;
         let names = self.resource_names_subscribe.len() + self.resource_names_unsubscribe.len();
         let metadata = self.node.as_ref().and_then(|node| node.metadata.as_ref()).map_or(0, Vec::len);
         let strings = names + 2 * self.initial_resource_versions.len();
-        self.encoded_len() + strings * STRING_BYTES + (metadata * METADATA_FACTOR).min(3 * METADATA_PARSED_MAX)
+        self.encoded_len() + strings * NAME_OVERHEAD + (metadata * METADATA_FACTOR).min(3 * METADATA_PARSED_MAX)
     }
 
     /// The metadata of its node as JSON.

@@ -6,8 +6,12 @@
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use limits::{Client, Reservation};
+use futures::{Stream, StreamExt};
+use limits::{Budget, Client, Reservation};
+use tonic::{Status, Streaming};
 use xds::session::DeltaResponse;
+
+use super::request::WireRequest;
 
 /// So many bytes of requests and names do not count: enough for 5,000 clusters.
 const FREE_BYTES: usize = 2 << 20;
@@ -52,6 +56,27 @@ impl StreamMemory {
         self.update(|kept| kept.unfinished = 0);
     }
 
+    /// The requests of the proxy, as fast as its budget allows.
+    pub(crate) fn throttled(
+        self,
+        requests: Streaming<WireRequest>,
+        budget: Budget,
+    ) -> impl Stream<Item = Result<WireRequest, Status>> {
+        futures::stream::unfold((self, requests, budget), async |(memory, mut requests, budget)| {
+            let request = budget.measure(requests.next()).await?;
+            memory.wait_with(request.as_ref().unwrap_or(&WireRequest::default()), &budget).await;
+            Some((request, (memory, requests, budget)))
+        })
+    }
+
+    /// Waits for the budget of the proxy. Meanwhile a decoded request counts: it can be many times larger than its bytes.
+    async fn wait_with(&self, request: &WireRequest, budget: &Budget) {
+        if budget.is_used_up() {
+            let _reservation = request.decoded_len().checked_sub(FREE_BYTES).map(|len| self.client.reserve(len));
+            budget.available().await;
+        }
+    }
+
     /// The session keeps so many bytes for names.
     pub(crate) fn set_names(&self, len: usize) {
         self.update(|kept| kept.names = len);
@@ -90,7 +115,7 @@ impl StreamMemory {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use limits::{Budget, Gate, GateLimits, Requester};
+    use limits::{Gate, GateLimits, Requester};
     use xds::ResourceType;
     use xds::session::Nonce;
 
@@ -138,6 +163,22 @@ mod tests {
                 .collect();
             let is_open = |memory: &StreamMemory| memory.client.clone().closed().now_or_never().is_none();
             assert_eq!(streams.iter().filter(|(_, _, memory, _)| is_open(memory)).count(), open, "{case}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_decoded_request_counts_while_it_waits() {
+        for (names, is_closed) in [(5000, false), (100_000, true)] {
+            let gate = Gate::new("test", GateLimits { user_bytes: 4 * MIB, ..GateLimits::default() });
+            let (connection, budget) = (gate.admit((), [10, 0, 0, 1].into()).unwrap(), Budget::default());
+            let client = connection.client();
+            client.identify(Requester::User("web".into()));
+            let _stream = client.authenticated_stream(budget.clone());
+            budget.charge(Duration::from_secs(60));
+            let (request, memory) =
+                (prost::Message::decode(&[42, 0].repeat(names)[..]).unwrap(), StreamMemory::new(client.clone()));
+            tokio::join!(memory.wait_with(&request, &budget), memory.wait_with(&request, &budget));
+            assert_eq!(client.clone().closed().now_or_never().is_some(), is_closed);
         }
     }
 

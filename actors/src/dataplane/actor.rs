@@ -116,7 +116,7 @@ impl DataplaneActor {
             let offers = WatchStream::new(admitted.slot.offers.clone()).map(Offered);
             let drained = actor_shared.draining.clone().cancelled_owned();
             let budget = actor_shared.budget(&admitted.slot.id);
-            let requests = throttled(requests, budget.clone());
+            let requests = counted.memory.clone().throttled(requests, budget.clone());
             ctx.add_stream(futures::stream::once(futures::future::ready(Ok(first))).chain(requests));
             ctx.add_stream(offers);
             ctx.add_stream(futures::stream::once(drained).map(|()| Draining));
@@ -367,15 +367,6 @@ impl DataplaneActor {
             actor.offer_newest(ctx);
         }));
     }
-}
-
-/// The requests of a proxy, as fast as its budget allows.
-fn throttled(requests: Streaming<WireRequest>, budget: Budget) -> impl Stream<Item = Result<WireRequest, Status>> {
-    futures::stream::unfold((requests, budget), async |(mut requests, budget)| {
-        let request = budget.measure(requests.next()).await?;
-        budget.available().await;
-        Some((request, (requests, budget)))
-    })
 }
 
 impl Actor for DataplaneActor {
