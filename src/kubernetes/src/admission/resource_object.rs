@@ -59,6 +59,8 @@ impl ResourceObject {
             labels.into_iter().partition(|(key, _)| KEPT_AS_ANNOTATIONS.contains(&key.as_str()));
         let mut annotations = self.meta.annotations.clone();
         annotations.extend(annotated);
+        // With `generateName` the name is chosen later. Readers then take it as the display name.
+        annotations.retain(|key, value| key != labels::DISPLAY_NAME || !value.is_empty());
         (json!(labels), json!(annotations))
     }
 }

@@ -72,6 +72,18 @@ fn resources_get_the_labels_of_their_place_whatever_they_claim() {
 }
 
 #[test]
+fn a_generated_name_becomes_the_display_name() {
+    let mut object = timeout(json!({}));
+    let claimed = json!({"kuma.io/display-name": "other"});
+    object["metadata"] = json!({"generateName": "t-", "labels": claimed, "annotations": claimed});
+    let allowance = add_defaults(&request_of("CREATE", "shop", object.clone()), &settings(false)).unwrap();
+    let mut stored = patched(&object, &allowance);
+    stored["metadata"]["name"] = "t-x7".into();
+    let resource = resource_object::ResourceObject::read(&request_of("CREATE", "shop", stored)).unwrap().unwrap();
+    assert_eq!(resource.display_name(), "t-x7");
+}
+
+#[test]
 fn only_the_control_plane_writes_the_status() {
     let stored = json!({"vips": [{"ip": "241.0.0.1"}]});
     let service = |ip: &str| {
