@@ -15,10 +15,7 @@ pub use server::{
 pub use workload::{LeafKey, WorkloadCertificate, issue_workload, validity};
 
 use model::Timestamp;
-use rcgen::{
-    KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ECDSA_P521_SHA512, PKCS_ED25519, PKCS_RSA_SHA256,
-    RsaKeySize, SerialNumber,
-};
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256, RsaKeySize, SerialNumber};
 use time::OffsetDateTime;
 
 use crate::der;
@@ -113,16 +110,13 @@ fn leaf_key(key: &KeyPair, rule: LeafKey) -> Result<KeyPair, X509Error> {
     }
 }
 
-/// The PEM format that Go writes: PKCS#1 for RSA, SEC 1 for elliptic curves, PKCS#8 for Ed25519.
+/// A generated key in the PEM format that Go writes: PKCS#1 for RSA, SEC 1 for P-256.
 fn key_pem(key: &KeyPair) -> Result<String, X509Error> {
     let unencodable = || X509Error::Crypto("key encoding".to_owned());
     let pkcs8 = key.serialized_der();
-    let curves = [&PKCS_ECDSA_P256_SHA256, &PKCS_ECDSA_P384_SHA384, &PKCS_ECDSA_P521_SHA512];
-    let (tag, contents) = if curves.contains(&key.algorithm()) {
+    let (tag, contents) = if key.algorithm() == &PKCS_ECDSA_P256_SHA256 {
         // The library would check the key again, which costs more than to generate it.
         ("EC PRIVATE KEY", der::sec1_of_pkcs8(pkcs8).ok_or_else(unencodable)?)
-    } else if key.algorithm() == &PKCS_ED25519 {
-        ("PRIVATE KEY", pkcs8.to_vec())
     } else {
         ("RSA PRIVATE KEY", der::pkcs1_of_pkcs8(pkcs8).ok_or_else(unencodable)?.to_vec())
     };

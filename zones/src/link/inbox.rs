@@ -199,7 +199,7 @@ impl Inbox {
         if self.exchange.caller.as_ref() == Some(&caller) { Ok(()) } else { self.begin_anew(Some(caller)).await }
     }
 
-    /// Begins to receive by a protocol without positions. Connections that began earlier store nothing any more.
+    /// Forgets the position, so that everything must be sent again. Connections that began earlier store nothing any more.
     ///
     /// # Errors
     /// When it cannot be written.
@@ -213,7 +213,7 @@ impl Inbox {
         self.write(txn).await
     }
 
-    /// Takes changes by such a protocol, and gives what is not taken of them and was not reported yet.
+    /// Takes changes by a protocol without positions, and gives what is not taken of them and was not reported yet.
     ///
     /// # Errors
     /// When they cannot be committed.
