@@ -5,14 +5,11 @@
 //! because a file on a network share may never answer.
 
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
-use std::io::{self, Read as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use nix::fcntl::OFlag;
 use tracing::warn;
 
 /// Maximum size of a file, in bytes.
@@ -123,26 +120,11 @@ impl Files {
 /// Reads a regular file below a folder. Links may lead elsewhere in the folder, as those of mounted
 /// Kubernetes secrets do, but not out of it.
 fn read(folder: &Path, path: &Path) -> io::Result<Vec<u8>> {
-    let refused = |why: String| io::Error::new(io::ErrorKind::PermissionDenied, why);
     let real = path.canonicalize()?;
     if !real.starts_with(folder.canonicalize()?) {
-        return Err(refused(format!("it is not below {}", folder.display())));
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, format!("it is not below {}", folder.display())));
     }
-    // Opening a device can have side effects, so the file type is checked before and after.
-    if !real.symlink_metadata()?.is_file() {
-        return Err(refused("it is not a regular file".to_owned()));
-    }
-    let flags = OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW | OFlag::O_NOCTTY;
-    let file = OpenOptions::new().read(true).custom_flags(flags.bits()).open(real)?;
-    if !file.metadata()?.is_file() {
-        return Err(refused("it is not a regular file".to_owned()));
-    }
-    let mut content = Vec::new();
-    file.take(FILE_LEN_MAX as u64 + 1).read_to_end(&mut content)?;
-    if content.len() > FILE_LEN_MAX {
-        return Err(refused(format!("it is longer than {FILE_LEN_MAX} bytes")));
-    }
-    Ok(content)
+    private_files::read_regular(&real, FILE_LEN_MAX)
 }
 
 #[cfg(test)]

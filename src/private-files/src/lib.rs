@@ -4,10 +4,11 @@
 //! write. Such paths are refused, by the rule of Linux's optional `fs.protected_regular` and `fs.protected_symlinks`.
 
 use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
+use nix::fcntl::OFlag;
 use nix::unistd::geteuid;
 
 /// The mode of a file that only its owner can read and write.
@@ -74,6 +75,28 @@ pub fn open(path: &Path, options: &OpenOptions) -> io::Result<File> {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => check(path).and_then(|()| options.open(path)),
         opened => opened,
     }
+}
+
+/// Reads a file whose path somebody else has chosen.
+///
+/// # Errors
+/// [`ErrorKind::InvalidInput`] if it is a link, a device or a pipe, or has more than `len_max` bytes; and those of the file system.
+pub fn read_regular(path: &Path, len_max: usize) -> io::Result<Vec<u8>> {
+    let refused = |why: String| io::Error::new(ErrorKind::InvalidInput, why);
+    let check = |metadata: Metadata| {
+        metadata.is_file().then_some(()).ok_or_else(|| refused("it is not a regular file".to_owned()))
+    };
+    // Opening a device can have side effects, so the file type is checked before and after.
+    check(path.symlink_metadata()?)?;
+    let flags = OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW | OFlag::O_NOCTTY;
+    let file = OpenOptions::new().read(true).custom_flags(flags.bits()).open(path)?;
+    check(file.metadata()?)?;
+    let mut content = Vec::new();
+    file.take(len_max as u64 + 1).read_to_end(&mut content)?;
+    if content.len() > len_max {
+        return Err(refused(format!("it is longer than {len_max} bytes")));
+    }
+    Ok(content)
 }
 
 /// Creates a directory and those above it, for their owner only, unless they exist.

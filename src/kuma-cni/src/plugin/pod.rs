@@ -1,8 +1,5 @@
 //! Reads a Pod from the API server.
 
-use std::fs::File;
-use std::io::Read as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,8 +13,8 @@ use super::protocol::CniFault;
 
 /// How long the API server may be away. After that the runtime tries again with a new network.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How much of a kubeconfig is read, in bytes.
-const KUBECONFIG_LEN_MAX: u64 = 1 << 20;
+/// Maximum size of a kubeconfig, in bytes.
+const KUBECONFIG_LEN_MAX: usize = 1 << 20;
 
 /// Reads a Pod as the user that a kubeconfig names.
 ///
@@ -45,15 +42,13 @@ pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Resu
 /// The plugin runs as root, and with Multus the owner of a namespace may be able to name the kubeconfig, and read the error. So it may
 /// lead to no other file or program, and no error repeats its text.
 fn read_kubeconfig(path: &Path) -> Result<Kubeconfig, CniFault> {
-    let unreadable = |source| CniFault::KubeconfigFile { path: path.to_owned(), source };
     let invalid = || CniFault::NoKubeconfig(path.to_owned());
-    // To open a device or a pipe can block, or have an effect.
-    if !path.metadata().map_err(unreadable)?.is_file() {
-        return Err(invalid());
-    }
-    let mut text = String::new();
-    let file = File::options().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path).map_err(unreadable)?;
-    file.take(KUBECONFIG_LEN_MAX).read_to_string(&mut text).map_err(unreadable)?;
+    let unreadable = |source: std::io::Error| match source.kind() {
+        std::io::ErrorKind::InvalidInput => invalid(),
+        _ => CniFault::KubeconfigFile { path: path.to_owned(), source },
+    };
+    let read = path.canonicalize().and_then(|real| private_files::read_regular(&real, KUBECONFIG_LEN_MAX));
+    let text = String::from_utf8(read.map_err(unreadable)?).map_err(|_| invalid())?;
     let kubeconfig = Kubeconfig::from_yaml(&text).map_err(|_| invalid())?;
     let mut clusters = kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref());
     let mut users = kubeconfig.auth_infos.iter().filter_map(|named| named.auth_info.as_ref());
