@@ -32,6 +32,11 @@ pub(crate) fn resource(document: &Value) -> Arc<Resource> {
     Arc::new(Resource { key: Key::new(kind, mesh, &text("name")), meta, spec, status })
 }
 
+pub(crate) fn in_namespace(namespace: &str, mut document: Value) -> Value {
+    document["labels"][model::labels::NAMESPACE] = json!(namespace);
+    document
+}
+
 /// A dataplane with a transparent proxy and one inbound on port 8080.
 pub(crate) fn dataplane(name: &str, address: &str) -> Value {
     json!({

@@ -1,5 +1,7 @@
 //! The endpoints of each port of a destination, and their SPIFFE IDs.
 
+mod members;
+
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,10 +16,12 @@ use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kinds::references::Material;
 use model::{Kri, Labels};
 
+use self::members::Members;
 use super::MeshView;
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY};
+use crate::proxy_config::PolicyFault;
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// Label with the zone of a dataplane or zone address.
@@ -31,9 +35,6 @@ const PROTOCOL: &str = "kuma.io/protocol";
 /// also choose the ports, and memory grows with the product of both numbers.
 const INBOUNDS_OF_PORT_MAX: usize = 4;
 const ZONE_ADDRESSES_MAX: usize = 64;
-
-/// Another zone, or a namespace of this one, adds so many bytes of SPIFFE IDs to a MeshMultiZoneService, however many members it has.
-const MEMBER_IDS_LEN_MAX: usize = 256 << 10;
 
 /// The labels of one Dataplane are tags of its endpoint for each port of a service, in every client. Beyond so many bytes for
 /// all ports, only those are left that load balancing and retries usually read.
@@ -115,6 +116,8 @@ pub struct PortEndpoints {
 pub struct DestinationEndpoints {
     /// In the order of the destination's ports.
     pub ports: Vec<Arc<PortEndpoints>>,
+    /// Empty unless it is a MeshMultiZoneService.
+    members: Arc<Members>,
 }
 
 impl DestinationEndpoints {
@@ -129,6 +132,7 @@ impl MeshView {
     pub(super) fn resolve_endpoints(&self, destination: &Destination) -> DestinationEndpoints {
         let none = EndpointSet::new(Vec::new());
         let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(destination)));
+        let members = Arc::new(Members::of(self, destination));
         let ports = destination.ports.iter().map(|port| {
             let kri = destination.port_kri(port);
             let (spiffe_ids, endpoints, local) = match &destination.details {
@@ -146,17 +150,17 @@ impl MeshView {
                     let ids = (!self.zone_egresses.is_empty()).then(|| Arc::new(ids));
                     (ids, EndpointSet::new(self.egress_endpoints(destination, spec)), Arc::clone(&none))
                 }
-                Details::MultiZone(members) => {
-                    let ports = self.member_ports(members, &port.section);
+                Details::MultiZone(_) => {
+                    let ports = members.ports(self, &port.section);
                     let endpoints = ports.iter().flat_map(|port| &port.endpoints.endpoints).cloned().collect();
                     let local = ports.iter().flat_map(|port| &port.local.endpoints).cloned().collect();
-                    (Some(Arc::new(self.member_ids(members))), EndpointSet::new(endpoints), EndpointSet::new(local))
+                    (Some(Arc::clone(&members.spiffe_ids)), EndpointSet::new(endpoints), EndpointSet::new(local))
                 }
             };
             let port = DestinationPort { kri, protocol: port.protocol, spiffe_ids };
             Arc::new(PortEndpoints { client_hash: client_hash(&port), port, endpoints, local })
         });
-        DestinationEndpoints { ports: ports.collect() }
+        DestinationEndpoints { ports: ports.collect(), members }
     }
 
     /// Ready inbounds of the dataplanes that a service selects.
@@ -241,35 +245,20 @@ impl MeshView {
     pub(crate) fn service_ports(&self, kri: &Kri) -> Vec<&PortEndpoints> {
         match self.destination(kri).map(|destination| &destination.details).zip(self.port(kri)) {
             Some((Details::Service { .. }, port)) => vec![port],
-            Some((Details::MultiZone(members), port)) => self.member_ports(members, &port.port.kri.section),
+            Some((Details::MultiZone(_), port)) => {
+                self.members(kri).map(|members| members.ports(self, &port.port.kri.section)).unwrap_or_default()
+            }
             Some((Details::External(_), _)) | None => Vec::new(),
         }
     }
 
-    /// The ports with this name of the members that are in this zone, or available in theirs.
-    fn member_ports(&self, members: &[Kri], section: &str) -> Vec<&PortEndpoints> {
-        let members = members.iter().filter_map(|member| self.destinations.by_kri(member));
-        members
-            .filter(
-                |member| matches!(member.details, Details::Service { available, .. } if available || member.is_local),
-            )
-            .filter_map(|member| Some(&**self.destination_endpoints.get(&member.key)?.port(section)?))
-            .collect()
+    /// Why members of a MeshMultiZoneService are left out, if some are.
+    pub(crate) fn fault_of_members(&self, kri: &Kri) -> Option<&PolicyFault> {
+        self.members(kri)?.fault.as_ref()
     }
 
-    /// The SPIFFE IDs of all members of a MeshMultiZoneService, up to [`MEMBER_IDS_LEN_MAX`].
-    fn member_ids(&self, members: &[Kri]) -> BTreeSet<String> {
-        let (mut ids, mut lens) = (BTreeSet::new(), BTreeMap::new());
-        for member in members.iter().filter_map(|member| self.destinations.by_kri(member)) {
-            let Details::Service { spiffe_ids, .. } = &member.details else { continue };
-            let len = lens.entry((&member.kri.zone, member.is_local.then_some(&member.kri.namespace))).or_insert(0);
-            for id in spiffe_ids.iter() {
-                if *len < MEMBER_IDS_LEN_MAX && ids.insert(id.clone()) {
-                    *len += id.len();
-                }
-            }
-        }
-        ids
+    fn members(&self, kri: &Kri) -> Option<&Members> {
+        Some(&self.endpoints_of(&self.destination(kri)?.key)?.members)
     }
 }
 

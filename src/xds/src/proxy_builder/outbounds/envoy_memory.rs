@@ -54,6 +54,8 @@ pub(crate) struct LeftOut {
     endpoints: BTreeMap<Kri, BTreeSet<Kri>>,
     /// The namespaces of all these, each with a fault that names one service.
     faults: BTreeMap<Namespace, PolicyFault>,
+    /// For MeshMultiZoneServices that lack members in every proxy.
+    faults_of_members: BTreeSet<PolicyFault>,
     /// The memory of the rest.
     kept_bytes: usize,
 }
@@ -70,7 +72,7 @@ impl LeftOut {
     }
 
     pub(crate) fn faults(&self) -> impl Iterator<Item = PolicyFault> {
-        self.faults.values().cloned()
+        self.faults.values().chain(&self.faults_of_members).cloned()
     }
 
     /// Whether the [`ProxyLimits`] of this proxy would leave out the same as the default ones have.
@@ -211,7 +213,9 @@ impl<'a> MemoryEstimate<'a> {
         destination: &Kri,
         endpoints_of: fn(&PortEndpoints) -> &EndpointSet,
     ) -> usize {
-        if destination.kind != registry::MESH_MULTI_ZONE_SERVICE && self.owner(destination).is_none() {
+        if destination.kind == registry::MESH_MULTI_ZONE_SERVICE {
+            self.left_out.faults_of_members.extend(self.view.fault_of_members(destination).cloned());
+        } else if self.owner(destination).is_none() {
             return 0;
         }
         let mut of_called = 0;

@@ -1,20 +1,15 @@
 //! Other namespaces and zones take limited memory in every kind of proxy.
 
-use model::labels::NAMESPACE;
+use model::labels::{ORIGIN, ZONE};
 use prost::Message as _;
 use serde_json::{Value, json};
 
 use crate::ResourceType;
 use crate::envoy::endpoint::ClusterLoadAssignment;
-use crate::test_mesh::{World, dataplane, identity, service};
+use crate::test_mesh::{World, dataplane, identity, in_namespace, service};
 use crate::view::ViewSettings;
 
 const PROXIES: [&str; 3] = ["sidecar", "patched", "ingress"];
-
-fn of(namespace: &str, mut document: Value) -> Value {
-    document["labels"][NAMESPACE] = json!(namespace);
-    document
-}
 
 /// The [`PROXIES`], in the namespace `own`. Another namespace may take 4 MiB of each.
 fn world() -> World {
@@ -25,7 +20,8 @@ fn world() -> World {
         "targetRef": {"kind": "Dataplane", "labels": {"app": "patched"}},
         "default": {"appendModifications": [{"cluster": {"operation": "Add", "value": "name: added"}}]}}});
     let proxies = [dataplane("sidecar", "10.0.0.1"), dataplane("patched", "10.0.0.2"), ingress];
-    let documents: Vec<_> = proxies.into_iter().map(|proxy| of("own", proxy)).chain([identity(), patch]).collect();
+    let documents: Vec<_> =
+        proxies.into_iter().map(|proxy| in_namespace("own", proxy)).chain([identity(), patch]).collect();
     let settings = ViewSettings { ports_of_namespace_max: 16.try_into().ok(), ..ViewSettings::default() };
     let mut world = World::with_settings(&documents, settings);
     assert!(world.names("patched", ResourceType::Cluster).contains(&"added".to_owned()));
@@ -34,11 +30,11 @@ fn world() -> World {
 
 /// A service with the name of its namespace, and its Pods.
 fn add_pods(world: &mut World, namespace: &str, network: u8, count: u16) {
-    world.put(&of(namespace, service(namespace, namespace, &format!("241.0.0.{network}"))));
+    world.put(&in_namespace(namespace, service(namespace, namespace, &format!("241.0.0.{network}"))));
     for n in 0..count {
         let mut pod = dataplane(&format!("{namespace}-{n}"), &format!("10.{network}.{}.{}", n / 256, n % 256));
         pod["labels"]["app"] = json!(namespace);
-        world.put(&of(namespace, pod));
+        world.put(&in_namespace(namespace, pod));
     }
 }
 
@@ -55,9 +51,9 @@ fn services_in_faults(world: &mut World, proxy: &str) -> Vec<String> {
     world.config(proxy).unwrap().faults.iter().map(|fault| fault.key.name.to_string()).collect()
 }
 
-fn multi_zone_service(members: &[(&str, &str)]) -> Value {
+fn multi_zone_service(zone: &str, members: &[(&str, &str)]) -> Value {
     let member =
-        |(namespace, name): &(&str, &str)| json!({"name": name, "mesh": "m", "zone": "east", "namespace": namespace});
+        |(namespace, name): &(&str, &str)| json!({"name": name, "mesh": "m", "zone": zone, "namespace": namespace});
     json!({"type": "MeshMultiZoneService", "name": "all",
         "spec": {"selector": {"meshService": {}}, "ports": [{"port": 80, "name": "http", "appProtocol": "http"}]},
         "status": {"vips": [{"ip": "242.0.0.1"}], "meshServices": members.iter().map(member).collect::<Vec<_>>()}})
@@ -67,7 +63,7 @@ fn multi_zone_service(members: &[(&str, &str)]) -> Value {
 fn endpoints_of_a_namespace_are_limited_on_every_way_into_a_proxy() {
     let mut world = world();
     add_pods(&mut world, "small", 1, 2);
-    world.put(&multi_zone_service(&[("large", "large"), ("small", "small")]));
+    world.put(&multi_zone_service("east", &[("large", "large"), ("small", "small")]));
     for (pods, of_large, of_all) in [(3, vec![3], 5), (400, vec![], 2)] {
         add_pods(&mut world, "large", 2, pods);
         for proxy in PROXIES {
@@ -84,7 +80,7 @@ fn a_backend_takes_no_memory_from_the_namespace_that_leads_to_it() {
     let mut world = world();
     add_pods(&mut world, "small", 1, 2);
     add_pods(&mut world, "large", 2, 400);
-    let named = |name| of(name, json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}}));
+    let named = |name| in_namespace(name, json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}}));
     let rule = json!({"matches": [{}], "default": {"backendRefs": [named("small"), named("large")]}});
     let to = json!([{"targetRef": named("small"), "rules": [rule]}]);
     world.put(&json!({"type": "MeshHTTPRoute", "name": "r", "spec": {"to": to}}));
@@ -94,9 +90,9 @@ fn a_backend_takes_no_memory_from_the_namespace_that_leads_to_it() {
     }
 
     // A backend that fits keeps its endpoints, although a later service of its namespace does not.
-    world.put(&of("large", service("large", "few", "241.0.0.2")));
-    world.put(&of("large", dataplane("few", "10.3.0.1")));
-    world.put(&of("large", service("later", "large", "241.0.0.3")));
+    world.put(&in_namespace("large", service("large", "few", "241.0.0.2")));
+    world.put(&in_namespace("large", dataplane("few", "10.3.0.1")));
+    world.put(&in_namespace("large", service("later", "large", "241.0.0.3")));
     assert_eq!(endpoints(&mut world, "sidecar", "_large_"), [1]);
     assert_eq!(services_in_faults(&mut world, "sidecar"), ["later"]);
 }
@@ -127,7 +123,7 @@ fn a_zone_gets_no_more_memory_by_inventing_namespaces() {
         for n in 0..100 {
             let mut copy = service(&format!("s{n}"), "far", &format!("241.1.0.{n}"));
             copy["labels"] = json!({"kuma.io/zone": "west", "kuma.io/origin": "global"});
-            world.put(&if has_namespaces { of(&format!("n{n}"), copy) } else { copy });
+            world.put(&if has_namespaces { in_namespace(&format!("n{n}"), copy) } else { copy });
         }
         assert_eq!(endpoints(&mut world, "sidecar", "_local_"), [50]);
         assert!((10..30).contains(&endpoints(&mut world, "sidecar", "_west_").len()));
@@ -135,18 +131,46 @@ fn a_zone_gets_no_more_memory_by_inventing_namespaces() {
     }
 }
 
-#[test]
-fn identities_of_a_namespace_do_not_multiply_by_its_members() {
-    let mut world = world();
-    let members = [("large", "a"), ("large", "b"), ("large", "c"), ("small", "d")];
-    for (namespace, name) in members {
-        let id = |n| json!({"type": "SpiffeID", "value": format!("spiffe://m/{namespace}/{name}/{n:01000}")});
-        let mut member = of(namespace, service(name, name, ""));
-        member["spec"]["identities"] = (0..200).map(id).collect();
+/// Adds a MeshMultiZoneService. Each member has a namespace, a name, and so many SPIFFE IDs of about 1 KB. Returns the names of those
+/// whose IDs callers accept.
+fn accepted_members(world: &mut World, zone: &str, members: &[(&str, &str, usize)]) -> String {
+    for (namespace, name, count) in members {
+        let id = |n| json!({"type": "SpiffeID", "value": format!("spiffe://m/{name}/{n:01000}")});
+        let mut member = in_namespace(namespace, service(name, namespace, ""));
+        member["spec"]["identities"] = (0..*count).map(id).collect();
+        member["labels"][ZONE] = json!(zone);
+        member["labels"][ORIGIN] = json!(if zone == "east" { "zone" } else { "global" });
         world.put(&member);
     }
-    world.put(&multi_zone_service(&members));
+    let names: Vec<_> = members.iter().map(|(namespace, name, _)| (*namespace, *name)).collect();
+    world.put(&multi_zone_service(zone, &names));
     let service = world.view.destinations().last().unwrap();
     let ids = world.view.port(&service.kri).unwrap().port.spiffe_ids.as_ref().unwrap();
-    assert_eq!(["/large/", "/small/"].map(|part| ids.iter().filter(|id| id.contains(part)).count()), [258, 200]);
+    let is_accepted = |name: &&str| ids.iter().any(|id| id.starts_with(&format!("spiffe://m/{name}/")));
+    names.into_iter().map(|(_, name)| name).filter(is_accepted).collect()
+}
+
+#[test]
+fn identities_of_a_namespace_do_not_multiply_by_its_members() {
+    let members = [("large", "a", 200), ("large", "b", 200), ("large", "c", 1), ("small", "d", 200)];
+    assert_eq!(accepted_members(&mut world(), "west", &members), "acd");
+    let unlimited = ViewSettings { ports_of_namespace_max: None, ..ViewSettings::default() };
+    assert_eq!(accepted_members(&mut World::with_settings(&[], unlimited), "east", &members), "abcd");
+
+    let mut world = world();
+    add_pods(&mut world, "large", 2, 1);
+    assert_eq!(accepted_members(&mut world, "east", &members), "acd");
+    let service = world.view.destinations().last().unwrap();
+    assert_eq!(world.view.port(&service.kri).unwrap().endpoints.endpoints.len(), 2, "of a and c");
+    for proxy in PROXIES {
+        assert!(services_in_faults(&mut world, proxy).contains(&"all".to_owned()), "{proxy}");
+    }
+}
+
+#[test]
+fn identities_of_another_zone_do_not_multiply_by_its_namespaces() {
+    let members =
+        [("a", 250), ("b", 240), ("c", 240), ("d", 240), ("e", 240), ("f", 1)].map(|(n, count)| (n, n, count));
+    assert_eq!(accepted_members(&mut world(), "west", &members), "bcdef");
+    assert_eq!(accepted_members(&mut world(), "east", &members), "abcdef");
 }

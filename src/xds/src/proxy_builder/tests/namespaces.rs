@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::ResourceType;
 use crate::envoy::listener::Listener;
 use crate::json::to_json;
-use crate::test_mesh::{World, dataplane, identity, service};
+use crate::test_mesh::{World, dataplane, identity, in_namespace, service};
 use crate::view::ViewSettings;
 
 fn named(name: &str) -> Value {
@@ -132,12 +132,8 @@ fn loggers_do_not_multiply_by_the_matches_of_a_passthrough() {
 
 #[test]
 fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
-    let of = |namespace: &str, mut document: Value| {
-        document["labels"][model::labels::NAMESPACE] = json!(namespace);
-        document
-    };
     let to = |path: &str, name: &str, namespace: &str| {
-        let backend = of(namespace, named(name));
+        let backend = in_namespace(namespace, named(name));
         json!({"matches": [{"path": {"type": "Exact", "value": path}}], "default": {"backendRefs": [backend]}})
     };
     let rules = [to("/a", "bank", "shop"), to("/b", "cache", "evil")];
@@ -145,13 +141,13 @@ fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
         json!({"type": "MeshRetry", "name": name, "labels": {"kuma.io/zone": "east"},
             "spec": {"to": [{"targetRef": named("api"), "default": {"http": {"numRetries": count}}}]}})
     };
-    let mut of_producer = of("evil", retry("producer", 100));
+    let mut of_producer = in_namespace("evil", retry("producer", 100));
     of_producer["labels"][model::labels::POLICY_ROLE] = json!("producer");
     let mut world = World::new(&[
-        of("shop", dataplane("web", "10.0.0.1")),
-        of("evil", service("api", "api", "241.0.0.1")),
-        of("evil", service("cache", "cache", "241.0.0.2")),
-        of("shop", service("bank", "bank", "241.0.0.3")),
+        in_namespace("shop", dataplane("web", "10.0.0.1")),
+        in_namespace("evil", service("api", "api", "241.0.0.1")),
+        in_namespace("evil", service("cache", "cache", "241.0.0.2")),
+        in_namespace("shop", service("bank", "bank", "241.0.0.3")),
         json!({"type": "MeshHTTPRoute", "name": "r", "spec": {"to": [{"targetRef": named("api"), "rules": rules}]}}),
         retry("operator", 2),
         of_producer,
@@ -169,10 +165,6 @@ fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
 
 #[test]
 fn other_namespaces_get_a_limited_number_of_ports() {
-    let in_namespace = |namespace: &str, mut document: Value| {
-        document["labels"][model::labels::NAMESPACE] = json!(namespace);
-        document
-    };
     let of = |namespace, n: u8| in_namespace(namespace, service(&format!("s{n}"), "app", &format!("241.0.0.{n}")));
     let mut documents =
         vec![of("large", 1), of("large", 2), of("large", 3), of("small", 4), of("small", 5), identity()];
@@ -204,10 +196,6 @@ fn other_namespaces_get_a_limited_number_of_ports() {
 
 #[test]
 fn a_namespace_takes_limited_memory_in_the_proxies_of_others() {
-    let in_namespace = |namespace: &str, mut document: Value| {
-        document["labels"][model::labels::NAMESPACE] = json!(namespace);
-        document
-    };
     let pods = (0..100).map(|n| {
         let mut pod = dataplane(&format!("pod-{n}"), &format!("10.1.0.{n}"));
         pod["labels"]["app"] = json!("front");
