@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-use std::sync::{Arc, OnceLock};
+use std::process::Output;
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use api::{ApiState, Connection, Settings};
@@ -23,15 +23,12 @@ const INSPECT_FLOOR: usize = 2;
 /// The time at which Kuma runs these cases.
 const NOW: &str = "2008-04-01T16:05:36.995Z";
 
-/// The built program; cargo builds it once when it is not up to date.
-fn program() -> &'static Path {
-    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(|| {
-        let built = Command::new(env!("CARGO")).args(["build", "--quiet", "--package", "kumactl"]).status();
-        assert!(built.is_ok_and(|status| status.success()), "kumactl could not be built");
-        let this = std::env::current_exe().expect("the path of this test");
-        this.ancestors().nth(2).expect("the folder of programs").join("kumactl")
-    })
+/// The program, as `cargo build --workspace` has built it. To build it alone would compile its dependencies again, with other features.
+fn program() -> PathBuf {
+    let this = std::env::current_exe().expect("the path of this test");
+    let program = this.ancestors().nth(2).expect("the folder of programs").join("kumactl");
+    assert!(program.is_file(), "kumactl is not built: run `cargo build --workspace`");
+    program
 }
 
 /// A server on a free port of this host.
