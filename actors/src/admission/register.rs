@@ -167,11 +167,14 @@ pub(crate) async fn prepare(
 ) -> Result<(), AdmissionError> {
     let cost = {
         let state = shared.store.snapshot();
+        let labels = inline.stored_labels(&shared.settings);
+        let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
+        check_name_at_global(&inline.id, grants, &grants.claimed_labels(&state, &shared.settings, claimant))?;
         let stored = state.get(&inline.id.dataplane()).map(Arc::as_ref);
         if let Some(stored) = stored {
             check_replacement(shared, &state, inline, grants, stored)?;
         }
-        cost_of_change(inline, &inline.stored_labels(&shared.settings), stored)
+        cost_of_change(inline, &labels, stored)
     };
     if !cost.is_zero() {
         ports_budget(shared, &inline.id).available().await;

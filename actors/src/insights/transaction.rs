@@ -29,16 +29,16 @@ pub(super) fn transaction(state: &State, batch: &[StreamInsight]) -> Txn {
             }
         };
         let stored = state.get(&key);
+        if stored.is_some_and(|stored| stored.spec == spec) {
+            metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "equal").increment(1);
+            continue;
+        }
         let mut labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();
         // The global control plane joins both by the names of their copies, which depend on this label.
         match state.get(&connection.id.dataplane()).and_then(|dataplane| dataplane.label(NAMESPACE)) {
             Some(namespace) => labels.insert(NAMESPACE.to_owned(), namespace.to_owned()),
             None => labels.remove(NAMESPACE),
         };
-        if stored.is_some_and(|stored| stored.spec == spec) {
-            metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "equal").increment(1);
-            continue;
-        }
         txn = txn.require_as_in(state, key.clone());
         txn = txn.put_owned(key, labels, spec, connection.id.dataplane());
     }
