@@ -26,7 +26,7 @@ static LAST_LIST: Mutex<Option<Arc<EncodedList>>> = Mutex::new(None);
 const LENGTH_DELIMITED: u64 = 2;
 
 /// Length of the prefix of a gRPC message.
-const PREFIX_LEN: usize = 5;
+pub(super) const PREFIX_LEN: usize = 5;
 
 /// A response as one gRPC message, in consecutive pieces.
 pub(crate) fn encode(response: &DeltaResponse, control_plane: &str) -> VecDeque<Bytes> {

@@ -2,6 +2,7 @@
 
 mod encode;
 pub(crate) mod request;
+pub(crate) mod request_reader;
 pub(crate) mod response_body;
 mod service;
 mod stream;

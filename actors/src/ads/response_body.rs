@@ -36,9 +36,12 @@ pub(crate) enum Outgoing {
     End(Status),
 }
 
+/// Messages are boxed, because even an empty channel has room for 32 of them.
+pub(crate) type OutgoingSender = mpsc::Sender<Box<Outgoing>>;
+
 /// The body of the HTTP response of one stream.
 pub(crate) struct OutgoingBody {
-    responses: mpsc::Receiver<Outgoing>,
+    responses: mpsc::Receiver<Box<Outgoing>>,
     control_plane: Arc<str>,
     /// What remains of the current response.
     pieces: VecDeque<Bytes>,
@@ -52,7 +55,7 @@ pub(crate) struct OutgoingBody {
 impl OutgoingBody {
     /// Writes what is sent to `responses`, until `closing` is cancelled.
     pub(crate) fn new(
-        responses: mpsc::Receiver<Outgoing>,
+        responses: mpsc::Receiver<Box<Outgoing>>,
         control_plane: Arc<str>,
         closing: CancellationToken,
     ) -> Self {
@@ -105,7 +108,7 @@ impl Body for OutgoingBody {
                 let status = Status::unavailable("another replica of the control plane has fewer proxies");
                 return Poll::Ready(Some(Ok(self.end(&status))));
             }
-            match self.responses.poll_recv(cx) {
+            match self.responses.poll_recv(cx).map(|message| message.map(|boxed| *boxed)) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Some(Outgoing::Response(response, since, reservation))) => {
                     let pieces = encode(&response, &self.control_plane);

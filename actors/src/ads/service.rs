@@ -13,7 +13,7 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic::server::NamedService;
 use tonic::{Status, body::Body};
 
-use super::response_body::{Outgoing, OutgoingBody};
+use super::response_body::OutgoingBody;
 use super::stream;
 use crate::context::SharedContext;
 
@@ -42,7 +42,7 @@ impl AdsService {
     {
         let (parts, requests) = request.into_parts();
         let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
-        let (out, responses) = mpsc::channel::<Outgoing>(OUTGOING_LEN_MAX);
+        let (out, responses) = mpsc::channel(OUTGOING_LEN_MAX);
         let closing = parts.extensions.get::<ConnectionDrain>().map(ConnectionDrain::begin_stream).unwrap_or_default();
         let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), closing);
         let opened = stream::Opened { client, headers: parts.headers, requests, counted: body.counted() };

@@ -8,13 +8,12 @@ use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
 use limits::{AuthenticatedStream, Client, LogLimit, Requester, Reservation, SharesByKey, Unauthenticated};
 use model::Timestamp;
-use tokio::sync::mpsc;
-use tonic::{Status, Streaming};
+use tonic::Status;
 use tracing::{info, warn};
-use wire::BoundedDecoder;
 
 use super::request::WireRequest;
-use super::response_body::{CountedToken, Outgoing, short_status};
+use super::request_reader::RequestReader;
+use super::response_body::{CountedToken, Outgoing, OutgoingSender, short_status};
 use super::stream_memory::StreamMemory;
 use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit};
 use crate::context::{CHANGE_COST, SharedContext};
@@ -46,7 +45,7 @@ pub(crate) struct StreamCounts {
 }
 
 /// Admits the proxy and starts its actor, or ends the stream with the reason.
-pub(super) async fn serve<B>(shared: Arc<SharedContext>, opened: Opened<B>, out: mpsc::Sender<Outgoing>)
+pub(super) async fn serve<B>(shared: Arc<SharedContext>, opened: Opened<B>, out: OutgoingSender)
 where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -129,7 +128,7 @@ async fn read_first<B>(
     reservation: Option<&Arc<Reservation>>,
     memory: StreamMemory,
     body: B,
-) -> Result<Option<(Streaming<WireRequest>, WireRequest)>, Status>
+) -> Result<Option<(RequestReader, WireRequest)>, Status>
 where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -147,14 +146,14 @@ where
         memory.read(len);
         frame
     });
-    let mut requests = Streaming::new_request(BoundedDecoder::default(), body, None, Some(length_max));
-    let read = requests.message();
+    let mut requests = RequestReader::new(tonic::body::Body::new(body), length_max);
+    let read = requests.next();
     let first = if is_stranger { client.first_message(read).await } else { client.in_time(read).await };
     Ok(first.map_err(unauthenticated)??.map(|first| (requests, first)))
 }
 
 /// Ends the stream of a proxy that is not admitted.
-async fn refuse(out: &mpsc::Sender<Outgoing>, node: &str, error: AdmissionError) {
+async fn refuse(out: &OutgoingSender, node: &str, error: AdmissionError) {
     if let AdmissionError::Closed = error {
         return;
     }
@@ -174,9 +173,9 @@ pub(crate) fn unauthenticated(why: Unauthenticated) -> Status {
     }
 }
 
-async fn end(out: &mpsc::Sender<Outgoing>, status: Status) {
+async fn end(out: &OutgoingSender, status: Status) {
     // The proxy may have closed the stream already.
-    drop(out.send(Outgoing::End(short_status(status))).await);
+    drop(out.send(Box::new(Outgoing::End(short_status(status)))).await);
 }
 
 #[cfg(test)]

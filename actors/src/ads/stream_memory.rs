@@ -6,12 +6,13 @@
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use limits::{Budget, Client, Reservation};
-use tonic::{Status, Streaming};
+use tonic::Status;
 use xds::session::DeltaResponse;
 
 use super::request::WireRequest;
+use super::request_reader::RequestReader;
 
 /// So many bytes of requests and names do not count: enough for 5,000 clusters.
 const FREE_BYTES: usize = 2 << 20;
@@ -32,8 +33,6 @@ pub(crate) struct StreamMemory {
 struct Kept {
     /// What was read since the last complete request.
     unfinished: usize,
-    /// The most that this ever was: the buffer for requests does not shrink.
-    buffer: usize,
     names: usize,
     reserved: Option<(usize, Reservation)>,
 }
@@ -45,10 +44,7 @@ impl StreamMemory {
 
     /// Counts a part of a request.
     pub(crate) fn read(&self, len: usize) {
-        self.update(|kept| {
-            kept.unfinished += len;
-            kept.buffer = kept.buffer.max(kept.unfinished);
-        });
+        self.update(|kept| kept.unfinished += len);
     }
 
     /// A request is complete.
@@ -59,11 +55,11 @@ impl StreamMemory {
     /// The requests of the proxy, as fast as its budget allows.
     pub(crate) fn throttled(
         self,
-        requests: Streaming<WireRequest>,
+        requests: RequestReader,
         budget: Budget,
     ) -> impl Stream<Item = Result<WireRequest, Status>> {
         futures::stream::unfold((self, requests, budget), async |(memory, mut requests, budget)| {
-            let request = budget.measure(requests.next()).await?;
+            let request = budget.measure(requests.next()).await.transpose()?;
             memory.wait_with(request.as_ref().unwrap_or(&WireRequest::default()), &budget).await;
             Some((request, (memory, requests, budget)))
         })
@@ -103,7 +99,7 @@ impl StreamMemory {
     fn update(&self, change: impl FnOnce(&mut Kept)) {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut kept);
-        let excess = (kept.buffer + kept.names).saturating_sub(FREE_BYTES);
+        let excess = (kept.unfinished + kept.names).saturating_sub(FREE_BYTES);
         if excess != kept.reserved.as_ref().map_or(0, |(len, _)| *len) {
             // The former one goes first, so that both never count together.
             kept.reserved = None;
@@ -133,7 +129,7 @@ mod tests {
         type Use = fn(&StreamMemory) -> Option<Reservation>;
         let acks: Use = |memory| {
             for _ in 0..1000 {
-                memory.read(MIB / 2);
+                memory.read(3 * MIB);
                 memory.decoded();
             }
             memory.set_names(MIB);
@@ -141,7 +137,6 @@ mod tests {
         };
         let request: Use = |memory| {
             memory.read(7 * MIB);
-            memory.decoded();
             None
         };
         let names: Use = |memory| {

@@ -15,7 +15,7 @@ use model::Timestamp;
 use store::Revision;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;
-use tonic::{Status, Streaming};
+use tonic::Status;
 use tracing::{debug, error, info};
 use xds::session::{DeltaRequest, RequestKind};
 use xds::view::DataplaneEntry;
@@ -30,7 +30,8 @@ use super::self_check;
 use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, OwnDataplane, TokenHash, check_node};
 use crate::ads::StreamCounts;
 use crate::ads::request::{WireRequest, delta_request};
-use crate::ads::response_body::{Outgoing, short_status};
+use crate::ads::request_reader::RequestReader;
+use crate::ads::response_body::{Outgoing, OutgoingSender, short_status};
 use crate::context::SharedContext;
 use crate::identities::{AdminCertificate, CertificateState};
 use crate::insights::StreamInsight;
@@ -60,7 +61,7 @@ pub(crate) struct DataplaneActor {
     warming_timer: Option<SpawnHandle>,
     /// Ends the wait of changes for a proxy that starts.
     start_timer: Option<SpawnHandle>,
-    out: mpsc::Sender<Outgoing>,
+    out: OutgoingSender,
     inputs: ProxyInputs,
     cache: ProxyCache,
     /// Policies that the proxy runs without, because they caused a rejection.
@@ -104,8 +105,8 @@ impl DataplaneActor {
         shared: &Arc<SharedContext>,
         admitted: Admitted,
         first: WireRequest,
-        requests: Streaming<WireRequest>,
-        out: mpsc::Sender<Outgoing>,
+        requests: RequestReader,
+        out: OutgoingSender,
         counted: StreamCounts,
     ) {
         let actor_shared = Arc::clone(shared);
@@ -162,7 +163,7 @@ impl DataplaneActor {
         let status = short_status(status);
         info!(proxy = %self.slot.id, %status, "stream ends");
         // A proxy that does not read responses sees the end of the stream without the reason.
-        drop(self.out.try_send(Outgoing::End(status)));
+        drop(self.out.try_send(Box::new(Outgoing::End(status))));
         ctx.stop();
     }
 
@@ -236,7 +237,7 @@ impl DataplaneActor {
     fn pump(&mut self, ctx: &mut Context<Self>) {
         while let Some(response) = self.session.next_response() {
             let (ty, reservation) = (response.ty, self.counted.memory.reserve_for(&response));
-            match self.out.try_send(Outgoing::Response(response, Instant::now(), reservation)) {
+            match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now(), reservation))) {
                 Ok(()) => {
                     self.log.sent(ty, Timestamp::now());
                     crate::metrics::RESPONSES_SENT.increment(ty, 1);

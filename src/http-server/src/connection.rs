@@ -63,7 +63,9 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
     let Some(config) = shared.settings.tls.clone() else {
         return serve_http(stream, peer, None, client, shared).await;
     };
-    match tokio::time::timeout(shared.settings.tls_timeout, TlsAcceptor::from(config).accept(stream)).await {
+    // The state of TLS is large. Without the boxes, this future would have room for it at each place that it is moved to.
+    let handshake = Box::pin(async { TlsAcceptor::from(config).accept(stream).await.map(Box::new) });
+    match tokio::time::timeout(shared.settings.tls_timeout, handshake).await {
         Ok(Ok(stream)) => {
             let server_name = stream.get_ref().1.server_name().map(|name| TlsServerName(name.into()));
             serve_http(stream, peer, server_name, client, shared).await;

@@ -27,6 +27,15 @@ pub enum BadMessage {
     Malformed(#[from] prost::DecodeError),
 }
 
+impl From<BadMessage> for Status {
+    fn from(error: BadMessage) -> Self {
+        match error {
+            BadMessage::TooManyFields => Self::resource_exhausted(error.to_string()),
+            BadMessage::Malformed(_) => Self::internal(error.to_string()),
+        }
+    }
+}
+
 /// Decodes into an empty message. The reads of the decoder itself are counted, because a second parser could be led to
 /// see other fields than the first.
 ///
@@ -87,10 +96,7 @@ impl<M: Message + Default> Decoder for BoundedDecoder<M> {
         // The buffer has the whole message in one piece.
         let decoded = decode_bounded(M::default(), buffer.chunk());
         buffer.advance(buffer.remaining());
-        decoded.map(Some).map_err(|error| match error {
-            BadMessage::TooManyFields => Status::resource_exhausted(error.to_string()),
-            BadMessage::Malformed(_) => Status::internal(error.to_string()),
-        })
+        Ok(Some(decoded?))
     }
 }
 

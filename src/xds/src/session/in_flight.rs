@@ -111,6 +111,8 @@ impl InFlight {
     }
 
     pub(super) fn push(&mut self, sent: SentResponse) {
+        // Mostly there is one, and a list would keep room for four.
+        self.0.reserve_exact(1);
         self.0.push(sent);
     }
 
