@@ -193,7 +193,8 @@ mod tests {
     fn entry(name: &str, len: usize) -> VersionedResource {
         let body = Bytes::from(vec![7; len]);
         let hash = ContentHash::of(&body);
-        let resource = Arc::new(EncodedResource { ty: ResourceType::Cluster, name: name.into(), hash, body });
+        let resource =
+            Arc::new(EncodedResource { ty: ResourceType::Cluster, name: name.into(), hash, body, envoy_bytes: 0 });
         VersionedResource { resource, version: hash }
     }
 

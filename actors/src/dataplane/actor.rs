@@ -2,6 +2,7 @@
 //! responses.
 
 mod certificates;
+mod draining;
 mod rejections;
 mod start;
 
@@ -17,6 +18,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
 use tracing::{debug, error, info};
+use xds::proxy_config::DrainLimit;
 use xds::session::{DeltaRequest, RequestKind};
 use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
@@ -61,6 +63,9 @@ pub(crate) struct DataplaneActor {
     warming_timer: Option<SpawnHandle>,
     /// Ends the wait of changes for a proxy that starts.
     start_timer: Option<SpawnHandle>,
+    /// `None` if the memory of the proxy is unknown, or has no limits.
+    drain_limit: Option<Box<DrainLimit>>,
+    drain_timer: Option<SpawnHandle>,
     out: OutgoingSender,
     inputs: ProxyInputs,
     cache: ProxyCache,
@@ -125,11 +130,14 @@ impl DataplaneActor {
             actor_shared.insights.connected(StreamInsight::open(&actor_shared.settings, &admitted, Timestamp::now()));
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
+            let memory = actor_shared.settings.ports_of_namespace_max.and(admitted.metadata.memory_bytes());
             Self {
                 shared: actor_shared,
                 session: Session::new(),
                 warming_timer: None,
                 start_timer: None,
+                drain_limit: memory.map(|bytes| Box::new(DrainLimit::new(bytes))),
+                drain_timer: None,
                 out,
                 inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
                 cache: ProxyCache::default(),
@@ -182,10 +190,10 @@ impl DataplaneActor {
                     let is_same_proxy = former_identity == self.inputs.identity;
                     self.verify(&published, rebuilt, &config, is_same_proxy);
                 }
-                self.report_faults(&config.faults);
                 self.propagation_timer.made(&published, started);
                 self.offered = Some((published.number, Arc::clone(&config)));
-                self.session.offer(published.revision.0, config);
+                self.offer(published.revision.0, Arc::clone(&config));
+                self.report_faults(&config.faults);
             }
             None => {
                 self.inputs.identity = former_identity;
@@ -202,7 +210,8 @@ impl DataplaneActor {
         match self.offered.as_mut().filter(|_| closes) {
             Some((_, config)) => {
                 *config = Arc::new(config.closed_to_callers());
-                self.session.offer(revision.0, Arc::clone(config));
+                let closed = Arc::clone(config);
+                self.offer(revision.0, closed);
             }
             None => self.session.pass(revision.0),
         }
@@ -210,11 +219,12 @@ impl DataplaneActor {
         self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() }]);
     }
 
-    /// Reports the faults of its policies, and why it gets no certificate.
+    /// Reports the faults of its policies, why it gets no certificate, and why changes wait.
     fn report_faults(&mut self, faults: &[PolicyFault]) {
         let of_certificate =
             self.identity.fault().map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
-        let all = || faults.iter().chain(&of_certificate);
+        let of_draining = self.fault_of_draining();
+        let all = || faults.iter().chain(&of_certificate).chain(&of_draining);
         if !self.faults.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
             let faults: Box<[_]> = all().cloned().collect();
             self.slot.publisher().faults(&self.slot, &faults);
@@ -236,6 +246,9 @@ impl DataplaneActor {
     /// Sends all responses that may be sent now, and reports the state of the proxy.
     fn pump(&mut self, ctx: &mut Context<Self>) {
         while let Some(response) = self.session.next_response() {
+            if let Some(limit) = &mut self.drain_limit {
+                limit.sent(&response, tokio::time::Instant::now().into_std());
+            }
             let (ty, reservation) = (response.ty, self.counted.memory.reserve_for(&response));
             match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now(), reservation))) {
                 Ok(()) => {
@@ -349,6 +362,7 @@ impl DataplaneActor {
         let (is_first, is_searching, started) =
             (self.offered.is_none(), self.is_searching(), tokio::time::Instant::now());
         self.generate();
+        self.offer_after_draining(ctx);
         // Other configurations are caused by others. But a proxy can make up rejections, whose causes are searched in each view.
         if is_first || is_searching {
             self.budget.charge_work(started);

@@ -21,6 +21,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tokio_util::task::AbortOnDropHandle;
+use tonic::body::Body;
+use tonic::client::GrpcService;
 use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Request, Status, Streaming};
 use xds::ResourceType;
@@ -54,6 +56,17 @@ impl World {
     pub(crate) async fn with(settings: ActorSettings) -> Self {
         let store = Arc::new(MemoryStore::new());
         let control_plane = ControlPlane::start(Arc::clone(&store) as Arc<dyn Store>, settings).unwrap();
+        Self::serve(store, control_plane).await
+    }
+
+    /// Its actors run in the current `LocalSet`, so that a test can move their clock. Proxies must call `control_plane.ads()` directly.
+    pub(crate) async fn local(settings: ActorSettings) -> Self {
+        let store = Arc::new(MemoryStore::new());
+        let control_plane = ControlPlane::start_local(Arc::clone(&store) as Arc<dyn Store>, settings);
+        Self::serve(store, control_plane).await
+    }
+
+    async fn serve(store: Arc<MemoryStore>, control_plane: ControlPlane) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let server = Server::builder().add_service(control_plane.ads()).add_optional_service(control_plane.health());
@@ -187,7 +200,12 @@ impl Proxy {
         Self::with(channel, Some(node), metadata, &[]).await
     }
 
-    pub(crate) async fn with(channel: Channel, node: Option<&str>, metadata: &[(&str, &str)], tokens: &[&str]) -> Self {
+    pub(crate) async fn with(
+        channel: impl GrpcService<Body, ResponseBody = Body>,
+        node: Option<&str>,
+        metadata: &[(&str, &str)],
+        tokens: &[&str],
+    ) -> Self {
         let text = |text: &str| Value { kind: Some(ValueKind::StringValue(text.to_owned())) };
         let fields: HashMap<_, _> = metadata.iter().map(|(key, value)| ((*key).to_owned(), text(value))).collect();
         let node = node.map(|id| Node { id: id.to_owned(), metadata: Some(Struct { fields }), ..Node::default() });
@@ -199,6 +217,17 @@ impl Proxy {
         let mut client = AggregatedDiscoveryServiceClient::new(channel);
         let responses = client.delta_aggregated_resources(request).await.unwrap().into_inner();
         Self { node, requests, responses, clusters: BTreeMap::new() }
+    }
+
+    /// Its first request says that it has so many bytes of memory.
+    pub(crate) fn with_memory(mut self, bytes: usize) -> Self {
+        let fields =
+            [("memoryBytes".to_owned(), Value { kind: Some(ValueKind::StringValue(bytes.to_string())) })].into();
+        let metadata = self.node.as_mut().unwrap().metadata.as_mut().unwrap();
+        metadata
+            .fields
+            .insert("dynamicMetadata".to_owned(), Value { kind: Some(ValueKind::StructValue(Struct { fields })) });
+        self
     }
 
     pub(crate) async fn send(&mut self, request: DeltaDiscoveryRequest) {

@@ -16,15 +16,19 @@ pub const SPIRE_AGENT: &str = "system_identity_sds-spire-agent";
 pub const DIRECT_ACCESS: &str = "direct_access";
 /// Cluster without endpoints, for redirected connections without a destination.
 pub const NO_DESTINATION_INBOUND: &str = "self_transparentproxy_no_destination_inbound";
+/// How the names of [`passthrough_inbound`] begin.
+pub(crate) const PASSTHROUGH_INBOUND: &str = "self_transparentproxy_passthrough_inbound_ipv";
+/// The same for [`passthrough_outbound`].
+pub(crate) const PASSTHROUGH_OUTBOUND: &str = "self_transparentproxy_passthrough_outbound_ipv";
 
 /// Listener and cluster of redirected inbound connections that match no inbound.
 pub fn passthrough_inbound(ip_version: u8) -> String {
-    format!("self_transparentproxy_passthrough_inbound_ipv{ip_version}")
+    format!("{PASSTHROUGH_INBOUND}{ip_version}")
 }
 
 /// Listener and cluster of redirected outbound connections that match no outbound.
 pub fn passthrough_outbound(ip_version: u8) -> String {
-    format!("self_transparentproxy_passthrough_outbound_ipv{ip_version}")
+    format!("{PASSTHROUGH_OUTBOUND}{ip_version}")
 }
 
 /// Listener, cluster and routes of an inbound; the section is its name or port number.

@@ -1,6 +1,7 @@
 //! The encoded configuration of one proxy.
 
 pub(crate) mod digest;
+mod drain_limit;
 mod layers;
 
 use std::fmt;
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use model::Key;
 use prost::Message as _;
 
+pub use drain_limit::DrainLimit;
 pub use layers::{LAYERS, Layer, TypeConfig};
 
 use crate::encode::encode;
@@ -92,7 +94,7 @@ impl ContentHash {
 const ADDRESS_SHIFT: u32 = 40;
 
 /// The hash of an address in the version of a listener.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AddressMark(u64);
 
 impl ContentHash {
@@ -123,6 +125,8 @@ pub struct EncodedResource {
     pub hash: ContentHash,
     /// Canonical protobuf bytes of the message (the `value` of its `Any`).
     pub body: Bytes,
+    /// About the memory that it takes in Envoy, in bytes.
+    pub envoy_bytes: usize,
 }
 
 /// Does not print the body, because it may contain a private key.

@@ -97,7 +97,10 @@ pub fn check(expression: &str) -> Result<(), Re2Error> {
 }
 
 /// About the number of instructions that RE2 makes of the expression.
-pub(super) fn instructions(expression: &str) -> Result<u64, Re2Error> {
+///
+/// # Errors
+/// Why RE2 does not take it.
+pub fn instructions(expression: &str) -> Result<u64, Re2Error> {
     Parser { rest: Cursor::new(expression), groups: Vec::new(), open: Group::default() }.parse(expression)
 }
 

@@ -4,10 +4,12 @@
 //! process. Sorting moves bytes but changes no length, so it works in place on the encoded message,
 //! including packed messages.
 
+use std::ops::Range;
+
 use super::tables::{MapField, Tables, TypeId};
 
 /// Maximum nesting depth of packed messages. Deeper ones are not sorted.
-const DEPTH_MAX: usize = 100;
+pub(super) const DEPTH_MAX: usize = 100;
 
 /// Sorts all maps in an encoded message of the type `full_name`. Malformed bytes are left unchanged.
 pub fn canonicalize(full_name: &str, bytes: &mut [u8]) {
@@ -22,7 +24,7 @@ pub(super) struct Field {
     pub(super) number: u32,
     is_delimited: bool,
     pub(super) start: usize,
-    payload: usize,
+    pub(super) payload: usize,
     pub(super) end: usize,
 }
 
@@ -55,6 +57,13 @@ fn sort(tables: &Tables, id: TypeId, bytes: &mut [u8], depth: usize) {
 
 /// Sorts the payload of an `Any`, according to its type.
 fn sort_packed(tables: &Tables, bytes: &mut [u8], depth: usize) {
+    if let Some((ty, value)) = unpack(tables, bytes) {
+        sort(tables, ty, &mut bytes[value], depth + 1);
+    }
+}
+
+/// The type of an `Any`, and the position of its payload.
+pub(super) fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
     let (mut ty, mut value) = (None, None);
     let mut at = 0;
     while let Some(field) = next_field(bytes, at) {
@@ -68,9 +77,7 @@ fn sort_packed(tables: &Tables, bytes: &mut [u8], depth: usize) {
             _ => {}
         }
     }
-    if let (Some(ty), Some(value)) = (ty, value) {
-        sort(tables, ty, &mut bytes[value], depth + 1);
-    }
+    ty.zip(value)
 }
 
 /// Sorts the entries of one map. They are adjacent.

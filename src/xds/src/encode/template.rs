@@ -7,6 +7,7 @@ use std::sync::Arc;
 use prost::{Message, Name};
 
 use super::canonical::{canonicalize, next_field};
+use crate::envoy::listener::Listener;
 use crate::proxy_config::{EncodedResource, ResourceType};
 
 /// An encoded resource without some of its top-level fields.
@@ -43,6 +44,7 @@ impl Template {
     pub fn with(&self, own: &OwnFields) -> EncodedResource {
         let body = in_order(&self.body, &own.0);
         EncodedResource {
+            envoy_bytes: super::envoy_size::of_resource(ResourceType::Listener, &Listener::full_name(), &body),
             ty: self.ty,
             name: Arc::clone(&self.name),
             hash: super::hash(self.ty, &body),
@@ -87,7 +89,7 @@ mod tests {
     use super::*;
     use crate::encode::encode;
     use crate::envoy::core::Metadata;
-    use crate::envoy::listener::{FilterChain, Listener};
+    use crate::envoy::listener::FilterChain;
     use crate::envoy::socket_address;
     use crate::envoy::string_struct;
 

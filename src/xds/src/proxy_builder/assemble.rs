@@ -75,7 +75,8 @@ impl ProxyParts {
         let [base, names, inbounds, secrets] = self.all();
         let resources = |(at, ty): (usize, ResourceType)| {
             let of = |part: Option<&Arc<EncodedPart>>| part.map(|part| part.layers[at].clone()).unwrap_or_default();
-            let layers = [outbounds.of(ty), of(base), of(names), of(inbounds), of(secrets)];
+            let base = if ty == ResourceType::Listener { outbounds.closed.close_in(of(base)) } else { of(base) };
+            let layers = [outbounds.of(ty), base, of(names), of(inbounds), of(secrets)];
             let config = TypeConfig::new(layers);
             (ty, former.map_or(config.clone(), |former| config.or_same(former.of(ty))))
         };

@@ -8,6 +8,7 @@ use super::assemble::{EncodedPart, ProxyParts};
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
 use super::mesh_cache::{Count, Counters};
+use super::outbounds::envoy_memory::LeftOut;
 use super::proxy_cache::ProxyCache;
 use crate::names::DYNAMIC_CONFIG;
 use crate::policies::{POLICIES, Part, guards, otel};
@@ -26,7 +27,10 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
     let proxy = ProxyContext::derive(view, inputs, entry, Arc::clone(&rules), cache.outbounds(view, inputs, entry));
     let said = cache.rules_hashes(&proxy);
     if proxy.is_edited_as_whole() {
-        return Some(cache.finish(&proxy, said, ProxyParts::whole(proxy.whole_part()), Default::default()));
+        // What fits into the proxy is estimated without these policies, from the outbounds that it shares with others.
+        let shared = view.settings().ports_of_namespace_max.map(|_| proxy.outbound_part(None).1).unwrap_or_default();
+        let own = ProxyParts::whole(proxy.whole_part(&shared.left_out));
+        return Some(cache.finish(&proxy, said, own, (Default::default(), shared.without_resources())));
     }
     let own = cache.own(&proxy, said);
     let outbounds = proxy.outbound_part(cache.outbound_part());
@@ -35,21 +39,14 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
 
 impl ProxyContext<'_> {
     /// The whole configuration in one part, for policies that can edit anything.
-    pub(super) fn whole_part(&self) -> EncodedPart {
+    fn whole_part(&self, left_out: &LeftOut) -> EncodedPart {
         let mut faults = self.outbounds.faults.clone();
         let mut set = self.base_resources(&mut faults);
         self.dns(&mut set);
         set.append(self.inbound_resources());
-        // What fits into the proxy is estimated without these policies, from the outbounds that it shares with others.
-        let shared =
-            self.view.settings().ports_of_namespace_max.map(|_| self.outbound_part(None).1).unwrap_or_default();
-        let fitting = self.outbounds.list.iter().filter(|outbound| !shared.left_out.has(&outbound.destination));
-        faults.extend(shared.left_out.faults());
-        set.append(self.routed(
-            &fitting.cloned().collect::<Vec<_>>(),
-            &self.usable_endpoints(&shared.left_out),
-            &mut faults,
-        ));
+        let fitting = self.outbounds.list.iter().filter(|outbound| !left_out.has(&outbound.destination));
+        faults.extend(left_out.faults());
+        set.append(self.routed(&fitting.cloned().collect::<Vec<_>>(), &self.usable_endpoints(left_out), &mut faults));
         self.view.cache.count(Count::Proxy);
         let (mut set, mut faults) = self.edited(Part::Whole, set, faults);
         self.secrets(&mut set, &mut faults);

@@ -314,8 +314,13 @@ mod tests {
     fn a_forged_version_gets_no_resource_of_another_proxy() {
         let (cache, version) = (MeshCache::default(), ContentHash(1));
         let layers = ["private key", "forged", "private key"].map(|body| {
-            let resource =
-                EncodedResource { ty: ResourceType::Cluster, name: "a".into(), hash: version, body: body.into() };
+            let resource = EncodedResource {
+                ty: ResourceType::Cluster,
+                name: "a".into(),
+                hash: version,
+                body: body.into(),
+                envoy_bytes: 0,
+            };
             let layer = cache.intern_layer(vec![VersionedResource { resource: cache.intern(resource), version }]);
             assert_eq!(layer.0[0].resource.body, body);
             layer

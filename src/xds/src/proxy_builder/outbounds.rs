@@ -2,6 +2,7 @@
 //! cached pieces, whose keys are hashes of all their inputs, so most of them survive a change of the
 //! mesh.
 
+mod closed_addresses;
 pub(super) mod envoy_memory;
 
 use std::cell::OnceCell;
@@ -13,6 +14,7 @@ use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
 use prost::Message;
 
+use self::closed_addresses::ClosedAddresses;
 use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
@@ -52,6 +54,7 @@ pub(super) struct OutboundPart {
     inputs: Option<OutboundPartInputs>,
     /// What needs too much memory in Envoy.
     pub(super) left_out: LeftOut,
+    pub(super) closed: ClosedAddresses,
 }
 
 /// All that the outbounds of a proxy are made of.
@@ -75,6 +78,11 @@ impl OutboundPartInputs {
 }
 
 impl OutboundPart {
+    /// For a proxy that has its outbounds in a part of its own.
+    pub(super) fn without_resources(&self) -> Arc<Self> {
+        Arc::new(Self { closed: self.closed.clone(), ..Self::default() })
+    }
+
     pub(super) fn of(&self, ty: ResourceType) -> Layer {
         match ty {
             ResourceType::Cluster => self.clusters.clone(),
@@ -204,6 +212,10 @@ impl ProxyContext<'_> {
                 .push(PolicyFault { key: key.clone(), message: format!("an item of spec.to is left out: {why}") });
         }
         part.faults.extend(left_out.faults());
+        if self.identity.is_some() {
+            let too_large = self.outbounds.list.iter().filter(|outbound| left_out.has(&outbound.destination));
+            part.closed = ClosedAddresses::of(self.view, too_large.chain(self.outbounds.beyond_limit.iter()));
+        }
         part.left_out = left_out;
         let cache = &self.view.cache;
         part.listeners = cache.intern_layer(listeners);

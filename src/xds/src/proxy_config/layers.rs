@@ -189,8 +189,13 @@ mod tests {
 
     fn entry(name: u8, version: u64) -> VersionedResource {
         let name = format!("n{name}").into();
-        let resource =
-            EncodedResource { ty: ResourceType::Cluster, name, hash: ContentHash(version), body: Bytes::new() };
+        let resource = EncodedResource {
+            ty: ResourceType::Cluster,
+            name,
+            hash: ContentHash(version),
+            body: Bytes::new(),
+            envoy_bytes: 0,
+        };
         VersionedResource { resource: Arc::new(resource), version: ContentHash(version) }
     }
 

@@ -116,6 +116,7 @@ mod tests {
             name: format!("n{name}").into(),
             hash: ContentHash(version),
             body: Bytes::new(),
+            envoy_bytes: 0,
         };
         VersionedResource { resource: Arc::new(resource), version: ContentHash(version) }
     }

@@ -39,6 +39,8 @@ pub(super) struct TypeState {
     in_flight: InFlight,
     /// Removals in a rejected response: it is unknown whether the proxy made them.
     refused_removals: BTreeSet<Arc<str>>,
+    /// Removals of listeners that the last response has left for the next one.
+    delayed_removals: BTreeSet<Arc<str>>,
     /// The proxy may wait for resources that do not exist: removals are sent at once.
     tells_missing: bool,
     /// The first request for this type takes so long that nothing waits for it any longer.
@@ -61,6 +63,7 @@ impl TypeState {
             known: KnownVersions::default(),
             in_flight: InFlight::default(),
             refused_removals: BTreeSet::new(),
+            delayed_removals: BTreeSet::new(),
             tells_missing: false,
             is_overdue: false,
             rejected: BTreeMap::new(),

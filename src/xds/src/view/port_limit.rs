@@ -8,7 +8,7 @@ use model::labels::NAMESPACE;
 use model::{Key, Kri, registry};
 
 use super::destinations::Destination;
-use super::{DataplaneEntry, MeshView};
+use super::{DataplaneEntry, MeshView, ViewSettings};
 use crate::proxy_config::PolicyFault;
 
 /// A zone, and a namespace in it.
@@ -20,6 +20,16 @@ pub(super) struct BeyondLimit {
     pub(super) services: BTreeSet<Key>,
     /// Names one of them.
     pub(super) fault: PolicyFault,
+}
+
+impl ViewSettings {
+    /// Who decides about a destination: a namespace of this zone, or another zone as a whole, because that can invent namespaces.
+    pub(crate) fn owner_of(&self, destination: &Kri) -> Namespace {
+        if destination.zone.is_empty() || destination.zone == self.zone {
+            return (Arc::clone(&self.zone), Arc::clone(&destination.namespace));
+        }
+        (Arc::clone(&destination.zone), Arc::default())
+    }
 }
 
 impl MeshView {

@@ -20,6 +20,8 @@ pub struct Outbounds {
     pub list: Arc<Vec<OutboundListener>>,
     /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
+    /// One for each address of the services that their namespace has too many.
+    pub beyond_limit: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
     pub faults: Vec<PolicyFault>,
     /// A hash of the other fields.
@@ -33,7 +35,11 @@ impl Outbounds {
         faults: Vec<PolicyFault>,
     ) -> Self {
         let hash = digest((&list, &names_only, &faults));
-        Self { list: Arc::new(list), names_only: Arc::new(names_only), faults, hash }
+        Self { list: Arc::new(list), names_only: Arc::new(names_only), beyond_limit: Arc::default(), faults, hash }
+    }
+
+    fn with_beyond_limit(self, beyond_limit: Arc<Vec<OutboundListener>>) -> Self {
+        Self { hash: digest((self.hash, &beyond_limit)), beyond_limit, ..self }
     }
 
     /// The same without listeners at these addresses.
@@ -44,7 +50,7 @@ impl Outbounds {
         }
         let (mut names_only, list): (Vec<_>, _) = self.list.iter().cloned().partition(is_left_out);
         names_only.extend_from_slice(&self.names_only);
-        Self::new(list, names_only, self.faults.clone())
+        Self::new(list, names_only, self.faults.clone()).with_beyond_limit(Arc::clone(&self.beyond_limit))
     }
 }
 
@@ -82,7 +88,10 @@ impl Vips {
             };
             let kept = |list: &[OutboundListener]| list.iter().filter(stays).cloned().collect();
             let faults = others.map(|beyond| beyond.fault.clone()).collect();
+            let mut seen = BTreeSet::new();
+            let beyond = self.all.list.iter().filter(|outbound| !stays(outbound) && seen.insert(&outbound.address));
             Outbounds::new(kept(&self.all.list), kept(&self.all.names_only), faults)
+                .with_beyond_limit(Arc::new(beyond.cloned().collect()))
         })
     }
 }

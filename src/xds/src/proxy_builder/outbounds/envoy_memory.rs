@@ -4,7 +4,7 @@
 //! Each namespace has a limit, and all together have a part of the proxy's memory. Listeners and clusters count for the service that is
 //! called. Endpoints count for their own service, so that nobody uses up the limit of another.
 //!
-//! The figures are in bytes, and estimated. For ports and endpoints they are 1.2 to 1.4 times what Envoy 1.40 needs.
+//! The figures are in bytes, and estimated. For ports and endpoints they are 1.1 to 1.4 times what Envoy 1.40 needs.
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
@@ -12,16 +12,12 @@ use std::sync::Arc;
 use model::{Kri, registry};
 
 use crate::bootstrap::ProxyMetadata;
+use crate::encode::envoy_size::{CLUSTER_BYTES, ENDPOINT_BYTES};
 use crate::proxy_config::{EncodedResource, PolicyFault};
 use crate::view::{DataplaneEntry, EndpointSet, MeshView, Namespace, PortEndpoints};
 
 /// What a namespace may use for each port that it may have.
 const ALLOWED_BYTES: usize = 256 << 10;
-const LISTENER_BYTES: usize = 48 << 10;
-const CLUSTER_BYTES: usize = 96 << 10;
-/// Beside these, for each byte of an encoded listener or cluster.
-const ENCODED_FACTOR: usize = 10;
-const ENDPOINT_BYTES: usize = 12 << 10;
 const TAG_BYTES: usize = 1536;
 
 /// What differs between proxies. With the default, only the limit of each namespace holds.
@@ -39,10 +35,10 @@ impl ProxyLimits {
     }
 }
 
-/// Two thirds of the memory, because Envoy accepts no connections beyond three quarters. It is rounded to whole MiB, so that similar
-/// machines share their outbounds.
+/// Two fifths of the memory, because Envoy has the former and the new resources during a change. It is rounded to whole MiB, so that
+/// similar machines share their outbounds.
 fn total_limit(metadata: &ProxyMetadata) -> Option<usize> {
-    metadata.memory_bytes().map(|bytes| (bytes / 3 * 2).next_multiple_of(1 << 20))
+    metadata.memory_bytes().map(|bytes| (bytes / 5 * 2).next_multiple_of(1 << 20))
 }
 
 /// What does not fit into a proxy.
@@ -145,10 +141,10 @@ impl<'a> MemoryEstimate<'a> {
         clusters: &[(Arc<EncodedResource>, Option<Kri>)],
     ) {
         let owner = self.owner(port);
-        let mut bytes = listeners.iter().map(|listener| LISTENER_BYTES + ENCODED_FACTOR * listener.body.len()).sum();
+        let mut bytes = listeners.iter().map(|listener| listener.envoy_bytes).sum();
         for (cluster, destination) in clusters {
             if owner.as_ref().is_some_and(|owner| self.usage(owner).clusters.insert(Arc::clone(&cluster.name))) {
-                bytes += CLUSTER_BYTES + ENCODED_FACTOR * cluster.body.len();
+                bytes += cluster.envoy_bytes;
             }
             if let Some(destination) = destination {
                 bytes += self.add_endpoints(owner.as_ref(), &cluster.name, destination, |source| &source.endpoints);

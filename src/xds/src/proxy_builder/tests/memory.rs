@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 
 use crate::ResourceType;
 use crate::envoy::endpoint::ClusterLoadAssignment;
+use crate::envoy::listener::Listener;
+use crate::names::passthrough_outbound;
 use crate::test_mesh::{World, dataplane, identity, in_namespace, service};
 use crate::view::ViewSettings;
 
@@ -19,9 +21,11 @@ fn world() -> World {
     let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {
         "targetRef": {"kind": "Dataplane", "labels": {"app": "patched"}},
         "default": {"appendModifications": [{"cluster": {"operation": "Add", "value": "name: added"}}]}}});
+    let mut identity = identity();
+    identity["spec"]["spiffeID"] = json!({"path": "/all"});
     let proxies = [dataplane("sidecar", "10.0.0.1"), dataplane("patched", "10.0.0.2"), ingress];
     let documents: Vec<_> =
-        proxies.into_iter().map(|proxy| in_namespace("own", proxy)).chain([identity(), patch]).collect();
+        proxies.into_iter().map(|proxy| in_namespace("own", proxy)).chain([identity, patch]).collect();
     let settings = ViewSettings { ports_of_namespace_max: 16.try_into().ok(), ..ViewSettings::default() };
     let mut world = World::with_settings(&documents, settings);
     assert!(world.names("patched", ResourceType::Cluster).contains(&"added".to_owned()));
@@ -100,7 +104,7 @@ fn a_backend_takes_no_memory_from_the_namespace_that_leads_to_it() {
 #[test]
 fn namespaces_together_take_a_part_of_the_memory_and_the_largest_give_way() {
     let mut world = world();
-    PROXIES.into_iter().for_each(|proxy| world.set_memory(proxy, 6 << 20));
+    PROXIES.into_iter().for_each(|proxy| world.set_memory(proxy, 10 << 20));
     for (network, (namespace, pods)) in (1..).zip([("own", 400), ("small", 2), ("a", 150), ("b", 140), ("c", 160)]) {
         add_pods(&mut world, namespace, network, pods);
         // Proxies with much memory come first, so that the others find their outbounds in the cache.
@@ -118,7 +122,7 @@ fn namespaces_together_take_a_part_of_the_memory_and_the_largest_give_way() {
 fn a_zone_gets_no_more_memory_by_inventing_namespaces() {
     for has_namespaces in [false, true] {
         let mut world = world();
-        world.set_memory("sidecar", 6 << 20);
+        world.set_memory("sidecar", 10 << 20);
         add_pods(&mut world, "local", 1, 50);
         for n in 0..100 {
             let mut copy = service(&format!("s{n}"), "far", &format!("241.1.0.{n}"));
@@ -131,11 +135,11 @@ fn a_zone_gets_no_more_memory_by_inventing_namespaces() {
     }
 }
 
-/// Adds a MeshMultiZoneService. Each member has a namespace, a name, and so many SPIFFE IDs of about 1 KB. Returns the names of those
+/// Adds a MeshMultiZoneService. Each member has a namespace, a name, and so many short SPIFFE IDs. Returns the names of those
 /// whose IDs callers accept.
 fn accepted_members(world: &mut World, zone: &str, members: &[(&str, &str, usize)]) -> String {
     for (namespace, name, count) in members {
-        let id = |n| json!({"type": "SpiffeID", "value": format!("spiffe://m/{name}/{n:01000}")});
+        let id = |n| json!({"type": "SpiffeID", "value": format!("spiffe://m/{name}/{n:03}")});
         let mut member = in_namespace(namespace, service(name, namespace, ""));
         member["spec"]["identities"] = (0..*count).map(id).collect();
         member["labels"][ZONE] = json!(zone);
@@ -169,8 +173,38 @@ fn identities_of_a_namespace_do_not_multiply_by_its_members() {
 
 #[test]
 fn identities_of_another_zone_do_not_multiply_by_its_namespaces() {
-    let members =
-        [("a", 250), ("b", 240), ("c", 240), ("d", 240), ("e", 240), ("f", 1)].map(|(n, count)| (n, n, count));
+    let members = [("a", 100), ("b", 90), ("c", 90), ("d", 90), ("e", 90), ("f", 1)].map(|(n, count)| (n, n, count));
     assert_eq!(accepted_members(&mut world(), "west", &members), "bcdef");
     assert_eq!(accepted_members(&mut world(), "east", &members), "abcdef");
+}
+
+/// The addresses that the passthrough closes.
+fn closed(world: &mut World, proxy: &str) -> Vec<String> {
+    let config = world.config(proxy).unwrap();
+    assert_eq!(config, world.config_anew(proxy).unwrap(), "{proxy}");
+    let passthrough = &config.get(ResourceType::Listener, &passthrough_outbound(4)).unwrap().resource;
+    let chains = Listener::decode(&*passthrough.body).unwrap().filter_chains.into_iter();
+    let matches = chains.filter(|chain| chain.filters.is_empty()).filter_map(|chain| chain.filter_chain_match);
+    matches.flat_map(|matched| matched.prefix_ranges).map(|range| range.address_prefix).collect()
+}
+
+#[test]
+fn a_service_that_is_left_out_is_not_called_in_plain_text() {
+    for proxy in ["sidecar", "patched"] {
+        let mut world = world();
+        add_pods(&mut world, "small", 1, 2);
+        add_pods(&mut world, "medium", 2, 100);
+        assert!(closed(&mut world, proxy).is_empty());
+
+        add_pods(&mut world, "large", 3, 400);
+        let mut many_ports = in_namespace("ports", service("ports", "ports", "241.0.0.4"));
+        many_ports["spec"]["ports"] = (1..=17).map(|port| json!({"port": port})).collect();
+        world.put(&many_ports);
+        world.set_memory(proxy, 2 << 20);
+        assert_eq!(closed(&mut world, proxy), ["241.0.0.2", "241.0.0.3", "241.0.0.4"], "{proxy}");
+
+        many_ports["status"]["tls"]["status"] = json!("NotReady");
+        world.put(&many_ports);
+        assert_eq!(closed(&mut world, proxy), ["241.0.0.2", "241.0.0.3"], "its calls never had TLS");
+    }
 }

@@ -168,3 +168,21 @@ fn what_came_beside_a_refused_resource_and_is_not_wanted_any_more_is_removed() {
     session.offer(3, config(&[]));
     assert_eq!(accept_all(&mut session), [(Cluster, list(&["-bad", "-good"]))], "Envoy may have taken both");
 }
+
+#[test]
+fn the_passthrough_changes_before_it_gets_the_calls_of_removed_listeners() {
+    let with = |version, mut others: Vec<_>| {
+        others.push(listener(&crate::names::passthrough_outbound(4), version, "15001"));
+        with_entries(others)
+    };
+    let mut session = settled(&with("1", vec![listener("a", "", "1"), listener("b", "", "2")]), &[]);
+    // `c` needs the address of `b`, and no removal waits twice.
+    let steps = [("2", vec![listener("c", "", "2")], "b"), ("3", vec![], "a"), ("3", vec![], "c")];
+    for (revision, (version, others, removed)) in (2..).zip(steps) {
+        session.offer(revision, with(version, others));
+        let response = session.next_response().unwrap();
+        assert_eq!(response.removals, names(&[removed]));
+        ack(&mut session, &response);
+    }
+    assert_eq!(session.answered(), Some(4));
+}

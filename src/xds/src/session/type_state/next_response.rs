@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::TypeState;
+use crate::names::{PASSTHROUGH_OUTBOUND, controls_access};
 use crate::proxy_config::{ResourceType, TypeConfig, VersionedResource};
 use crate::session::addresses::GivenUp;
 use crate::session::in_flight::{Change, SentResponse};
@@ -128,6 +129,9 @@ impl TypeState {
             self.tells_missing = false;
             sent.removals = std::mem::take(&mut due.removals);
         }
+        if self.ty == ResourceType::Listener {
+            self.delay_removals(&mut sent);
+        }
         if !displaced.is_empty() {
             sent.upserts.retain(|entry| !displaced.contains(&entry.resource.name));
             sent.removals.extend(displaced);
@@ -135,6 +139,23 @@ impl TypeState {
             self.difference = None;
         }
         sent
+    }
+
+    /// Calls to a removed listener go to the passthrough, whose new version may close them. Envoy removes first, so such removals wait for
+    /// the next response, unless their address is needed.
+    fn delay_removals(&mut self, sent: &mut Difference) {
+        let have_waited = std::mem::take(&mut self.delayed_removals);
+        if sent.removals.is_empty() || !sent.upserts.iter().any(|e| e.resource.name.starts_with(PASSTHROUGH_OUTBOUND)) {
+            return;
+        }
+        let needed: BTreeSet<_> = sent.upserts.iter().map(|entry| entry.version.address_mark()).collect();
+        let can_wait = |name: &mut Arc<str>| {
+            let is_free =
+                matches!(self.known.get(name), ProxyHas::Version(has) if !needed.contains(&has.address_mark()));
+            is_free && !controls_access(name) && !have_waited.contains(name)
+        };
+        self.delayed_removals = sent.removals.extract_if(.., can_wait).collect();
+        self.difference = None;
     }
 
     /// Listeners that must be removed because others take over their addresses; they are added again at their new

@@ -13,10 +13,12 @@ use crate::proxy_config::PolicyFault;
 use crate::view::MeshView;
 use crate::view::destinations::{Destination, Details};
 
-/// Bytes of SPIFFE IDs that one namespace adds, or a zone without namespaces.
-const NAMESPACE_IDS_LEN_MAX: usize = 256 << 10;
-/// The same for all namespaces of another zone, which can invent them.
-const ZONE_IDS_LEN_MAX: usize = 1 << 20;
+/// Bytes of SPIFFE IDs that one namespace adds: about 130 usual ones.
+const NAMESPACE_IDS_LEN_MAX: usize = 16 << 10;
+/// The same for all of another zone, which can invent namespaces.
+const ZONE_IDS_LEN_MAX: usize = 32 << 10;
+/// What each ID counts beside its text: a short one needs almost as much memory in Envoy.
+const ID_OVERHEAD: usize = 64;
 
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Members {
@@ -71,8 +73,14 @@ fn beyond_limits<'a>(members: &[&'a Destination]) -> BTreeSet<&'a Key> {
     for member in members {
         let other_zone = (!member.is_local).then_some(&member.kri.zone);
         let namespace = namespaces.entry((other_zone, &member.kri.namespace)).or_default();
-        let added: usize = spiffe_ids(member).filter(|id| !namespace.ids.contains(id)).map(str::len).sum();
-        if namespace.ids_len + added > NAMESPACE_IDS_LEN_MAX {
+        let added: usize =
+            spiffe_ids(member).filter(|id| !namespace.ids.contains(id)).map(|id| ID_OVERHEAD + id.len()).sum();
+        let limit = match (member.kri.namespace.is_empty(), member.is_local) {
+            (false, _) => NAMESPACE_IDS_LEN_MAX,
+            (true, false) => ZONE_IDS_LEN_MAX,
+            (true, true) => usize::MAX,
+        };
+        if namespace.ids_len + added > limit {
             beyond.insert(&member.key);
             continue;
         }

@@ -1,0 +1,43 @@
+//! Offers configurations as fast as the memory of the proxy allows, see [`xds::proxy_config::DrainLimit`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::prelude::*;
+use tokio::time::Instant;
+use xds::{PolicyFault, ProxyConfig};
+
+use super::DataplaneActor;
+
+/// The time stays in the past while no configuration can be generated.
+const WAIT_MIN: Duration = Duration::from_secs(1);
+
+impl DataplaneActor {
+    /// Passes a configuration to the session, without the changes that must wait.
+    pub(super) fn offer(&mut self, revision: u64, config: Arc<ProxyConfig>) {
+        let (revision, config) = match self.drain_limit.as_mut().zip(self.newest.as_ref()) {
+            Some((limit, newest)) => limit.next(revision, config, newest.view.settings(), Instant::now().into_std()),
+            None => (revision, config),
+        };
+        self.session.offer(revision, config);
+    }
+
+    /// Offers the changes that wait again, when the next listeners are drained.
+    pub(super) fn offer_after_draining(&mut self, ctx: &mut Context<Self>) {
+        let Some(at) = self.drain_limit.as_ref().and_then(|limit| limit.retry_at()) else { return };
+        let wait = at.saturating_duration_since(Instant::now().into_std()).max(WAIT_MIN);
+        self.drain_timer.get_or_insert_with(|| {
+            ctx.run_later(wait, |actor, ctx| {
+                actor.drain_timer = None;
+                actor.offer_newest(ctx);
+            })
+        });
+    }
+
+    pub(super) fn fault_of_draining(&self) -> Option<PolicyFault> {
+        self.drain_limit.as_ref()?.retry_at()?;
+        let message = "changes of services wait until former listeners are drained, because they fill the memory of this Envoy: \
+                       change services less often, name fewer in reachableBackends, or give the proxy more memory";
+        Some(PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() })
+    }
+}
