@@ -130,7 +130,7 @@ impl DataplaneActor {
             actor_shared.insights.connected(StreamInsight::open(&actor_shared.settings, &admitted, Timestamp::now()));
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
-            let memory = actor_shared.settings.ports_of_namespace_max.and(admitted.metadata.memory_bytes());
+            let memory = actor_shared.settings.ports_of_namespace_max.and(admitted.metadata.usable_memory());
             Self {
                 shared: actor_shared,
                 session: Session::new(),

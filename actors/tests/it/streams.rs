@@ -241,7 +241,7 @@ async fn a_change_that_waits_for_draining_listeners_comes_by_itself() {
             world.service("api", port).await;
             large.until(has(cluster)).await;
         }
-        assert!(has("api_82")(&small.clusters()), "{:?}", small.clusters());
+        assert!(!has("api_83")(&small.clusters()) && !has("api_84")(&small.clusters()), "{:?}", small.clusters());
         tokio::time::pause();
         tokio::time::advance(Duration::from_secs(40)).await;
         tokio::time::resume();

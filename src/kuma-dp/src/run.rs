@@ -15,7 +15,7 @@ use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_address
 use crate::dynamic_config::{Fetcher, Handler};
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::envoy::process::Invocation;
-use crate::envoy::{binary, connection_limit};
+use crate::envoy::{binary, connection_limit, workers};
 use crate::health::probes::{self, Probes};
 use crate::health::readiness::{self, Readiness};
 use crate::lifecycle::{Components, Drain, Signals};
@@ -71,6 +71,15 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
     }
     if settings.dataplane_runtime.max_connections.is_none() {
         settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, settings.memory_bytes());
+    }
+    if settings.dataplane_runtime.concurrency == 0
+        && let Some(workers) = workers::fitting(workers::cores(), settings.memory_bytes())
+    {
+        tracing::info!(
+            workers,
+            "the memory allows fewer worker threads than there are cores; --concurrency sets another number"
+        );
+        settings.dataplane_runtime.concurrency = workers;
     }
     let control_plane = &mut settings.control_plane;
     if control_plane.ca_cert.is_empty() && !control_plane.ca_cert_file.is_empty() {
@@ -177,6 +186,8 @@ async fn request(
     let mut dynamic_metadata = Map::new();
     if let Some(bytes) = settings.memory_bytes() {
         dynamic_metadata.insert(model::kinds::dataplane_insight::MEMORY_BYTES.to_owned(), bytes.to_string().into());
+        let workers = if runtime.concurrency > 0 { runtime.concurrency } else { workers::cores() };
+        dynamic_metadata.insert(model::kinds::dataplane_insight::WORKERS.to_owned(), workers.to_string().into());
     }
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());

@@ -192,18 +192,7 @@ impl ProxyConfig {
     #[must_use]
     pub fn closed_to_callers(&self) -> Self {
         let close = |open: &VersionedResource| {
-            let EncodedResource { ty, name, body, .. } = &*open.resource;
-            if !names::has_permissions(name) {
-                return Some(open.clone());
-            }
-            let listener = Listener {
-                filter_chains: vec![FilterChain::default()],
-                default_filter_chain: None,
-                filter_chain_matcher: None,
-                ..Listener::decode(&**body).ok()?
-            };
-            let resource = Arc::new(encode(*ty, name, &listener));
-            Some(VersionedResource { version: resource.hash, resource })
+            if names::has_permissions(&open.resource.name) { closed_listener(open) } else { Some(open.clone()) }
         };
         let mut closed = self.clone();
         closed.types[ResourceType::Listener as usize] =
@@ -215,4 +204,17 @@ impl ProxyConfig {
     pub fn iter(&self) -> impl Iterator<Item = &VersionedResource> {
         self.types.iter().flat_map(TypeConfig::iter)
     }
+}
+
+/// A listener at the same address that closes each connection.
+fn closed_listener(open: &VersionedResource) -> Option<VersionedResource> {
+    let EncodedResource { ty, name, body, .. } = &*open.resource;
+    let listener = Listener {
+        filter_chains: vec![FilterChain::default()],
+        default_filter_chain: None,
+        filter_chain_matcher: None,
+        ..Listener::decode(&**body).ok()?
+    };
+    let resource = Arc::new(encode(*ty, name, &listener));
+    Some(VersionedResource { version: resource.hash, resource })
 }

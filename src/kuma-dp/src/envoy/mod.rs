@@ -6,3 +6,4 @@ pub(crate) mod connection_limit;
 mod environment;
 mod log;
 pub(crate) mod process;
+pub(crate) mod workers;

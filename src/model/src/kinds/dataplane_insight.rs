@@ -12,6 +12,8 @@ use crate::codec::Codec;
 
 /// The key in the `dynamicMetadata` of a proxy whose value says how much memory it has, in bytes.
 pub const MEMORY_BYTES: &str = "memoryBytes";
+/// The same for the number of worker threads of its Envoy.
+pub const WORKERS: &str = "workers";
 
 /// Spec of a DataplaneInsight.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

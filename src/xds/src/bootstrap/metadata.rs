@@ -234,9 +234,13 @@ impl ProxyMetadata {
         self.features.contains(feature.flag())
     }
 
-    /// How much memory the proxy has. Kuma's `kuma-dp` does not say it.
-    pub fn memory_bytes(&self) -> Option<usize> {
-        self.dynamic_metadata.get(model::kinds::dataplane_insight::MEMORY_BYTES)?.parse().ok()
+    /// The memory of the proxy in bytes, to compare with estimates of its resources. Kuma's `kuma-dp` does not say it.
+    ///
+    /// The estimates are for two worker threads. Each further one needs a 32nd more, so the memory counts as that much less.
+    pub fn usable_memory(&self) -> Option<usize> {
+        use model::kinds::dataplane_insight::{MEMORY_BYTES, WORKERS};
+        let number = |key| self.dynamic_metadata.get(key)?.parse::<usize>().ok();
+        Some(number(MEMORY_BYTES)? / number(WORKERS).unwrap_or(0).max(2).saturating_add(30) * 32)
     }
 
     /// The effective transparent proxy configuration. `described` comes from the Dataplane; everything is
@@ -314,6 +318,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn many_workers_leave_less_memory() {
+        for (workers, expected) in [("", 6400), ("1", 6400), ("34", 3200), (&*usize::MAX.to_string(), 0)] {
+            let said = json!({"dynamicMetadata": {"memoryBytes": "6400", "workers": workers}});
+            assert_eq!(ProxyMetadata::parse(&said).unwrap().usable_memory(), Some(expected));
+        }
+    }
 
     #[test]
     fn what_the_bootstrap_writes_is_read_back() {

@@ -4,6 +4,7 @@
 //! changing his services can exhaust a proxy, although each configuration fits. Only listeners and clusters of services wait. Permissions,
 //! certificates and endpoints never do, nor the first few changes of each namespace and zone.
 
+mod small_changes;
 #[cfg(test)]
 mod tests;
 
@@ -13,12 +14,13 @@ use std::time::{Duration, Instant};
 
 use model::{Kri, registry};
 
+use self::small_changes::SmallChanges;
 use super::ResourceType::{self, Cluster, Endpoint, Listener, Secret};
-use super::{ProxyConfig, TypeConfig, VersionedResource};
+use super::{ProxyConfig, TypeConfig, VersionedResource, closed_listener};
 use crate::encode::listener_address;
-use crate::names::{ENVOY_ADMIN, PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND, has_permissions};
+use crate::names::{ENVOY_ADMIN, PASSTHROUGH_INBOUND, has_permissions};
 use crate::session::DeltaResponse;
-use crate::view::{Namespace, ViewSettings};
+use crate::view::ViewSettings;
 
 /// The default drain time of `kuma-dp`, and some time for Envoy to apply a change.
 const DRAIN_TIME: Duration = Duration::from_secs(35);
@@ -27,18 +29,6 @@ const TIME_STEP: Duration = Duration::from_secs(1);
 
 /// This part of the memory may always drain.
 const DRAINING_PART: usize = 16;
-/// While changes wait, all owners together may still change this part. It is smaller, so that the wait ends.
-const SMALL_CHANGES_PART: usize = 32;
-/// The same for one owner: about 20 ports in a sidecar of 512 MiB.
-const OWNER_PART: usize = 128;
-
-/// Who can change a resource.
-#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Owner {
-    OfService(Namespace),
-    /// The listener of this name lists the services of all, as that of a zone ingress does.
-    Everybody(Arc<str>),
-}
 
 /// Decides which configuration one proxy is offered. All sizes are in bytes.
 #[derive(Debug)]
@@ -52,7 +42,7 @@ pub struct DrainLimit {
     /// The listeners at the time of the last response with listeners.
     sent_listeners: TypeConfig,
     /// What each owner has changed since the wait began.
-    small_changes: BTreeMap<Owner, usize>,
+    small_changes: SmallChanges,
     is_waiting: bool,
 }
 
@@ -65,7 +55,7 @@ impl DrainLimit {
             offered: Arc::default(),
             revision: 0,
             sent_listeners: TypeConfig::default(),
-            small_changes: BTreeMap::new(),
+            small_changes: SmallChanges::default(),
             is_waiting: false,
         }
     }
@@ -80,18 +70,19 @@ impl DrainLimit {
     ) -> (u64, Arc<ProxyConfig>) {
         self.draining.retain(|(end, _)| *end > now);
         let part = if self.has_room_for(&wanted) {
-            self.small_changes.clear();
+            self.small_changes = SmallChanges::default();
             None
         } else {
             Some(self.without_large_changes(&wanted, settings))
         };
         let part = part.filter(|part| [Cluster, Listener].into_iter().any(|ty| part.of(ty) != wanted.of(ty)));
         self.is_waiting = part.is_some();
+        let former = std::mem::replace(&mut self.offered, part.map_or(wanted, Arc::new));
+        // During a wait nothing takes the place of what is removed, so that does not prolong it.
         if !self.is_waiting {
             self.revision = revision;
+            self.count(removed_bytes(&former, &self.offered), now);
         }
-        let former = std::mem::replace(&mut self.offered, part.map_or(wanted, Arc::new));
-        self.count(removed_bytes(&former, &self.offered), now);
         (self.revision, Arc::clone(&self.offered))
     }
 
@@ -125,62 +116,31 @@ impl DrainLimit {
         excess == 0 || excess <= self.memory.saturating_sub(size(self.offered.iter().chain(wanted.iter()))) / 2
     }
 
-    /// Nothing that may wait is removed: that would free no memory yet, and the passthrough would get its calls.
+    /// Only wanted clusters stay, so their endpoints fit. But no address loses its listener: the passthrough would get its calls.
     fn without_large_changes(&mut self, wanted: &ProxyConfig, settings: &ViewSettings) -> ProxyConfig {
-        let small = self.take_small_changes(wanted, settings);
         let former = &self.offered;
-        let address = |listener: &VersionedResource| listener_address(&listener.resource.body).to_vec();
-        let holders: BTreeMap<_, _> = wanted.of(Listener).iter().map(|e| (address(e), &e.resource.name)).collect();
-        // A listener must not take the calls of a service that has its address now.
-        let keeps_address = |e: &&VersionedResource| {
-            e.resource.ty != Listener || holders.get(&address(e)).is_none_or(|name| **name == e.resource.name)
+        let small = self.small_changes.take(former, wanted, settings, self.memory);
+        let is_due = |e: &VersionedResource| {
+            !may_wait(e.resource.ty, &e.resource.name) || small.contains(&(e.resource.ty, &e.resource.name))
         };
-        let [clusters, listeners] = [Cluster, Listener].map(|ty| {
-            let kept = former.of(ty).iter().filter(|e| may_wait(ty, &e.resource.name)).filter(keeps_address);
-            let urgent = wanted.of(ty).iter().filter(|e| !may_wait(ty, &e.resource.name));
-            kept.chain(urgent)
-                .chain(small.iter().copied().filter(|e| e.resource.ty == ty))
-                .cloned()
-                .collect::<TypeConfig>()
-        });
-        let newest = |name| wanted.get(Endpoint, name).or_else(|| former.get(Endpoint, name));
-        let endpoints = clusters.iter().filter_map(|cluster| newest(&cluster.resource.name)).cloned().collect();
+        let cluster = |e| if is_due(e) { Some(e) } else { former.get(Cluster, &e.resource.name) };
+        let clusters: TypeConfig = wanted.of(Cluster).iter().filter_map(cluster).cloned().collect();
+        let endpoints = clusters.iter().filter_map(|e| wanted.get(Endpoint, &e.resource.name)).cloned().collect();
+
+        let successors: BTreeMap<_, _> =
+            wanted.of(Listener).iter().map(|e| (listener_address(&e.resource.body), e)).collect();
+        let owner = |e: &VersionedResource| service(&e.resource.name).map(|kri| settings.owner_of(&kri));
+        let kept = |e: &VersionedResource| match successors.get(listener_address(&e.resource.body)) {
+            Some(successor) if is_due(successor) => None,
+            Some(successor) if owner(successor) != owner(e) => closed_listener(e),
+            Some(_) | None => Some(e.clone()),
+        };
+        let kept = former.of(Listener).iter().filter(|e| may_wait(Listener, &e.resource.name)).filter_map(kept);
+        let listeners = kept.chain(wanted.of(Listener).iter().filter(|e| is_due(e)).cloned()).collect();
+
         let secrets = former.of(Secret).iter().chain(wanted.of(Secret).iter()).cloned().collect();
         let types = [(Cluster, clusters), (Endpoint, endpoints), (Listener, listeners), (Secret, secrets)];
         ProxyConfig::new(types, wanted.faults.clone())
-    }
-
-    /// The new versions of those owners who change little. They are counted for them.
-    fn take_small_changes<'a>(
-        &mut self,
-        wanted: &'a ProxyConfig,
-        settings: &ViewSettings,
-    ) -> Vec<&'a VersionedResource> {
-        let mut by_owner: BTreeMap<Owner, (usize, Vec<_>)> = BTreeMap::new();
-        for ty in [Cluster, Listener] {
-            let changed = wanted.of(ty).differences(self.offered.of(ty)).into_iter();
-            // The passthrough closes the addresses that have no listener, so it changes only together with all of them.
-            for name in changed.filter(|name| may_wait(ty, name) && !name.starts_with(PASSTHROUGH_OUTBOUND)) {
-                let Some(new) = wanted.get(ty, name) else { continue };
-                let of_service = service(name).map(|kri| Owner::OfService(settings.owner_of(&kri)));
-                let (bytes, entries) =
-                    by_owner.entry(of_service.unwrap_or_else(|| Owner::Everybody(Arc::clone(name)))).or_default();
-                let endpoints = wanted.get(Endpoint, name).filter(|_| ty == Cluster);
-                *bytes += size(endpoints.into_iter().chain([new])).max(size(self.offered.get(ty, name)));
-                entries.push(new);
-            }
-        }
-        let mut left = self.memory / SMALL_CHANGES_PART - self.small_changes.values().sum::<usize>();
-        let mut small = Vec::new();
-        for (owner, (bytes, entries)) in by_owner {
-            let used = self.small_changes.get(&owner).unwrap_or(&0) + bytes;
-            if bytes <= left && used <= self.memory / OWNER_PART {
-                self.small_changes.insert(owner, used);
-                left -= bytes;
-                small.extend(entries);
-            }
-        }
-        small
     }
 }
 

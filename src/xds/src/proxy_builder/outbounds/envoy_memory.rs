@@ -38,7 +38,7 @@ impl ProxyLimits {
 /// Two fifths of the memory, because Envoy has the former and the new resources during a change. It is rounded to whole MiB, so that
 /// similar machines share their outbounds.
 fn total_limit(metadata: &ProxyMetadata) -> Option<usize> {
-    metadata.memory_bytes().map(|bytes| (bytes / 5 * 2).next_multiple_of(1 << 20))
+    metadata.usable_memory().map(|bytes| (bytes / 5 * 2).next_multiple_of(1 << 20))
 }
 
 /// What does not fit into a proxy.
