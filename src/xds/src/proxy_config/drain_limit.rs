@@ -68,6 +68,10 @@ impl DrainLimit {
         settings: &ViewSettings,
         now: Instant,
     ) -> (u64, Arc<ProxyConfig>) {
+        if !self.is_waiting && [Cluster, Listener].into_iter().all(|ty| wanted.of(ty).is_same(self.offered.of(ty))) {
+            (self.revision, self.offered) = (revision, Arc::clone(&wanted));
+            return (revision, wanted);
+        }
         self.draining.retain(|(end, _)| *end > now);
         let part = if self.has_room_for(&wanted) {
             self.small_changes = SmallChanges::default();
@@ -113,7 +117,8 @@ impl DrainLimit {
     fn has_room_for(&self, wanted: &ProxyConfig) -> bool {
         let draining: usize = self.draining.iter().map(|(_, bytes)| bytes).sum();
         let excess = draining.saturating_sub(self.memory / DRAINING_PART);
-        excess == 0 || excess <= self.memory.saturating_sub(size(self.offered.iter().chain(wanted.iter()))) / 2
+        let both = self.offered.types.iter().chain(&wanted.types).map(TypeConfig::envoy_bytes);
+        excess == 0 || excess <= self.memory.saturating_sub(both.sum()) / 2
     }
 
     /// Only wanted clusters stay, so their endpoints fit. But no address loses its listener: the passthrough would get its calls.

@@ -92,6 +92,11 @@ impl TypeConfig {
         Self(layers)
     }
 
+    /// About the memory of all resources in Envoy, in bytes. The layers are not merged for this, which would take much longer.
+    pub(super) fn envoy_bytes(&self) -> usize {
+        self.0.iter().flat_map(Layer::entries).map(|entry| entry.resource.envoy_bytes).sum()
+    }
+
     /// The resource of this name.
     pub fn get(&self, name: &str) -> Option<&VersionedResource> {
         self.0.iter().find_map(|layer| layer.get(name))

@@ -64,7 +64,7 @@ pub struct DeltaResponse {
     pub nonce: Nonce,
     /// The revision of the configuration.
     pub revision: u64,
-    /// New and changed resources, ordered by name.
+    /// New and changed resources, ordered by name. Listeners that take over the address of a removed one come first.
     pub upserts: Vec<VersionedResource>,
     /// Names of removed resources, ordered.
     pub removals: Vec<Arc<str>>,

@@ -186,3 +186,10 @@ fn the_passthrough_changes_before_it_gets_the_calls_of_removed_listeners() {
     }
     assert_eq!(session.answered(), Some(4));
 }
+
+#[test]
+fn a_renamed_listener_comes_before_other_new_ones() {
+    let mut session = settled(&with_entries(vec![listener("y", "1", "1")]), &[]);
+    session.offer(2, with_entries(vec![listener("a", "1", "2"), listener("z", "1", "1")]));
+    assert_eq!(said(&mut session), [(Listener, list(&["+z=1 port=1", "+a=1 port=2", "-y"]))]);
+}

@@ -95,7 +95,7 @@ impl TypeState {
         nonce: Nonce,
         revision: u64,
     ) -> Difference {
-        let sent = if self.refused_removals.is_empty() {
+        let mut sent = if self.refused_removals.is_empty() {
             self.take_due(config, part)
         } else {
             // Removals first: added resources may need their addresses.
@@ -111,7 +111,10 @@ impl TypeState {
             self.known.set(name, after);
             Change { name: Arc::clone(name), before, after }
         });
-        let changes = changes.collect();
+        let changes: Vec<_> = changes.collect();
+        if self.ty == ResourceType::Listener && !sent.removals.is_empty() {
+            successors_first(&mut sent.upserts, &changes);
+        }
         self.in_flight.push(SentResponse::new(nonce, self.unanswered(revision), changes));
         sent
     }
@@ -165,4 +168,15 @@ impl TypeState {
         self.retry_where(|refused| given_up.is_free_for(refused.rejection.version));
         given_up.displaced_by(&self.difference(config).upserts)
     }
+}
+
+/// Envoy removes listeners first, and then adds the others in their order. Meanwhile calls to an address without a listener take the
+/// passthrough, so those that take over an address do not wait for hundreds of others.
+fn successors_first(upserts: &mut [VersionedResource], changes: &[Change]) {
+    let freed = changes.iter().filter_map(|change| match (change.before, change.after) {
+        (ProxyHas::Version(former), ProxyHas::Nothing) => Some(former.address_mark()),
+        _ => None,
+    });
+    let freed: BTreeSet<_> = freed.collect();
+    upserts.sort_by_key(|listener| !freed.contains(&listener.version.address_mark()));
 }
