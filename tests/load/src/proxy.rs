@@ -138,6 +138,9 @@ fn text(value: &str) -> Value {
     Value { kind: Some(Kind::StringValue(value.to_owned())) }
 }
 
+/// What a proxy reports. The control plane then counts what drains, but it is too much for changes to wait.
+const MEMORY_BYTES: u64 = 64 << 30;
+
 fn node(identity: &Identity) -> Node {
     let features = ["feature-tcp-accesslog-via-named-pipe", "feature-strict-inbound-ports", "feature-reuse-port"];
     let features = ListValue { values: features.into_iter().map(text).collect() };
@@ -147,7 +150,9 @@ fn node(identity: &Identity) -> Node {
     };
     let version =
         Struct { fields: [("kumaDp".to_owned(), versions("3.0.0")), ("envoy".to_owned(), versions("1.40.0"))].into() };
+    let memory = Struct { fields: [("memoryBytes".to_owned(), text(&MEMORY_BYTES.to_string()))].into() };
     let fields = [
+        ("dynamicMetadata".to_owned(), Value { kind: Some(Kind::StructValue(memory)) }),
         ("dataplane.resource".to_owned(), text(&identity.resource)),
         ("dataplane.proxyType".to_owned(), text("dataplane")),
         ("dataplane.admin.port".to_owned(), text("9901")),

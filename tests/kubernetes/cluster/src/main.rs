@@ -1,13 +1,18 @@
 //! A Kubernetes API server to try things with: `cargo run -p test-cluster`, until Ctrl-C. With `--build` it only
 //! builds the program, so that tests need not.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use test_cluster::{TestCluster, find_or_build};
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    let only_builds = match std::env::args().nth(1).as_deref() {
+        None => false,
+        Some("--build") => true,
+        Some(_) => bail!("usage: test-cluster [--build]"),
+    };
     let program = tokio::task::spawn_blocking(find_or_build).await??;
-    if std::env::args().any(|argument| argument == "--build") {
+    if only_builds {
         return Ok(());
     }
     let cluster = TestCluster::start(program).await?;
