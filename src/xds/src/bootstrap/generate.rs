@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::kinds::dataplane_insight::MEMORY_BYTES;
 use serde_json::{Map, Value, json};
 
 use super::params::{BootstrapDataplane, BootstrapParams};
@@ -130,8 +131,13 @@ fn node_metadata(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, adm
     if let Some(inventory) = &request.otel_env {
         document("otelEnvInventory", json!(inventory));
     }
-    if !request.dynamic_metadata.is_empty() {
-        document("dynamicMetadata", json!(request.dynamic_metadata));
+    let mut dynamic = request.dynamic_metadata.clone();
+    // Kuma's kuma-dp names its memory only here.
+    if let bytes @ 1.. = request.resources.max_heap_size_bytes {
+        dynamic.entry(MEMORY_BYTES.to_owned()).or_insert_with(|| bytes.to_string());
+    }
+    if !dynamic.is_empty() {
+        document("dynamicMetadata", json!(dynamic));
     }
     Value::Object(metadata)
 }
@@ -179,7 +185,7 @@ mod tests {
         serde_json::from_value(json!({
             "mesh": "default", "name": "web-1", "dataplaneToken": "t0ken", "dataplaneTokenPath": "/token",
             "workdir": "/run/dp", "readinessPort": 9902, "dnsPort": 15053, "features": ["feature-reuse-port"],
-            "dynamicMetadata": null, "resources": {"maxHeapSizeBytes": 1}, "unknown": {},
+            "dynamicMetadata": null, "resources": {"maxHeapSizeBytes": 512 << 20}, "unknown": {},
         }))
         .unwrap()
     }
@@ -198,6 +204,12 @@ mod tests {
         assert_eq!((metadata.admin_port, metadata.readiness_port, metadata.dns_port), (9901, 9902, 15053));
         assert_eq!(metadata.admin_socket_path, "/run/dp/kuma-envoy-admin.sock");
         assert_eq!(bootstrap["admin"]["address"]["pipe"]["mode"], 384);
+    }
+
+    #[test]
+    fn the_memory_that_kumas_kuma_dp_names_counts() {
+        let metadata = ProxyMetadata::parse(&generated(&params())["node"]["metadata"]).unwrap();
+        assert_eq!(metadata.usable_memory(), Some(512 << 20));
     }
 
     #[test]

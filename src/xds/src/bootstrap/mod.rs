@@ -15,6 +15,6 @@ pub use feature::Feature;
 pub use generate::generate;
 pub use metadata::{MetadataError, OtelEnvInventory, OtelSignalEnv, ProxyMetadata};
 pub use params::{BootstrapDataplane, BootstrapParams};
-pub use request::{BootstrapRequest, MetricsResources, SpireResources};
+pub use request::{BootstrapRequest, MetricsResources, ProxyResources, SpireResources};
 pub use transparent_proxy::{Redirect, RedirectPort, RedirectedFamilies, TransparentProxyConfig, Vnet};
 pub use version::{ProxyVersion, ReportedEnvoy, ReportedKumaDp, is_compatible};

@@ -60,6 +60,8 @@ pub struct BootstrapRequest {
     /// Feature flags.
     #[serde(deserialize_with = "nullable")]
     pub features: Vec<String>,
+    #[serde(deserialize_with = "nullable")]
+    pub resources: ProxyResources,
     /// Directory of the unix sockets.
     #[serde(deserialize_with = "nullable")]
     pub workdir: String,
@@ -78,6 +80,15 @@ pub struct BootstrapRequest {
     /// The SPIRE agent.
     #[serde(deserialize_with = "nullable")]
     pub spire_resources: SpireResources,
+}
+
+/// The limits of the proxy's container or machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ProxyResources {
+    /// Its memory; 0 if that is not known.
+    #[serde(deserialize_with = "nullable")]
+    pub max_heap_size_bytes: u64,
 }
 
 /// TLS files of the Prometheus listener.
