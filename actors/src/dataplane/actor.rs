@@ -362,7 +362,7 @@ impl DataplaneActor {
         let (is_first, is_searching, started) =
             (self.offered.is_none(), self.is_searching(), tokio::time::Instant::now());
         self.generate();
-        self.offer_after_draining(ctx);
+        self.offer_after_draining(started, ctx);
         // Other configurations are caused by others. But a proxy can make up rejections, whose causes are searched in each view.
         if is_first || is_searching {
             self.budget.charge_work(started);

@@ -12,6 +12,7 @@ use prost::{Message, Name};
 pub use canonical::canonicalize;
 pub use template::{OwnFields, Template};
 
+use crate::envoy::listener::{FilterChain, Listener};
 use crate::proxy_config::{ContentHash, EncodedResource, ResourceType};
 
 /// Encodes one resource.
@@ -25,6 +26,18 @@ pub fn encode<T: Message + Name>(ty: ResourceType, name: &str, message: &T) -> E
 
 /// Number of the field `address` of a listener.
 const LISTENER_ADDRESS: u32 = 2;
+/// Numbers of its fields `filter_chains`, `default_filter_chain` and `filter_chain_matcher`.
+const LISTENER_CHAINS: [u32; 3] = [3, 25, 32];
+
+/// An encoded listener with one empty filter chain instead of its own. These can be large, so they are not decoded.
+pub(crate) fn without_filters(listener: &[u8]) -> Vec<u8> {
+    let field_at = |at| canonical::next_field(listener, at);
+    let fields = std::iter::successors(field_at(0), |field| field_at(field.end));
+    let others = fields.filter(|field| !LISTENER_CHAINS.contains(&field.number));
+    let others: Vec<_> = others.map(|field| &listener[field.start..field.end]).collect();
+    let empty_chain = Listener { filter_chains: vec![FilterChain::default()], ..Listener::default() };
+    template::in_order(&others.concat(), &empty_chain.encode_to_vec())
+}
 
 /// The encoded address of an encoded listener.
 pub(crate) fn listener_address(body: &[u8]) -> &[u8] {

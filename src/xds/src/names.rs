@@ -20,6 +20,8 @@ pub const NO_DESTINATION_INBOUND: &str = "self_transparentproxy_no_destination_i
 pub(crate) const PASSTHROUGH_INBOUND: &str = "self_transparentproxy_passthrough_inbound_ipv";
 /// The same for [`passthrough_outbound`].
 pub(crate) const PASSTHROUGH_OUTBOUND: &str = "self_transparentproxy_passthrough_outbound_ipv";
+/// The start of the name of each listener of a zone ingress.
+pub(crate) const ZONE_INGRESS: &str = "self_zoneingress_dp_";
 
 /// Listener and cluster of redirected inbound connections that match no inbound.
 pub fn passthrough_inbound(ip_version: u8) -> String {
@@ -38,7 +40,7 @@ pub fn inbound(section: &str) -> String {
 
 /// Listener of a zone ingress; the section is its name or port number.
 pub fn zone_ingress(section: &str) -> String {
-    format!("self_zoneingress_dp_{section}")
+    format!("{ZONE_INGRESS}{section}")
 }
 
 /// Listener of a zone egress; the section is its name or port number.

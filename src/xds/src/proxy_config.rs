@@ -1,5 +1,6 @@
 //! The encoded configuration of one proxy.
 
+mod closed_addresses;
 pub(crate) mod digest;
 mod drain_limit;
 mod layers;
@@ -10,14 +11,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Key;
-use prost::Message as _;
 
+pub(crate) use closed_addresses::ClosedAddresses;
 pub use drain_limit::DrainLimit;
 pub use layers::{LAYERS, Layer, TypeConfig};
 
-use crate::encode::encode;
-use crate::envoy::listener::{FilterChain, Listener};
-use crate::names;
+use crate::{encode, names};
 
 /// The served resource types, in the order in which new resources must reach Envoy (make before break).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -129,6 +128,14 @@ pub struct EncodedResource {
     pub envoy_bytes: usize,
 }
 
+impl EncodedResource {
+    /// Another version of this listener or cluster.
+    fn with_body(&self, body: Vec<u8>, envoy_bytes: usize) -> VersionedResource {
+        let (ty, name, hash) = (self.ty, Arc::clone(&self.name), encode::hash(self.ty, &body));
+        VersionedResource { resource: Arc::new(Self { ty, name, hash, body: body.into(), envoy_bytes }), version: hash }
+    }
+}
+
 /// Does not print the body, because it may contain a private key.
 impl fmt::Debug for EncodedResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -146,6 +153,20 @@ pub struct VersionedResource {
     pub version: ContentHash,
 }
 
+impl VersionedResource {
+    /// Endpoints for the cluster with this hash.
+    pub(crate) fn endpoints(resource: Arc<EncodedResource>, cluster: ContentHash) -> Self {
+        Self { version: resource.hash.mix(cluster), resource }
+    }
+
+    /// A listener with the same name and address that closes each connection.
+    fn closed_listener(&self) -> Self {
+        let body = encode::without_filters(&self.resource.body);
+        let envoy_bytes = encode::envoy_size::of_listener(&body);
+        self.resource.with_body(body, envoy_bytes)
+    }
+}
+
 /// A policy or other resource that could not be applied to a proxy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PolicyFault {
@@ -160,6 +181,8 @@ pub struct PolicyFault {
 pub struct ProxyConfig {
     /// By type, in the order of [`ResourceType::ALL`].
     types: [TypeConfig; ResourceType::ALL.len()],
+    /// What its passthrough listeners close.
+    closed: ClosedAddresses,
     /// What could not be applied. The rest is in force.
     pub faults: Vec<PolicyFault>,
 }
@@ -173,6 +196,15 @@ impl ProxyConfig {
         config
     }
 
+    /// Notes which addresses are closed in its listeners.
+    pub(crate) fn with_closed(self, closed: ClosedAddresses) -> Self {
+        Self { closed, ..self }
+    }
+
+    fn envoy_bytes(&self) -> usize {
+        self.types.iter().map(TypeConfig::envoy_bytes).sum()
+    }
+
     /// The resources of a type.
     pub fn of(&self, ty: ResourceType) -> &TypeConfig {
         &self.types[ty as usize]
@@ -180,7 +212,9 @@ impl ProxyConfig {
 
     /// Whether both configurations have equal content and share all lists of resources.
     pub(crate) fn shares_all(&self, other: &Self) -> bool {
-        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b)) && self.faults == other.faults
+        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b))
+            && self.faults == other.faults
+            && self.closed == other.closed
     }
 
     pub fn get(&self, ty: ResourceType, name: &str) -> Option<&VersionedResource> {
@@ -192,11 +226,10 @@ impl ProxyConfig {
     #[must_use]
     pub fn closed_to_callers(&self) -> Self {
         let close = |open: &VersionedResource| {
-            if names::has_permissions(&open.resource.name) { closed_listener(open) } else { Some(open.clone()) }
+            if names::has_permissions(&open.resource.name) { open.closed_listener() } else { open.clone() }
         };
         let mut closed = self.clone();
-        closed.types[ResourceType::Listener as usize] =
-            self.of(ResourceType::Listener).iter().filter_map(close).collect();
+        closed.types[ResourceType::Listener as usize] = self.of(ResourceType::Listener).iter().map(close).collect();
         closed
     }
 
@@ -204,17 +237,4 @@ impl ProxyConfig {
     pub fn iter(&self) -> impl Iterator<Item = &VersionedResource> {
         self.types.iter().flat_map(TypeConfig::iter)
     }
-}
-
-/// A listener at the same address that closes each connection.
-fn closed_listener(open: &VersionedResource) -> Option<VersionedResource> {
-    let EncodedResource { ty, name, body, .. } = &*open.resource;
-    let listener = Listener {
-        filter_chains: vec![FilterChain::default()],
-        default_filter_chain: None,
-        filter_chain_matcher: None,
-        ..Listener::decode(&**body).ok()?
-    };
-    let resource = Arc::new(encode(*ty, name, &listener));
-    Some(VersionedResource { version: resource.hash, resource })
 }

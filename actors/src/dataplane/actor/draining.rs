@@ -1,16 +1,12 @@
 //! Offers configurations as fast as the memory of the proxy allows, see [`xds::proxy_config::DrainLimit`].
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use actix::prelude::*;
 use tokio::time::Instant;
 use xds::{PolicyFault, ProxyConfig};
 
 use super::DataplaneActor;
-
-/// The time stays in the past while no configuration can be generated.
-const WAIT_MIN: Duration = Duration::from_secs(1);
 
 impl DataplaneActor {
     /// Passes a configuration to the session, without the changes that must wait.
@@ -22,10 +18,11 @@ impl DataplaneActor {
         self.session.offer(revision, config);
     }
 
-    /// Offers the changes that wait again, when the next listeners are drained.
-    pub(super) fn offer_after_draining(&mut self, ctx: &mut Context<Self>) {
-        let Some(at) = self.drain_limit.as_ref().and_then(|limit| limit.retry_at()) else { return };
-        let wait = at.saturating_duration_since(Instant::now().into_std()).max(WAIT_MIN);
+    /// Offers the changes that wait again later. A time before the attempt that was `started` means that no configuration could be
+    /// generated; the event that mends that leads to a new offer.
+    pub(super) fn offer_after_draining(&mut self, started: Instant, ctx: &mut Context<Self>) {
+        let retry_at = self.drain_limit.as_ref().and_then(|limit| limit.retry_at());
+        let Some(wait) = retry_at.and_then(|at| at.checked_duration_since(started.into_std())) else { return };
         self.drain_timer.get_or_insert_with(|| {
             ctx.run_later(wait, |actor, ctx| {
                 actor.drain_timer = None;

@@ -86,6 +86,11 @@ impl Kri {
         text.parse().ok()
     }
 
+    /// The short name of the kind in an identifier, such as `msvc`. The rest is not read.
+    pub fn short_kind_of(text: &str) -> Option<&str> {
+        Some(text.strip_prefix("kri_")?.split_once('_')?.0)
+    }
+
     /// The key under which the resource is stored where it was created (except on Kubernetes).
     pub fn local_key(&self) -> Key {
         Key::new(self.kind, &self.mesh, &self.name)

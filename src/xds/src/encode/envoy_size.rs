@@ -6,12 +6,14 @@
 use std::sync::LazyLock;
 
 use model::envoy::re2;
+use prost::Name as _;
 
 use super::canonical::{DEPTH_MAX, Field, next_field, unpack};
 use super::tables::{MapField, REGEX, Tables, TypeId};
+use crate::envoy::listener::Listener;
 use crate::proxy_config::ResourceType;
 
-const LISTENER_BYTES: usize = 40 << 10;
+pub(crate) const LISTENER_BYTES: usize = 40 << 10;
 pub(crate) const CLUSTER_BYTES: usize = 96 << 10;
 pub(crate) const ENDPOINT_BYTES: usize = 12 << 10;
 /// Beside these, for each encoded byte.
@@ -40,14 +42,23 @@ static LARGE: LazyLock<LargeTypes> = LazyLock::new(|| LargeTypes {
 
 /// The size of a resource whose message has the type `full_name`.
 pub(super) fn of_resource(ty: ResourceType, full_name: &str, body: &[u8]) -> usize {
-    let operators = body.iter().filter(|byte| **byte == b'%').count();
-    let parts = Tables::get().by_name(full_name).map_or(0, |id| of_parts(id, body, 0));
     let own = match ty {
         ResourceType::Listener => LISTENER_BYTES,
         ResourceType::Cluster => CLUSTER_BYTES,
         ResourceType::Endpoint | ResourceType::Route | ResourceType::Secret => 0,
     };
-    own + ENCODED_FACTOR * body.len() + operators * OPERATOR_BYTES + parts
+    own + of_fields(full_name, body)
+}
+
+pub(crate) fn of_listener(body: &[u8]) -> usize {
+    of_resource(ResourceType::Listener, &Listener::full_name(), body)
+}
+
+/// What some fields of such a message add to its size.
+pub(super) fn of_fields(full_name: &str, body: &[u8]) -> usize {
+    let operators = body.iter().filter(|byte| **byte == b'%').count();
+    let parts = Tables::get().by_name(full_name).map_or(0, |id| of_parts(id, body, 0));
+    ENCODED_FACTOR * body.len() + operators * OPERATOR_BYTES + parts
 }
 
 fn of_parts(id: TypeId, message: &[u8], depth: usize) -> usize {

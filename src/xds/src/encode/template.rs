@@ -7,7 +7,7 @@ use std::sync::Arc;
 use prost::{Message, Name};
 
 use super::canonical::{canonicalize, next_field};
-use crate::envoy::listener::Listener;
+use super::envoy_size;
 use crate::proxy_config::{EncodedResource, ResourceType};
 
 /// An encoded resource without some of its top-level fields.
@@ -16,22 +16,28 @@ pub struct Template {
     ty: ResourceType,
     name: Arc<str>,
     body: Vec<u8>,
+    envoy_bytes: usize,
 }
 
 /// The encoded fields that one proxy adds to a [`Template`].
 #[derive(Clone, Debug)]
-pub struct OwnFields(Box<[u8]>);
+pub struct OwnFields {
+    body: Box<[u8]>,
+    envoy_bytes: usize,
+}
 
 impl OwnFields {
     pub fn new<T: Message + Name>(own: &T) -> Self {
-        Self(canonical(own).into())
+        let body = canonical(own);
+        Self { envoy_bytes: envoy_size::of_fields(&T::full_name(), &body), body: body.into() }
     }
 }
 
 impl Template {
     /// Encodes the common fields of a resource.
     pub fn new<T: Message + Name>(ty: ResourceType, name: &str, common: &T) -> Self {
-        Self { ty, name: name.into(), body: canonical(common) }
+        let body = canonical(common);
+        Self { ty, name: name.into(), envoy_bytes: envoy_size::of_resource(ty, &T::full_name(), &body), body }
     }
 
     pub fn name(&self) -> &Arc<str> {
@@ -42,9 +48,9 @@ impl Template {
     /// been encoded at once: fields are ordered by number, and `own` must not repeat a field of the
     /// template.
     pub fn with(&self, own: &OwnFields) -> EncodedResource {
-        let body = in_order(&self.body, &own.0);
+        let body = in_order(&self.body, &own.body);
         EncodedResource {
-            envoy_bytes: super::envoy_size::of_resource(ResourceType::Listener, &Listener::full_name(), &body),
+            envoy_bytes: self.envoy_bytes + own.envoy_bytes,
             ty: self.ty,
             name: Arc::clone(&self.name),
             hash: super::hash(self.ty, &body),
@@ -60,7 +66,7 @@ fn canonical<T: Message + Name>(message: &T) -> Vec<u8> {
 }
 
 /// The fields of both messages, ordered by number.
-fn in_order(a: &[u8], b: &[u8]) -> Vec<u8> {
+pub(super) fn in_order(a: &[u8], b: &[u8]) -> Vec<u8> {
     let mut merged = Vec::with_capacity(a.len() + b.len());
     let (mut at_a, mut at_b) = (0, 0);
     loop {
@@ -84,6 +90,7 @@ fn in_order(a: &[u8], b: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use crate::envoy::listener::Listener;
     use proptest::prelude::*;
 
     use super::*;

@@ -26,10 +26,12 @@ impl EncodedPart {
     pub(super) fn new(resources: Vec<Arc<EncodedResource>>, faults: Vec<PolicyFault>) -> Self {
         let clusters = resources.iter().filter(|resource| resource.ty == ResourceType::Cluster);
         let clusters: BTreeMap<_, _> = clusters.map(|cluster| (Arc::clone(&cluster.name), cluster.hash)).collect();
-        let entry = |resource: &Arc<EncodedResource>| {
-            let cluster = clusters.get(&resource.name).filter(|_| resource.ty == ResourceType::Endpoint);
-            let version = cluster.map_or(resource.hash, |cluster| resource.hash.mix(*cluster));
-            VersionedResource { resource: Arc::clone(resource), version }
+        let entry = |resource: &Arc<EncodedResource>| match clusters
+            .get(&resource.name)
+            .filter(|_| resource.ty == ResourceType::Endpoint)
+        {
+            Some(cluster) => VersionedResource::endpoints(Arc::clone(resource), *cluster),
+            None => VersionedResource { resource: Arc::clone(resource), version: resource.hash },
         };
         let layer = |ty| resources.iter().filter(|resource| resource.ty == ty).map(entry).collect();
         Self { layers: TYPES.map(layer), faults, has_names: false }
@@ -78,13 +80,14 @@ impl ProxyParts {
             let base = if ty == ResourceType::Listener { outbounds.closed.close_in(of(base)) } else { of(base) };
             let layers = [outbounds.of(ty), base, of(names), of(inbounds), of(secrets)];
             let config = TypeConfig::new(layers);
-            (ty, former.map_or(config.clone(), |former| config.or_same(former.of(ty))))
+            (ty, if let Some(former) = former { config.or_same(former.of(ty)) } else { config })
         };
         let of_own = self.all().into_iter().flatten().flat_map(|part| &part.faults);
         let mut faults: Vec<_> = of_own.chain(&outbounds.faults).cloned().collect();
         faults.sort();
         faults.dedup();
-        let config = ProxyConfig::new(TYPES.into_iter().enumerate().map(resources), faults);
+        let config = ProxyConfig::new(TYPES.into_iter().enumerate().map(resources), faults)
+            .with_closed(outbounds.closed.clone());
         match former {
             Some(former) if former.shares_all(&config) => Arc::clone(former),
             Some(_) | None => Arc::new(config),

@@ -217,11 +217,11 @@ impl MeshCache {
 
     /// Deduplicates a list of resources in the same way.
     pub(super) fn intern_layer(&self, entries: Vec<VersionedResource>) -> Layer {
-        let own: Layer = entries.into_iter().collect();
-        let key = digest(own.0.iter().map(|entry| entry.version.0).collect::<Vec<_>>());
-        let known = lock(&self.across_views.layers).get_or_insert(key, || Arc::clone(&own.0));
-        let is_same = known.iter().map(|entry| &entry.resource).eq(own.0.iter().map(|entry| &entry.resource));
-        if is_same { Layer(known) } else { own }
+        let Layer(Some(own)) = entries.into_iter().collect() else { return Layer::default() };
+        let key = digest(own.iter().map(|entry| entry.version.0).collect::<Vec<_>>());
+        let known = lock(&self.across_views.layers).get_or_insert(key, || Arc::clone(&own));
+        let is_same = known.iter().map(|entry| &entry.resource).eq(own.iter().map(|entry| &entry.resource));
+        Layer(Some(if is_same { known } else { own }))
     }
 
     /// The resources of an outbound with these inputs.
@@ -322,10 +322,10 @@ mod tests {
                 envoy_bytes: 0,
             };
             let layer = cache.intern_layer(vec![VersionedResource { resource: cache.intern(resource), version }]);
-            assert_eq!(layer.0[0].resource.body, body);
+            assert_eq!(layer.entries()[0].resource.body, body);
             layer
         });
-        assert!(Arc::ptr_eq(&layers[0].0, &layers[2].0), "equal ones are shared");
+        assert!(layers[0].is_same(&layers[2]), "equal ones are shared");
     }
 
     #[test]

@@ -2,7 +2,6 @@
 //! cached pieces, whose keys are hashes of all their inputs, so most of them survive a change of the
 //! mesh.
 
-mod closed_addresses;
 pub(super) mod envoy_memory;
 
 use std::cell::OnceCell;
@@ -14,7 +13,6 @@ use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
 use prost::Message;
 
-use self::closed_addresses::ClosedAddresses;
 use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
@@ -27,7 +25,7 @@ use crate::policies::Part;
 use crate::policies::destinations::{Destinations, OutboundInputs};
 use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
-use crate::proxy_config::{EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
+use crate::proxy_config::{ClosedAddresses, EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
 use crate::view::{DestinationsVersion, MeshView};
 
@@ -201,8 +199,7 @@ impl ProxyContext<'_> {
                 clusters.push(entry(cluster));
                 if let Some(destination) = destination {
                     let resource = self.endpoint_set(&destinations, &cluster.name, destination, endpoint_traits);
-                    let version = resource.hash.mix(cluster.hash);
-                    endpoints.push(VersionedResource { resource, version });
+                    endpoints.push(VersionedResource::endpoints(resource, cluster.hash));
                 }
             }
             part.faults.extend(resources.faults.iter().cloned());
@@ -213,8 +210,7 @@ impl ProxyContext<'_> {
         }
         part.faults.extend(left_out.faults());
         if self.identity.is_some() {
-            let too_large = self.outbounds.list.iter().filter(|outbound| left_out.has(&outbound.destination));
-            part.closed = ClosedAddresses::of(self.view, too_large.chain(self.outbounds.beyond_limit.iter()));
+            part.closed = self.closed_addresses(&left_out);
         }
         part.left_out = left_out;
         let cache = &self.view.cache;
@@ -222,6 +218,15 @@ impl ProxyContext<'_> {
         part.clusters = cache.intern_layer(clusters);
         part.endpoints = cache.intern_layer(endpoints);
         part
+    }
+
+    /// The addresses of the services with mTLS that get no listener.
+    fn closed_addresses(&self, left_out: &LeftOut) -> ClosedAddresses {
+        let too_large = self.outbounds.list.iter().filter(|outbound| left_out.has(&outbound.destination));
+        ClosedAddresses::new(too_large.chain(self.outbounds.beyond_limit.iter()).filter_map(|outbound| {
+            self.view.port(&outbound.destination)?.port.spiffe_ids.as_ref()?;
+            Some((self.view.settings().owner_of(&outbound.destination), outbound.address.parse().ok()?))
+        }))
     }
 
     /// Whether a route redirects traffic for the destination.

@@ -6,48 +6,43 @@ use std::sync::Arc;
 
 use prost::Message as _;
 
-use crate::encode;
+use super::{EncodedResource, Layer, VersionedResource};
+use crate::encode::listener_address;
 use crate::envoy::UInt32Value;
-use crate::envoy::core::CidrRange;
+use crate::envoy::core::{CidrRange, address::Address};
 use crate::envoy::listener::{FilterChain, FilterChainMatch, Listener};
-use crate::generators::outbound::OutboundListener;
 use crate::names::passthrough_outbound;
-use crate::proxy_config::{EncodedResource, Layer, VersionedResource};
-use crate::view::MeshView;
+use crate::view::Namespace;
 
 /// About the memory for one address in Envoy, in bytes.
 const ADDRESS_BYTES: usize = 3 << 10;
 /// So many addresses are closed. The owners with the fewest come first, so nobody opens those of others by having more.
 const ADDRESSES_MAX: usize = 2048;
 
-/// What is added to the passthrough listeners, by their names.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ClosedAddresses(BTreeMap<String, ClosingChain>);
+/// What is added to the passthrough listeners, for each IP version that has such addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClosedAddresses(Vec<Arc<ClosingChain>>);
 
-#[derive(Clone, Debug)]
+#[derive(Debug, PartialEq, Eq)]
 struct ClosingChain {
+    listener: String,
+    addresses: BTreeSet<IpAddr>,
     /// A listener that has only this filter chain. In protobuf, appending it to another one adds the chain.
-    encoded: Arc<[u8]>,
-    envoy_bytes: usize,
+    encoded: Vec<u8>,
 }
 
 impl ClosedAddresses {
-    pub(super) fn of<'a>(view: &MeshView, left_out: impl Iterator<Item = &'a OutboundListener>) -> Self {
+    /// For these addresses, each with the owner of its service.
+    pub(crate) fn new(addresses: impl Iterator<Item = (Namespace, IpAddr)>) -> Self {
         let mut by_owner: BTreeMap<_, BTreeSet<IpAddr>> = BTreeMap::new();
-        for OutboundListener { destination, address, .. } in left_out {
-            if view.port(destination).is_some_and(|port| port.port.spiffe_ids.is_some()) {
-                by_owner.entry(view.settings().owner_of(destination)).or_default().extend(address.parse::<IpAddr>());
-            }
+        for (owner, address) in addresses {
+            by_owner.entry(owner).or_default().insert(address);
         }
         let mut lists: Vec<_> = by_owner.into_values().collect();
         lists.sort_by_key(BTreeSet::len);
         let (v4, v6): (BTreeSet<_>, _) = lists.into_iter().flatten().take(ADDRESSES_MAX).partition(IpAddr::is_ipv4);
         let families = [(4, v4), (6, v6)].into_iter().filter(|(_, addresses)| !addresses.is_empty());
-        Self(
-            families
-                .map(|(version, addresses)| (passthrough_outbound(version), ClosingChain::of(&addresses)))
-                .collect(),
-        )
+        Self(families.map(|(version, addresses)| Arc::new(ClosingChain::new(version, addresses))).collect())
     }
 
     /// These listeners, with the addresses closed in those of the passthrough.
@@ -55,13 +50,36 @@ impl ClosedAddresses {
         if self.0.is_empty() {
             return listeners;
         }
-        let closed = |open: &VersionedResource| self.0.get(&*open.resource.name)?.add_to(&open.resource);
-        listeners.entries().iter().map(|listener| closed(listener).unwrap_or_else(|| listener.clone())).collect()
+        listeners.entries().iter().map(|listener| self.close(listener)).collect()
+    }
+
+    /// Changes only a listener of the passthrough.
+    pub(super) fn close(&self, listener: &VersionedResource) -> VersionedResource {
+        self.chain_of(listener).and_then(|chain| chain.add_to(&listener.resource)).unwrap_or_else(|| listener.clone())
+    }
+
+    /// Undoes [`Self::close`].
+    pub(super) fn reopen(&self, listener: &VersionedResource) -> VersionedResource {
+        self.chain_of(listener)
+            .and_then(|chain| chain.remove_from(&listener.resource))
+            .unwrap_or_else(|| listener.clone())
+    }
+
+    pub(super) fn has_address_of(&self, listener: &EncodedResource) -> bool {
+        self.0.iter().any(|chain| ip_of(listener).is_some_and(|ip| chain.addresses.contains(&ip)))
+    }
+
+    pub(super) fn envoy_bytes(&self) -> usize {
+        self.0.iter().map(|chain| chain.envoy_bytes()).sum()
+    }
+
+    fn chain_of(&self, listener: &VersionedResource) -> Option<&Arc<ClosingChain>> {
+        self.0.iter().find(|chain| chain.listener == *listener.resource.name)
     }
 }
 
 impl ClosingChain {
-    fn of(addresses: &BTreeSet<IpAddr>) -> Self {
+    fn new(ip_version: u8, addresses: BTreeSet<IpAddr>) -> Self {
         let range = |address: &IpAddr| CidrRange {
             address_prefix: address.to_string(),
             prefix_len: Some(UInt32Value { value: if address.is_ipv4() { 32 } else { 128 } }),
@@ -69,17 +87,27 @@ impl ClosingChain {
         let matched = FilterChainMatch { prefix_ranges: addresses.iter().map(range).collect(), ..Default::default() };
         // Envoy closes a connection whose chain has no filters.
         let chain = FilterChain { filter_chain_match: Some(matched), ..Default::default() };
-        let encoded = Listener { filter_chains: vec![chain], ..Default::default() }.encode_to_vec().into();
-        Self { encoded, envoy_bytes: addresses.len() * ADDRESS_BYTES }
+        let encoded = Listener { filter_chains: vec![chain], ..Default::default() }.encode_to_vec();
+        Self { listener: passthrough_outbound(ip_version), addresses, encoded }
+    }
+
+    fn envoy_bytes(&self) -> usize {
+        self.addresses.len() * ADDRESS_BYTES
     }
 
     /// `None` if the listener lets through only what a MeshPassthrough names.
     fn add_to(&self, open: &EncodedResource) -> Option<VersionedResource> {
         Listener::decode(&*open.body).ok()?.filter_chains.iter().find(|chain| chain.filter_chain_match.is_none())?;
-        let body = [&*open.body, &*self.encoded].concat();
-        let (hash, envoy_bytes) = (encode::hash(open.ty, &body), open.envoy_bytes + self.envoy_bytes);
-        let closed =
-            EncodedResource { ty: open.ty, name: Arc::clone(&open.name), hash, body: body.into(), envoy_bytes };
-        Some(VersionedResource { resource: Arc::new(closed), version: hash })
+        Some(open.with_body([&*open.body, &*self.encoded].concat(), open.envoy_bytes + self.envoy_bytes()))
     }
+
+    fn remove_from(&self, closed: &EncodedResource) -> Option<VersionedResource> {
+        let body = closed.body.strip_suffix(&*self.encoded)?.to_vec();
+        Some(closed.with_body(body, closed.envoy_bytes.saturating_sub(self.envoy_bytes())))
+    }
+}
+
+fn ip_of(listener: &EncodedResource) -> Option<IpAddr> {
+    let address = Listener::decode(listener_address(&listener.body)).ok()?.address?.address?;
+    if let Address::SocketAddress(socket) = address { socket.address.parse().ok() } else { None }
 }

@@ -1,63 +1,73 @@
-//! Delays changes while the former resources of an Envoy fill its memory.
+//! Delays changes that do not fit into an Envoy beside its former resources.
 //!
-//! Envoy keeps a replaced or removed listener until it is drained, and removed clusters until the listeners have changed. So whoever keeps
-//! changing his services can exhaust a proxy, although each configuration fits. Only listeners and clusters of services wait. Permissions,
-//! certificates and endpoints never do, nor the first few changes of each namespace and zone.
+//! Envoy keeps a replaced or removed listener until it is drained, and a former cluster until its successor is ready. So whoever changes
+//! his services can exhaust a proxy, although each configuration fits. A change is offered in one of three ways:
+//!
+//! - as a whole, if it fits;
+//! - in steps, if it is too large although little drains;
+//! - later, if much drains. Each namespace and zone then still has a small share.
+//!
+//! Only what owners of services can change waits, see [`may_wait`].
 
-mod small_changes;
+mod changes;
+mod partial;
+mod shares;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use model::{Kri, registry};
-
-use self::small_changes::SmallChanges;
-use super::ResourceType::{self, Cluster, Endpoint, Listener, Secret};
-use super::{ProxyConfig, TypeConfig, VersionedResource, closed_listener};
-use crate::encode::listener_address;
-use crate::names::{ENVOY_ADMIN, PASSTHROUGH_INBOUND, has_permissions};
+use self::changes::may_wait;
+use self::shares::Shares;
+use super::ResourceType::{self, Cluster, Endpoint, Listener};
+use super::{ProxyConfig, TypeConfig, VersionedResource};
 use crate::session::DeltaResponse;
 use crate::view::ViewSettings;
 
 /// The default drain time of `kuma-dp`, and some time for Envoy to apply a change.
 const DRAIN_TIME: Duration = Duration::from_secs(35);
-/// What begins to drain within this time is one entry.
+/// How long a replaced cluster counts, and how often changes that wait are tried again.
+const WARMING_TIME: Duration = Duration::from_secs(5);
+/// What is freed within this time is one entry.
 const TIME_STEP: Duration = Duration::from_secs(1);
 
-/// This part of the memory may always drain.
-const DRAINING_PART: usize = 16;
+/// Of the memory, for current and former resources together. At 75 % Envoy stops accepting connections.
+const RESOURCES_PERCENT: usize = 62;
+/// Of the memory: a step does not wait if only so much drains.
+const LITTLE_DRAINING_PERCENT: usize = 6;
+/// Of the wanted configuration: the least size of a step, so that three are enough.
+const STEP_MIN_PERCENT: usize = 40;
 
 /// Decides which configuration one proxy is offered. All sizes are in bytes.
 #[derive(Debug)]
 pub struct DrainLimit {
     memory: usize,
     /// When former resources are gone, and their size.
-    draining: VecDeque<(Instant, usize)>,
+    draining: BTreeMap<Instant, usize>,
     offered: Arc<ProxyConfig>,
     /// The revision of the last configuration that was offered as a whole.
     revision: u64,
-    /// The listeners at the time of the last response with listeners.
-    sent_listeners: TypeConfig,
-    /// What each owner has changed since the wait began.
-    small_changes: SmallChanges,
-    is_waiting: bool,
+    /// What was offered at the time of the last response of each type. `None` before the first configuration.
+    sent: Option<[(ResourceType, TypeConfig); 2]>,
+    shares: Shares,
+    wait: Option<Wait>,
+}
+
+#[derive(Debug)]
+struct Wait {
+    wanted: Arc<ProxyConfig>,
+    retry_at: Instant,
+    /// The next step comes then, whatever has begun to drain meanwhile.
+    deadline: Instant,
 }
 
 impl DrainLimit {
     /// For a proxy with so much memory.
     pub fn new(memory: usize) -> Self {
-        Self {
-            memory,
-            draining: VecDeque::new(),
-            offered: Arc::default(),
-            revision: 0,
-            sent_listeners: TypeConfig::default(),
-            small_changes: SmallChanges::default(),
-            is_waiting: false,
-        }
+        let (draining, offered) = Default::default();
+        Self { memory, draining, offered, revision: 0, sent: None, shares: Shares::new(memory), wait: None }
     }
 
     /// The revision and configuration to offer: the wanted ones, or what need not wait of it, with a former revision.
@@ -68,99 +78,109 @@ impl DrainLimit {
         settings: &ViewSettings,
         now: Instant,
     ) -> (u64, Arc<ProxyConfig>) {
-        if !self.is_waiting && [Cluster, Listener].into_iter().all(|ty| wanted.of(ty).is_same(self.offered.of(ty))) {
-            (self.revision, self.offered) = (revision, Arc::clone(&wanted));
-            return (revision, wanted);
-        }
-        self.draining.retain(|(end, _)| *end > now);
-        let part = if self.has_room_for(&wanted) {
-            self.small_changes = SmallChanges::default();
-            None
-        } else {
-            Some(self.without_large_changes(&wanted, settings))
+        self.draining.retain(|end, _| *end > now);
+        let next = match self.fitting_part(&wanted, settings, now) {
+            Some(part) => Arc::new(part),
+            None => {
+                (self.revision, self.wait) = (revision, None);
+                wanted
+            }
         };
-        let part = part.filter(|part| [Cluster, Listener].into_iter().any(|ty| part.of(ty) != wanted.of(ty)));
-        self.is_waiting = part.is_some();
-        let former = std::mem::replace(&mut self.offered, part.map_or(wanted, Arc::new));
-        // During a wait nothing takes the place of what is removed, so that does not prolong it.
-        if !self.is_waiting {
-            self.revision = revision;
-            self.count(removed_bytes(&former, &self.offered), now);
-        }
-        (self.revision, Arc::clone(&self.offered))
+        self.sent.get_or_insert_with(|| [Cluster, Listener].map(|ty| (ty, next.of(ty).clone())));
+        self.count(removed_bytes(&self.offered, &next), now + DRAIN_TIME);
+        self.offered = Arc::clone(&next);
+        (self.revision, next)
     }
 
     /// When to call [`Self::next`] again, if changes wait.
     pub fn retry_at(&self) -> Option<Instant> {
-        self.draining.front().filter(|_| self.is_waiting).map(|(end, _)| *end)
+        self.wait.as_ref().map(|wait| wait.retry_at)
     }
 
-    /// Counts the listeners that a response replaces. Versions that were offered and never sent take no memory.
+    /// Counts what a response replaces. Versions that were offered and never sent take no memory.
     pub fn sent(&mut self, response: &DeltaResponse, now: Instant) {
-        if response.ty == Listener {
-            let former = std::mem::replace(&mut self.sent_listeners, self.offered.of(Listener).clone());
-            let names =
-                response.upserts.iter().map(|entry| &entry.resource.name).filter(|name| may_wait(Listener, name));
-            self.count(size(names.filter_map(|name| former.get(name))), now);
+        let Some((ty, sent)) = self.sent.iter_mut().flatten().find(|(ty, _)| *ty == response.ty) else { return };
+        let (ty, former) = (*ty, std::mem::replace(sent, self.offered.of(*ty).clone()));
+        if !former.is_same(sent) {
+            let bytes = self.replaced_bytes(ty, &former, response.upserts.iter().map(|entry| &entry.resource.name));
+            self.count(bytes, now + if ty == Listener { DRAIN_TIME } else { WARMING_TIME });
         }
     }
 
-    fn count(&mut self, bytes: usize, now: Instant) {
-        match self.draining.back_mut() {
+    /// What fits of a configuration; `None` if all does. Notes when the rest is tried again.
+    fn fitting_part(
+        &mut self,
+        wanted: &Arc<ProxyConfig>,
+        settings: &ViewSettings,
+        now: Instant,
+    ) -> Option<ProxyConfig> {
+        let former = Arc::clone(&self.offered);
+        let only_endpoints = |of: &ProxyConfig| [Cluster, Listener].iter().all(|&ty| wanted.of(ty).is_same(of.of(ty)));
+        if self.wait.as_ref().is_some_and(|wait| now < wait.retry_at && only_endpoints(&wait.wanted)) {
+            let postponed = self.shares.take(changes::of_endpoints(&former, wanted, settings), now);
+            return Some(postponed.with_new_endpoints(&former, wanted));
+        }
+        let draining = self.draining_bytes()?;
+        let little_drains = draining <= percent(self.memory, LITTLE_DRAINING_PERCENT);
+        if little_drains && only_endpoints(&former) {
+            return None;
+        }
+        let free = percent(self.memory, RESOURCES_PERCENT).saturating_sub(former.envoy_bytes() + draining);
+        let wanted_bytes = wanted.envoy_bytes();
+        if wanted_bytes <= free {
+            return None;
+        }
+
+        let deadline = self.wait.as_ref().map_or(now + DRAIN_TIME, |wait| wait.deadline);
+        let may_step = little_drains || deadline <= now;
+        let room = if may_step { free.max(percent(wanted_bytes, STEP_MIN_PERCENT)) } else { free };
+        let changes = changes::between(&former, wanted, settings);
+        let passthrough = if wanted.closed == former.closed { 0 } else { wanted.closed.envoy_bytes() };
+        if changes.iter().map(|change| change.bytes).sum::<usize>() + passthrough <= room {
+            return None;
+        }
+        let (part, deadline) = if may_step {
+            (changes::beyond_step(changes, room).step(&former, wanted)?, now + DRAIN_TIME)
+        } else {
+            (self.shares.take(changes, now).while_draining(&former, wanted, settings)?, deadline)
+        };
+        self.wait = Some(Wait { wanted: Arc::clone(wanted), retry_at: deadline.min(now + WARMING_TIME), deadline });
+        Some(part)
+    }
+
+    /// What drains, and what will when the offered configuration is sent. `None` before the first one, which never waits.
+    fn draining_bytes(&self) -> Option<usize> {
+        let unsent = |(ty, sent): &(ResourceType, TypeConfig)| {
+            let offered = self.offered.of(*ty);
+            let names = sent.differences(offered).into_iter().filter(|name| offered.get(name).is_some());
+            self.replaced_bytes(*ty, sent, names)
+        };
+        Some(self.sent.as_ref()?.iter().map(unsent).chain(self.draining.values().copied()).sum())
+    }
+
+    /// The size of the `former` resources with these names.
+    fn replaced_bytes<'a>(
+        &self,
+        ty: ResourceType,
+        former: &TypeConfig,
+        names: impl Iterator<Item = &'a Arc<str>>,
+    ) -> usize {
+        let endpoints = |name| (ty == Cluster).then(|| self.offered.get(Endpoint, name)).flatten();
+        let replaced = names.filter(|name| may_wait(ty, name)).filter_map(|name| former.get(name));
+        replaced.map(|entry| entry.resource.envoy_bytes + size(endpoints(&entry.resource.name))).sum()
+    }
+
+    fn count(&mut self, bytes: usize, end: Instant) {
+        match self.draining.range_mut(..=end).next_back() {
             _ if bytes == 0 => {}
-            Some((end, sum)) if now + DRAIN_TIME < *end + TIME_STEP => *sum += bytes,
-            _ => self.draining.push_back((now + DRAIN_TIME, bytes)),
+            Some((earlier, sum)) if end < *earlier + TIME_STEP => *sum += bytes,
+            _ => drop(self.draining.insert(end, bytes)),
         }
     }
-
-    /// During a change Envoy can have both configurations. Half of the rest is left for connections.
-    fn has_room_for(&self, wanted: &ProxyConfig) -> bool {
-        let draining: usize = self.draining.iter().map(|(_, bytes)| bytes).sum();
-        let excess = draining.saturating_sub(self.memory / DRAINING_PART);
-        let both = self.offered.types.iter().chain(&wanted.types).map(TypeConfig::envoy_bytes);
-        excess == 0 || excess <= self.memory.saturating_sub(both.sum()) / 2
-    }
-
-    /// Only wanted clusters stay, so their endpoints fit. But no address loses its listener: the passthrough would get its calls.
-    fn without_large_changes(&mut self, wanted: &ProxyConfig, settings: &ViewSettings) -> ProxyConfig {
-        let former = &self.offered;
-        let small = self.small_changes.take(former, wanted, settings, self.memory);
-        let is_due = |e: &VersionedResource| {
-            !may_wait(e.resource.ty, &e.resource.name) || small.contains(&(e.resource.ty, &e.resource.name))
-        };
-        let cluster = |e| if is_due(e) { Some(e) } else { former.get(Cluster, &e.resource.name) };
-        let clusters: TypeConfig = wanted.of(Cluster).iter().filter_map(cluster).cloned().collect();
-        let endpoints = clusters.iter().filter_map(|e| wanted.get(Endpoint, &e.resource.name)).cloned().collect();
-
-        let successors: BTreeMap<_, _> =
-            wanted.of(Listener).iter().map(|e| (listener_address(&e.resource.body), e)).collect();
-        let owner = |e: &VersionedResource| service(&e.resource.name).map(|kri| settings.owner_of(&kri));
-        let kept = |e: &VersionedResource| match successors.get(listener_address(&e.resource.body)) {
-            Some(successor) if is_due(successor) => None,
-            Some(successor) if owner(successor) != owner(e) => closed_listener(e),
-            Some(_) | None => Some(e.clone()),
-        };
-        let kept = former.of(Listener).iter().filter(|e| may_wait(Listener, &e.resource.name)).filter_map(kept);
-        let listeners = kept.chain(wanted.of(Listener).iter().filter(|e| is_due(e)).cloned()).collect();
-
-        let secrets = former.of(Secret).iter().chain(wanted.of(Secret).iter()).cloned().collect();
-        let types = [(Cluster, clusters), (Endpoint, endpoints), (Listener, listeners), (Secret, secrets)];
-        ProxyConfig::new(types, wanted.faults.clone())
-    }
 }
 
-/// The service in the name of a listener or a cluster.
-fn service(name: &str) -> Option<Kri> {
-    Kri::parse(name).filter(|kri| [registry::MESH_SERVICE, registry::MESH_MULTI_ZONE_SERVICE].contains(&kri.kind))
-}
-
-/// Whether changes of a listener or a cluster may wait. Those that decide who can call the proxy may not.
-fn may_wait(ty: ResourceType, name: &str) -> bool {
-    if ty == Listener {
-        !has_permissions(name) && !name.starts_with(PASSTHROUGH_INBOUND) && name != ENVOY_ADMIN
-    } else {
-        service(name).is_some()
-    }
+fn percent(bytes: usize, percent: usize) -> usize {
+    bytes / 100 * percent
 }
 
 fn size<'a>(entries: impl IntoIterator<Item = &'a VersionedResource>) -> usize {

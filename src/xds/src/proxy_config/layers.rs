@@ -8,23 +8,29 @@ use std::sync::Arc;
 use super::VersionedResource;
 
 /// An immutable list of resources of one type, ordered by unique name. Clones share the data.
+///
+/// Most lists are empty. These are `None`: all threads would compete for the reference count of an empty `Arc`.
 #[derive(Clone, Debug, Default)]
-pub struct Layer(pub(crate) Arc<[VersionedResource]>);
+pub struct Layer(pub(crate) Option<Arc<[VersionedResource]>>);
 
 impl Layer {
+    fn of_ordered(entries: Vec<VersionedResource>) -> Self {
+        Self((!entries.is_empty()).then(|| entries.into()))
+    }
+
     pub fn entries(&self) -> &[VersionedResource] {
-        &self.0
+        self.0.as_deref().unwrap_or_default()
     }
 
     /// The resource of this name.
     pub fn get(&self, name: &str) -> Option<&VersionedResource> {
-        let at = self.0.binary_search_by(|entry| (*entry.resource.name).cmp(name)).ok()?;
-        self.0.get(at)
+        let at = self.entries().binary_search_by(|entry| (*entry.resource.name).cmp(name)).ok()?;
+        self.entries().get(at)
     }
 
     /// Whether both are the same list, or both are empty. Does not compare resources.
     pub fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || (self.0.is_empty() && other.0.is_empty())
+        std::ptr::eq(self.entries(), other.entries()) || (self.entries().is_empty() && other.entries().is_empty())
     }
 
     /// Replaces the list by `former` if both are equal, so that later comparisons are cheap.
@@ -39,7 +45,7 @@ impl Layer {
         if self.is_same(other) {
             return;
         }
-        let (mut ours, mut theirs) = (&*self.0, &*other.0);
+        let (mut ours, mut theirs) = (self.entries(), other.entries());
         loop {
             match (ours.split_first(), theirs.split_first()) {
                 (Some((a, after_a)), Some((b, after_b))) => {
@@ -76,7 +82,7 @@ impl Layer {
 impl FromIterator<VersionedResource> for Layer {
     fn from_iter<I: IntoIterator<Item = VersionedResource>>(entries: I) -> Self {
         let by_name: BTreeMap<_, _> = entries.into_iter().map(|e| (Arc::clone(&e.resource.name), e)).collect();
-        if by_name.is_empty() { Self::default() } else { Self(by_name.into_values().collect()) }
+        Self::of_ordered(by_name.into_values().collect())
     }
 }
 
@@ -119,8 +125,17 @@ impl TypeConfig {
 
     /// All resources, ordered by name.
     pub fn iter(&self) -> impl Iterator<Item = &VersionedResource> {
-        let last_first = self.0.iter().rev().flat_map(|layer| &*layer.0);
+        let last_first = self.0.iter().rev().flat_map(Layer::entries);
         last_first.map(|entry| (&entry.resource.name, entry)).collect::<BTreeMap<_, _>>().into_values()
+    }
+
+    /// Replaces or drops each resource, in its layer. A replacement must have the same name.
+    pub(super) fn filter_map<'a>(
+        &'a self,
+        replace: impl Fn(&'a VersionedResource) -> Option<VersionedResource>,
+    ) -> Self {
+        Self(self.0.each_ref().map(|layer| Layer::of_ordered(layer.entries().iter().filter_map(&replace).collect())))
+            .or_same(self)
     }
 
     /// Takes equal layers from `former`, so that later comparisons are cheap.
@@ -134,7 +149,7 @@ impl TypeConfig {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.iter().all(|layer| layer.0.is_empty())
+        self.0.iter().all(|layer| layer.entries().is_empty())
     }
 
     /// Whether both have the same lists. Does not compare resources.

@@ -261,8 +261,8 @@ impl<'a> MemoryEstimate<'a> {
     /// The namespace that a destination counts for, if it has a limit. The name is empty for another zone on Universal.
     fn owner(&self, destination: &Kri) -> Option<Namespace> {
         self.namespace_limit.filter(|_| destination.kind == registry::MESH_SERVICE)?;
-        let is_remote = !destination.zone.is_empty() && destination.zone != self.view.settings().zone;
-        let of_zone = || is_remote.then(|| (Arc::clone(&destination.zone), Arc::default()));
+        let settings = self.view.settings();
+        let of_zone = || Some(settings.owner_of(destination)).filter(|(zone, _)| *zone != settings.zone);
         self.view.namespace_of(destination).or_else(of_zone).filter(|owner| Some(owner) != self.limits.own.as_ref())
     }
 }

@@ -1,114 +1,87 @@
-//! The changes that a proxy gets although others wait. Each owner has a share, so one who changes much delays mostly himself.
+//! The changes that a proxy gets although much drains. Each owner has a share, so one who changes much delays mostly himself.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::time::Instant;
 
-use prost::Message as _;
+use super::DRAIN_TIME;
+use super::changes::{Change, Owner};
+use super::partial::Postponed;
+use crate::encode::envoy_size::LISTENER_BYTES;
+use crate::proxy_config::ResourceType::Endpoint;
 
-use super::{may_wait, service, size};
-use crate::encode::listener_address;
-use crate::envoy::core::address::Address;
-use crate::envoy::listener::Listener as ListenerMessage;
-use crate::names::{PASSTHROUGH_OUTBOUND, passthrough_outbound};
-use crate::proxy_config::ResourceType::{self, Cluster, Endpoint, Listener};
-use crate::proxy_config::{ProxyConfig, VersionedResource};
-use crate::view::{Namespace, ViewSettings};
-
-/// All owners together may use this part of the memory for each [`Purpose`]. It is less than what may always drain, so that the wait ends.
+/// All owners together may use this part of the memory for each [`Purpose`].
 const TOTAL_PART: usize = 32;
-/// The same for one owner: about 20 ports in a sidecar of 512 MiB.
+/// The same for one owner: about 20 ports, 100 closed ones or 200 endpoints in a sidecar of 512 MiB.
 const OWNER_PART: usize = 128;
 
-/// Others can change all listeners of an owner. That must not use up his share for new ports, whose calls have no mTLS while they wait.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// Each has its own share: a policy that changes all listeners of an owner must not keep his new ports waiting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Purpose {
-    NewPort,
-    #[default]
+    NewPorts,
+    /// Listeners that close the calls to further new ports, which would take the passthrough without mTLS.
+    ClosedPorts,
+    Endpoints,
     Other,
 }
 
-/// A namespace or zone; `None` for listeners that list the services of all, as that of a zone ingress does.
-type Owner = Option<Namespace>;
-
-/// The bytes that were used during one wait.
+/// The bytes that were used during one drain time.
 #[derive(Debug, Default)]
-pub(super) struct SmallChanges {
+pub(super) struct Shares {
+    memory: usize,
     by_owner: BTreeMap<(Purpose, Owner), usize>,
     total: BTreeMap<Purpose, usize>,
+    renewed_at: Option<Instant>,
 }
 
-/// The changed listeners and clusters of one service. They are sent together.
-#[derive(Default)]
-struct Change<'a> {
-    purpose: Purpose,
-    bytes: usize,
-    resources: Vec<(ResourceType, &'a Arc<str>)>,
-}
-
-impl SmallChanges {
-    /// The wanted resources that fit into the shares of a proxy with so many bytes of memory. They are counted.
-    pub(super) fn take<'a>(
-        &mut self,
-        former: &ProxyConfig,
-        wanted: &'a ProxyConfig,
-        settings: &ViewSettings,
-        memory: usize,
-    ) -> BTreeSet<(ResourceType, &'a Arc<str>)> {
-        let mut taken = BTreeSet::new();
-        for (owner, Change { purpose, bytes, resources }) in changes(former, wanted, settings) {
-            let (own, total) =
-                (self.by_owner.entry((purpose, owner)).or_default(), self.total.entry(purpose).or_default());
-            if *own + bytes <= memory / OWNER_PART && *total + bytes <= memory / TOTAL_PART {
-                *own += bytes;
-                *total += bytes;
-                taken.extend(resources);
-            }
-        }
-        taken
+impl Shares {
+    /// For a proxy with so many bytes of memory.
+    pub(super) fn new(memory: usize) -> Self {
+        Self { memory, ..Self::default() }
     }
-}
 
-/// The changes that may wait, the smallest first.
-fn changes<'a>(former: &ProxyConfig, wanted: &'a ProxyConfig, settings: &ViewSettings) -> Vec<(Owner, Change<'a>)> {
-    let (closed, mut by_service) = (closed_addresses(former), BTreeMap::<_, Change<'_>>::new());
-    for ty in [Cluster, Listener] {
-        for new in wanted.of(ty).differences(former.of(ty)).into_iter().filter_map(|name| wanted.get(ty, name)) {
-            let name = &new.resource.name;
-            // The passthrough closes the addresses that have no listener, so it changes only together with all of them.
-            if !may_wait(ty, name) || name.starts_with(PASSTHROUGH_OUTBOUND) {
+    /// Counts the changes that fit, the smallest first, and returns the others. The ports of a service change together, because
+    /// they can swap their numbers.
+    pub(super) fn take<'a>(&mut self, changes: Vec<Change<'a>>, now: Instant) -> Postponed<'a> {
+        if self.renewed_at.is_none_or(|at| at + DRAIN_TIME <= now) {
+            *self = Self { renewed_at: Some(now), ..Self::new(self.memory) };
+        }
+        let mut services = BTreeMap::<_, Vec<_>>::new();
+        for change in changes {
+            let key = (change.owner.clone(), change.service.clone().ok_or(change.name), change.types == [Endpoint]);
+            services.entry(key).or_default().push(change);
+        }
+        let bytes = |ports: &[Change<'_>]| ports.iter().map(|port| port.bytes.max(port.former_bytes)).sum::<usize>();
+        let mut services: Vec<_> = services.into_iter().collect();
+        services.sort_by_cached_key(|(_, ports)| bytes(ports));
+
+        let mut postponed = Postponed::default();
+        for ((owner, _, are_endpoints), ports) in services {
+            let is_open = ports.iter().any(|port| port.is_open);
+            let purpose = match (are_endpoints, is_open) {
+                (true, _) => Purpose::Endpoints,
+                (false, true) => Purpose::NewPorts,
+                (false, false) => Purpose::Other,
+            };
+            if self.try_use(purpose, &owner, bytes(&ports)) {
                 continue;
             }
-            let change = by_service.entry(service(name).map(|kri| kri.with_section("")).ok_or(name)).or_default();
-            let (old, endpoints) = (former.get(ty, name), wanted.get(Endpoint, name).filter(|_| ty == Cluster));
-            change.bytes += size(endpoints.into_iter().chain([new])).max(size(old));
-            change.resources.push((ty, name));
-            let is_new =
-                || old.is_none_or(|old| listener_address(&old.resource.body) != listener_address(&new.resource.body));
-            if ty == Listener
-                && change.purpose == Purpose::Other
-                && is_new()
-                && ip_of(new).is_some_and(|ip| !closed.contains(&ip))
-            {
-                change.purpose = Purpose::NewPort;
+            ports.iter().for_each(|port| postponed.add(port));
+            let closed_bytes = ports.iter().filter(|port| port.at_new_address.is_some()).count() * LISTENER_BYTES;
+            if is_open && self.try_use(Purpose::ClosedPorts, &owner, closed_bytes) {
+                ports.iter().for_each(|port| postponed.close_meanwhile(port));
             }
         }
+        postponed
     }
-    let mut changes: Vec<_> =
-        by_service.into_iter().map(|(kri, change)| (kri.ok().map(|kri| settings.owner_of(&kri)), change)).collect();
-    changes.sort_by_key(|(_, change)| change.bytes);
-    changes
-}
 
-fn ip_of(listener: &VersionedResource) -> Option<String> {
-    let address = ListenerMessage::decode(listener_address(&listener.resource.body)).ok()?.address?.address?;
-    if let Address::SocketAddress(socket) = address { Some(socket.address) } else { None }
-}
-
-/// The IP addresses whose calls the passthrough closes.
-fn closed_addresses(config: &ProxyConfig) -> BTreeSet<String> {
-    let passthrough =
-        |version| ListenerMessage::decode(&*config.get(Listener, &passthrough_outbound(version))?.resource.body).ok();
-    let chains = [4, 6].into_iter().filter_map(passthrough).flat_map(|listener| listener.filter_chains);
-    let matches = chains.filter(|chain| chain.filters.is_empty()).filter_map(|chain| chain.filter_chain_match);
-    matches.flat_map(|matched| matched.prefix_ranges).map(|range| range.address_prefix).collect()
+    fn try_use(&mut self, purpose: Purpose, owner: &Owner, bytes: usize) -> bool {
+        let own = self.by_owner.entry((purpose, owner.clone())).or_default();
+        let total = self.total.entry(purpose).or_default();
+        let fits = *own + bytes <= self.memory / OWNER_PART && *total + bytes <= self.memory / TOTAL_PART;
+        if fits {
+            *own += bytes;
+            *total += bytes;
+        }
+        fits
+    }
 }

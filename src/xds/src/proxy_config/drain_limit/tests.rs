@@ -5,46 +5,105 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
+use super::changes::address;
 use super::*;
+use crate::ResourceType::Secret;
 use crate::session::Nonce;
 use crate::test_mesh::{World, dataplane, identity, in_namespace, service};
 
-/// The proxy `web` with 64 MiB, to which everything is sent at once.
+const MEMORY: usize = 64 << 20;
+
+/// The proxy `web`, to which everything is sent at once.
 struct Proxy {
     world: World,
     limit: DrainLimit,
     revision: u64,
     now: Instant,
+    /// The former listeners that its Envoy has: when they are gone, and their size.
+    draining: Vec<(Instant, usize)>,
+    /// The most memory that its Envoy has needed.
+    peak: usize,
+}
+
+fn addresses(config: &ProxyConfig) -> BTreeSet<&[u8]> {
+    config.of(Listener).iter().map(address).collect()
 }
 
 impl Proxy {
     fn new() -> Self {
-        let world = World::new(&[identity(), dataplane("web", "10.0.0.1")]);
-        Self { world, limit: DrainLimit::new(64 << 20), revision: 0, now: Instant::now() }
+        let mut identity = identity();
+        identity["spec"]["spiffeID"] = json!({"path": "/all"});
+        let settings = ViewSettings { ports_of_namespace_max: 1024.try_into().ok(), ..ViewSettings::default() };
+        let mut world = World::with_settings(&[identity, dataplane("web", "10.0.0.1")], settings);
+        world.set_memory("web", MEMORY);
+        Self { world, limit: DrainLimit::new(MEMORY), revision: 0, now: Instant::now(), draining: Vec::new(), peak: 0 }
     }
 
-    /// Stores a resource, and says whether the proxy then has everything. Checks what must hold during each wait.
+    /// Lets the namespace `evil` change its ports until they wait.
+    fn begin_wait(&mut self) {
+        for round in 0..5 {
+            self.put(&other_ports(round));
+        }
+        assert!(self.limit.wait.is_some());
+    }
+
+    /// Stores a resource, and says whether the proxy then has everything.
     fn put(&mut self, document: &Value) -> bool {
         self.world.put(document);
+        self.offer()
+    }
+
+    /// Checks what must hold for each configuration.
+    fn offer(&mut self) -> bool {
         self.revision += 1;
         let (former, wanted) = (Arc::clone(&self.limit.offered), self.world.config("web").unwrap());
         let (revision, config) =
             self.limit.next(self.revision, Arc::clone(&wanted), self.world.view.settings(), self.now);
-        let upserts = config.of(Listener).iter().filter(|e| former.get(Listener, &e.resource.name) != Some(e));
-        let upserts = upserts.cloned().collect();
-        self.limit
-            .sent(&DeltaResponse { ty: Listener, nonce: Nonce(1), revision, upserts, removals: Vec::new() }, self.now);
-        assert_eq!([revision == self.revision, self.limit.retry_at().is_none()], [config == wanted; 2]);
-        if config != wanted {
-            let addresses = |config: &ProxyConfig| -> BTreeSet<_> {
-                config.of(Listener).iter().map(|e| listener_address(&e.resource.body).to_vec()).collect()
-            };
-            assert!((&addresses(&former) & &addresses(&wanted)).is_subset(&addresses(&config)), "no address is opened");
-            assert_eq!(addresses(&config).len(), config.of(Listener).iter().count(), "none has two listeners");
-            let is_wanted = |ty| config.of(ty).iter().all(|e| wanted.get(ty, &e.resource.name).is_some());
-            assert!(is_wanted(Cluster) && is_wanted(Endpoint), "nothing piles up");
+        self.send(&former, &config);
+        assert_eq!(revision == self.revision, self.limit.retry_at().is_none());
+        assert!(revision != self.revision || config == wanted);
+        assert!((&addresses(&former) & &addresses(&wanted)).is_subset(&addresses(&config)), "no address is opened");
+        assert_eq!(addresses(&config).len(), config.of(Listener).iter().count(), "none has two listeners");
+        let is_wanted = |ty| config.of(ty).iter().all(|e| wanted.get(ty, &e.resource.name).is_some());
+        assert!(is_wanted(Cluster) && is_wanted(Endpoint), "nothing piles up");
+        for name in config.of(Cluster).differences(former.of(Cluster)) {
+            let [old, new] = [&former, &config].map(|config| config.get(Endpoint, name).map(|e| e.version));
+            assert!(new.is_none() || new != old, "a changed cluster is not ready without new endpoints");
         }
         config == wanted
+    }
+
+    fn send(&mut self, former: &ProxyConfig, config: &ProxyConfig) {
+        let only_in = |one: &ProxyConfig, other: &ProxyConfig, ty| -> Vec<_> {
+            one.of(ty).iter().filter(|e| other.get(ty, &e.resource.name) != Some(e)).cloned().collect()
+        };
+        for ty in [Cluster, Listener] {
+            let upserts = only_in(config, former, ty);
+            self.limit
+                .sent(&DeltaResponse { ty, nonce: Nonce(1), revision: 0, upserts, removals: Vec::new() }, self.now);
+        }
+        self.draining.retain(|(end, _)| *end > self.now);
+        self.draining.push((self.now + Duration::from_secs(30), size(&only_in(former, config, Listener))));
+        let clusters = only_in(former, config, Cluster);
+        let endpoints = clusters.iter().filter_map(|cluster| former.get(Endpoint, &cluster.resource.name));
+        let draining: usize = self.draining.iter().map(|(_, bytes)| bytes).sum();
+        self.peak = self.peak.max(config.envoy_bytes() + size(&clusters) + size(endpoints) + draining);
+    }
+
+    /// The time until nothing waits any more.
+    fn settle(&mut self) -> Duration {
+        let start = self.now;
+        while let Some(at) = self.limit.retry_at() {
+            assert!(self.now < at && at <= start + 3 * DRAIN_TIME);
+            self.now = at;
+            self.offer();
+        }
+        self.now - start
+    }
+
+    fn is_closed(&self, part: &str) -> bool {
+        let listener = self.limit.offered.of(Listener).iter().find(|e| e.resource.name.contains(part)).unwrap();
+        listener.closed_listener() == *listener
     }
 
     /// Whether it has the newest resources of a type whose names have this part.
@@ -58,8 +117,12 @@ impl Proxy {
 
 /// A service with 100 ports, which are others in each round.
 fn other_ports(round: u16) -> Value {
-    let mut service = in_namespace("evil", service("many", "many", "241.0.0.1"));
-    service["spec"]["ports"] = (1..=100).map(|n| json!({"port": 100 * round + n, "appProtocol": "http"})).collect();
+    with_ports(in_namespace("evil", service("many", "many", "241.0.0.1")), (1..=100).map(|n| 100 * round + n))
+}
+
+fn with_ports(mut service: Value, ports: impl Iterator<Item = u16>) -> Value {
+    service["spec"]["ports"] =
+        ports.map(|port| json!({"port": port, "targetPort": 8080, "appProtocol": "http"})).collect();
     service
 }
 
@@ -70,21 +133,98 @@ fn other_timeout(round: u16) -> Value {
 
 #[test]
 fn changes_wait_while_former_listeners_fill_the_memory() {
-    for (change, expected) in [(other_ports as fn(u16) -> Value, 2..=2), (other_timeout, 3..=6)] {
+    for change in [other_ports, other_timeout] {
         let mut proxy = Proxy::new();
-        assert!(proxy.put(&other_ports(0)));
-        let applied = (1..10).filter(|round| proxy.put(&change(*round))).count();
-        assert!(expected.contains(&applied), "{applied}");
-        assert_eq!(proxy.limit.retry_at(), Some(proxy.now + DRAIN_TIME));
-        proxy.now += DRAIN_TIME;
-        assert!(proxy.put(&change(9)));
+        assert!(proxy.put(&other_ports(0)) && proxy.put(&change(1)));
+        assert!(!(2..10).all(|round| proxy.put(&change(round))));
+        assert_eq!(proxy.settle(), DRAIN_TIME);
+        assert!(proxy.peak < MEMORY / 3 * 2);
     }
+}
+
+#[test]
+fn a_change_that_does_not_fit_beside_the_former_resources_comes_in_steps() {
+    let full = with_ports(other_ports(0), 1..200);
+    let mut other_clusters = full.clone();
+    other_clusters["spec"]["identities"][0]["value"] = json!("spiffe://m/other");
+    for (change, time) in [(with_ports(full.clone(), 201..400), DRAIN_TIME), (other_clusters, WARMING_TIME)] {
+        let mut proxy = Proxy::new();
+        assert!(proxy.put(&full));
+        proxy.world.put(&with_ports(in_namespace("shop", service("pay", "pay", "241.0.0.2")), 1..5));
+        assert!(!proxy.put(&change));
+        assert!(proxy.has_newest(Listener, "_pay_") && proxy.has_newest(Cluster, "_pay_"), "owners take turns");
+        assert_eq!(addresses(&proxy.limit.offered), addresses(&proxy.world.config("web").unwrap()));
+        assert_eq!(proxy.settle(), time);
+        assert!(proxy.peak < MEMORY / 4 * 3);
+    }
+}
+
+#[test]
+fn many_new_endpoints_wait_while_much_drains() {
+    let mut proxy = Proxy::new();
+    proxy.put(&with_ports(in_namespace("evil", service("grows", "grows", "241.0.0.3")), 1..10));
+    proxy.begin_wait();
+    for n in 0..100 {
+        proxy.put(&pod("evil", "grows", n));
+    }
+    assert!(!proxy.has_newest(Endpoint, "_grows_"));
+    proxy.settle();
+    assert!(proxy.peak < MEMORY / 4 * 3);
+}
+
+fn pod(namespace: &str, app: &str, n: u8) -> Value {
+    let mut pod = in_namespace(namespace, dataplane(app, &format!("10.1.0.{n}")));
+    pod["name"] = json!(format!("{app}-{n}"));
+    pod
+}
+
+#[test]
+fn what_only_operators_change_does_not_wait() {
+    let mut proxy = Proxy::new();
+    proxy.begin_wait();
+    proxy.put(&with_ports(other_ports(0), 1..200));
+    assert!(!proxy.has_newest(Listener, "passthrough_outbound"), "closed addresses wait");
+    let only = json!({"passthroughMode": "Matched", "appendMatch": [{"type": "IP", "value": "192.0.2.1", "port": 80, "protocol": "tcp"}]});
+    proxy.put(&json!({"type": "MeshPassthrough", "name": "p", "spec": {"default": only}}));
+    assert!(proxy.has_newest(Listener, "passthrough_outbound"));
+    for name in ["kri_extsvc_m___db_80", "system_meshmetric_prometheus_a", "self_zoneegress_dp_1", "of_a_patch"] {
+        assert!(!may_wait(Listener, name), "{name}");
+    }
+}
+
+#[test]
+fn new_ports_that_wait_are_not_called_in_plain_text() {
+    let mut proxy = Proxy::new();
+    proxy.begin_wait();
+    proxy.put(&with_ports(in_namespace("shop", service("pay", "pay", "241.0.0.2")), 80..90));
+    assert!((80..90).all(|port| proxy.is_closed(&format!("_pay_{port}"))));
+}
+
+#[test]
+fn a_closed_listener_differs_only_in_its_filter_chains() {
+    use crate::envoy::listener::{FilterChain, Listener as Message};
+    let closed = Message {
+        name: "a".to_owned(),
+        stat_prefix: "b".to_owned(),
+        filter_chains: vec![FilterChain::default()],
+        ..Message::default()
+    };
+    let chain = FilterChain { name: "c".to_owned(), ..FilterChain::default() };
+    let (filter_chains, default_filter_chain) = (vec![chain.clone(); 2], Some(chain));
+    let open = Message {
+        filter_chains,
+        default_filter_chain,
+        filter_chain_matcher: Some(Default::default()),
+        ..closed.clone()
+    };
+    let [open, closed] = [open, closed].map(|message| crate::encode::encode(Listener, "a", &message).body);
+    assert_eq!(crate::encode::without_filters(&open), closed);
 }
 
 #[test]
 fn permissions_endpoints_and_small_changes_of_others_do_not_wait() {
     let mut proxy = Proxy::new();
-    assert!(!(0..5).all(|round| proxy.put(&other_ports(round))));
+    proxy.begin_wait();
     proxy.put(&in_namespace("shop", service("pay", "pay", "241.0.0.2")));
     proxy.put(&in_namespace("shop", dataplane("pay", "10.0.0.2")));
     assert!([Listener, Cluster, Endpoint].into_iter().all(|ty| proxy.has_newest(ty, "_pay_")));
@@ -104,7 +244,7 @@ fn permissions_endpoints_and_small_changes_of_others_do_not_wait() {
 fn a_listener_that_waits_for_its_removal_gives_up_its_address() {
     let (mut proxy, former) = (Proxy::new(), in_namespace("evil", service("former", "former", "241.0.0.2")));
     proxy.put(&former);
-    assert!(!(0..5).all(|round| proxy.put(&other_ports(round))));
+    proxy.begin_wait();
     proxy.world.delete(&former);
     proxy.put(&in_namespace("shop", service("pay", "pay", "241.0.0.2")));
     assert!(proxy.has_newest(Listener, "_former_") && proxy.has_newest(Listener, "_pay_"));
@@ -125,25 +265,33 @@ fn changes_that_others_cause_keep_no_new_service_waiting() {
 fn a_listener_takes_no_calls_for_another_owner_who_waits() {
     let (mut proxy, former) = (Proxy::new(), in_namespace("evil", service("former", "former", "241.0.0.2")));
     proxy.put(&former);
-    assert!(!(0..5).all(|round| proxy.put(&other_ports(round))));
+    proxy.begin_wait();
     proxy.world.delete(&former);
-    let mut large = in_namespace("shop", service("pay", "pay", "241.0.0.2"));
-    large["spec"]["ports"] = (80..90).map(|port| json!({"port": port})).collect();
-    proxy.put(&large);
-    let listener = proxy.limit.offered.of(Listener).iter().find(|e| e.resource.name.contains("_former_")).unwrap();
-    assert_eq!(closed_listener(listener).as_ref(), Some(listener));
+    proxy.put(&with_ports(in_namespace("shop", service("pay", "pay", "241.0.0.2")), 80..100));
+    assert!(proxy.is_closed("_former_"));
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
+    /// Two namespaces change the number, names and addresses of their ports, their SPIFFE IDs and their endpoints.
     #[test]
-    fn a_wait_opens_no_address_and_piles_up_nothing(steps in prop::collection::vec((0..4_u8, 1..6_u16, 0..3_u8), 30)) {
-        let mut proxy = Proxy { limit: DrainLimit::new(24 << 20), ..Proxy::new() };
-        for (n, ports, name) in steps {
-            let mut service = in_namespace(&format!("n{}", n % 2), service(&format!("s{n}"), "web", &format!("241.0.0.{n}")));
-            service["spec"]["ports"] = (1..=ports * ports).map(|port| json!({"port": port, "name": format!("p{name}-{port}")})).collect();
+    fn a_wait_opens_no_address_and_piles_up_nothing(
+        steps in prop::collection::vec((0..4_u8, 1..12_u16, prop::array::uniform4(0..2_u16), 0..12_u64), 30),
+    ) {
+        let mut proxy = Proxy::new();
+        for (namespace, n) in ["n0", "n1"].into_iter().cycle().zip(0..40) {
+            proxy.world.put(&pod(namespace, "app1", n));
+        }
+        for (n, ports, [name, shift, id, app], seconds) in steps {
+            let mut service = in_namespace(&format!("n{}", n % 2), service(&format!("s{n}"), &format!("app{app}"), &format!("241.0.0.{n}")));
+            let port = |port| json!({"port": port + shift, "targetPort": 8080, "name": format!("p{name}-{port}")});
+            service["spec"]["ports"] = (1..=ports * ports).map(port).collect();
+            service["spec"]["identities"][0]["value"] = json!(format!("spiffe://m/{id}"));
+            proxy.now += Duration::from_secs(seconds);
             proxy.put(&service);
         }
+        proxy.settle();
+        prop_assert!(proxy.peak < MEMORY / 4 * 3, "{} %", proxy.peak * 100 / MEMORY);
     }
 }
