@@ -382,7 +382,12 @@ impl Inbox {
 
     /// Commits a transaction. What was exchanged is written with each, so that of two connections only one goes on.
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
-        let whole = txn.clone().put_with(self.exchange.put(self.sender.zone())?);
+        let exchange = self.exchange.put(self.sender.zone())?;
+        // A message of a few bytes has the whole list of refused resources written again.
+        if let Some(budget) = &self.budget {
+            budget.charge_bytes(exchange.spec.json().len());
+        }
+        let whole = txn.clone().put_with(exchange);
         let committed = match self.store.commit(whole).await {
             // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {

@@ -215,6 +215,21 @@ async fn a_zone_pays_for_getting_everything_again_and_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_zone_pays_for_what_its_empty_messages_write() {
+    let (global, budget) = (World::new().await.global, limits::Budget::default());
+    let mut inbox = Inbox::new(global, Sender::Zone { name: "east".into() }).charged_to(budget.clone());
+    let id = |n| proto::ResourceId { name: format!("{n}{}", "\u{1}".repeat(999)), ..Default::default() };
+    let puts = (0..30).map(|n| proto::Resource { id: Some(id(n)), ..Default::default() }).collect();
+    inbox.receive(proto::Changes { puts, ..Default::default() }).await.unwrap();
+    budget.charge(std::time::Duration::from_millis(14_900));
+    for revision in 0..10 {
+        let position = Some(proto::Position { revision, ..Default::default() });
+        inbox.receive(proto::Changes { position, ..Default::default() }).await.unwrap();
+    }
+    assert!(budget.is_used_up());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
     let (global, budget) = (World::new().await.global, limits::Budget::default());
     let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).charged_to(budget.clone());
