@@ -67,9 +67,13 @@ impl Redactor {
 
     /// Whether a text in JSON contains a hidden value, or any private key.
     pub fn hides(&self, text: &str) -> bool {
-        text.contains("PRIVATE KEY-----")
-            || self.encoded.contains(text)
-            || text.lines().any(|line| self.lines.contains(line.trim()))
+        text.contains("PRIVATE KEY-----") || self.known_part(text).is_some()
+    }
+
+    /// The text if it is a hidden value, or else its first line that belongs to one.
+    pub fn known_part<'t>(&self, text: &'t str) -> Option<&'t str> {
+        let line = || text.lines().map(str::trim).find(|line| self.lines.contains(*line));
+        Some(text).filter(|text| self.encoded.contains(*text)).or_else(line)
     }
 
     /// Hides values in JSON. A data source that contains one is replaced by a text.

@@ -5,35 +5,21 @@ use std::collections::BTreeSet;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use model::envoy::quotes::{REDACTED, has_secret};
-use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use xds::Redactor;
 
 /// The dump without the proxy's token and without values of Secrets, wherever they occur.
 pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde_json::Error> {
-    let hidden = hidden_in(dump, secrets)?;
-    if hidden.is_empty() {
-        return Ok(dump.to_vec());
-    }
-    let values: Vec<_> = hidden.iter().map(|value| escaped(value)).collect();
-    if values.iter().map(String::len).sum::<usize>() > HIDDEN_LEN_MAX {
-        return Err(serde_json::Error::custom(format_args!("it has more than {HIDDEN_LEN_MAX} bytes of secrets")));
-    }
-    if values.len() > HIDDEN_MAX {
-        return Err(serde_json::Error::custom(format_args!("it has more than {HIDDEN_MAX} different secrets")));
-    }
+    let Found { mut masked, searched, .. } = secrets_in(dump, secrets)?;
+    masked.sort_unstable();
     // The proxy chooses the values. The faster automatons need up to a kilobyte for each of their bytes.
     let search = AhoCorasick::builder()
         .kind(Some(AhoCorasickKind::NoncontiguousNFA))
         .dense_depth(0)
         .prefilter(false)
-        .build(values.iter().map(|value| middle(value.as_bytes())))
+        .build(searched)
         .map_err(serde_json::Error::custom)?;
-    let shown = mask_strings(dump, |text| search.is_match(text));
-    // A value with unusual escapes would not be found by a search for its text.
-    if hidden_in(&shown, secrets)?.iter().any(|value| value != REDACTED) {
-        return Err(serde_json::Error::custom("a secret in the dump could not be masked"));
-    }
-    Ok(shown)
+    Ok(mask_strings(dump, |position, text| masked.binary_search(&position).is_ok() || search.is_match(text)))
 }
 
 /// The part of a secret that is searched for. To build an automaton of long values can take quadratic time, and the
@@ -45,7 +31,7 @@ fn middle(value: &[u8]) -> &[u8] {
 }
 
 /// Replaces whole strings of valid JSON. To replace only the secrets in them would take quadratic time for some values.
-fn mask_strings(json: &[u8], is_secret: impl Fn(&[u8]) -> bool) -> Vec<u8> {
+fn mask_strings(json: &[u8], is_secret: impl Fn(usize, &[u8]) -> bool) -> Vec<u8> {
     let mut is_escaped = false;
     let parts = json.split(|byte| {
         let is_quote = *byte == b'"' && !is_escaped;
@@ -55,15 +41,13 @@ fn mask_strings(json: &[u8], is_secret: impl Fn(&[u8]) -> bool) -> Vec<u8> {
     let mut shown = Vec::with_capacity(json.len() + 1);
     for (index, part) in parts.enumerate() {
         let is_string = index % 2 == 1;
-        shown.extend_from_slice(if is_string && is_secret(part) { REDACTED.as_bytes() } else { part });
+        shown.extend_from_slice(if is_string && is_secret(index / 2, part) { REDACTED.as_bytes() } else { part });
         shown.push(b'"');
     }
     shown.pop();
     shown
 }
 
-/// Maximum size of all different secrets in a dump, in bytes: some hundred keys with their certificates.
-const HIDDEN_LEN_MAX: usize = 2 << 20;
 /// Maximum number of different secrets in a dump.
 const HIDDEN_MAX: usize = 1024;
 
@@ -76,30 +60,58 @@ fn escaped(text: &str) -> String {
     quoted.trim_start_matches('"').trim_end_matches('"').to_owned()
 }
 
-fn hidden_in(json: &[u8], secrets: &Redactor) -> Result<BTreeSet<String>, serde_json::Error> {
-    let mut found = BTreeSet::new();
+fn secrets_in(json: &[u8], secrets: &Redactor) -> Result<Found, serde_json::Error> {
+    let mut found = Found::default();
     let mut deserializer = serde_json::Deserializer::from_slice(json);
-    Walk { secrets, found: &mut found, is_in_labels: false }.deserialize(&mut deserializer)?;
+    Walk { secrets, found: &mut found, place: Place::Other }.deserialize(&mut deserializer)?;
     deserializer.end()?;
     Ok(found)
 }
 
-/// Visits all strings of a document. Returns the string if the value is one.
+#[derive(Default)]
+struct Found {
+    /// How many strings were read, with the names of fields.
+    strings: usize,
+    /// The positions of strings that look like secrets. Owners of services can write such strings, so they hide no others.
+    masked: Vec<usize>,
+    /// Parts of the proxy's credentials and of Secrets, which are masked everywhere.
+    searched: BTreeSet<Vec<u8>>,
+}
+
+impl Found {
+    fn search_for<E: Error>(&mut self, secret: &str) -> Result<(), E> {
+        self.searched.insert(middle(escaped(secret).as_bytes()).to_vec());
+        if self.searched.len() > HIDDEN_MAX {
+            return Err(E::custom(format_args!("it has more than {HIDDEN_MAX} different secrets")));
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// In the metadata of an endpoint, another proxy chooses the names of the fields. They have no meaning there.
+    Labels,
+    /// The headers of the proxy's own gRPC calls.
+    CallHeaders,
+    Other,
+}
+
+/// Visits all strings of a document. Returns the position and the text if the value is one.
 struct Walk<'a> {
     secrets: &'a Redactor,
-    found: &'a mut BTreeSet<String>,
-    /// In the metadata of an endpoint, another proxy chooses the names of the fields. They have no meaning there.
-    is_in_labels: bool,
+    found: &'a mut Found,
+    place: Place,
 }
 
 impl Walk<'_> {
     fn deeper(&mut self) -> Walk<'_> {
-        Walk { secrets: self.secrets, found: self.found, is_in_labels: self.is_in_labels }
+        Walk { secrets: self.secrets, found: self.found, place: self.place }
     }
 }
 
 impl<'de> DeserializeSeed<'de> for Walk<'_> {
-    type Value = Option<String>;
+    type Value = Option<(usize, String)>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_any(self)
@@ -107,17 +119,20 @@ impl<'de> DeserializeSeed<'de> for Walk<'_> {
 }
 
 impl<'de> Visitor<'de> for Walk<'_> {
-    type Value = Option<String>;
+    type Value = Option<(usize, String)>;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("JSON")
     }
 
-    fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
+    fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
+        let position = self.found.strings;
+        self.found.strings += 1;
         if self.secrets.hides(text) {
-            self.found.insert(text.to_owned());
+            self.found.masked.push(position);
+            self.secrets.known_part(text).map_or(Ok(()), |secret| self.found.search_for(secret))?;
         }
-        Ok(Some(text.to_owned()))
+        Ok(Some((position, text.to_owned())))
     }
 
     fn visit_bool<E>(self, _: bool) -> Result<Self::Value, E> {
@@ -150,17 +165,27 @@ impl<'de> Visitor<'de> for Walk<'_> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self::Value, A::Error> {
         let (mut is_credential, mut header) = (false, None);
         while let Some(name) = fields.next_key::<String>()? {
-            let is_in_labels = self.is_in_labels || name == "filter_metadata";
-            let text = fields.next_value_seed(Walk { is_in_labels, ..self.deeper() })?;
+            self.found.strings += 1;
+            let place = match (self.place, &*name) {
+                (Place::Labels, _) | (_, "filter_metadata") => Place::Labels,
+                (_, "initial_metadata" | "initialMetadata") => Place::CallHeaders,
+                _ => Place::Other,
+            };
+            let Some((position, text)) = fields.next_value_seed(Walk { place, ..self.deeper() })? else { continue };
             match &*name {
-                _ if is_in_labels => {}
-                "key" => is_credential = text.is_some_and(|text| text.eq_ignore_ascii_case("authorization")),
-                "value" => header = text,
-                "details" => self.found.extend(text.filter(|message| has_secret(message))),
+                _ if place == Place::Labels => {}
+                "key" => is_credential = text.eq_ignore_ascii_case("authorization"),
+                "value" => header = Some((position, text)),
+                "details" if has_secret(&text) => self.found.masked.push(position),
                 _ => {}
             }
         }
-        self.found.extend(header.filter(|text| is_credential && text.len() >= CREDENTIAL_LEN_MIN));
+        if let Some((position, text)) = header.filter(|(_, text)| is_credential && text.len() >= CREDENTIAL_LEN_MIN) {
+            self.found.masked.push(position);
+            if self.place == Place::CallHeaders {
+                self.found.search_for::<A::Error>(&text)?;
+            }
+        }
         Ok(None)
     }
 }
@@ -183,6 +208,16 @@ mod tests {
         let dump =
             serde_json::json!({"id": "spiffe://mesh.local", "filter_metadata": {"envoy.lb": labels}}).to_string();
         assert_eq!(redacted(dump.as_bytes(), &Redactor::default()).unwrap(), dump.as_bytes());
+    }
+
+    #[test]
+    fn what_the_owner_of_a_service_writes_hides_only_itself() {
+        let dump = |shown: fn(String) -> String| {
+            let keys: Vec<_> = (0..=HIDDEN_MAX).map(|n| shown(format!("PRIVATE KEY-----{n}"))).collect();
+            let header = serde_json::json!({"key": "authorization", "value": shown("kri_msvc_default".to_owned())});
+            serde_json::json!([keys, {"header": header, "n": 1}, "kri_msvc_default_shop"]).to_string().into_bytes()
+        };
+        assert_eq!(redacted(&dump(|text| text), &Redactor::default()).unwrap(), dump(|_| REDACTED.to_owned()));
     }
 
     #[test]
@@ -211,18 +246,16 @@ mod tests {
 
     #[test]
     fn a_dump_that_is_full_of_credentials_is_refused() {
-        let dump = serde_json::json!({"key": "authorization", "value": "a".repeat(HIDDEN_LEN_MAX + 1)}).to_string();
-        let error = redacted(dump.as_bytes(), &Redactor::default()).unwrap_err();
-        assert!(error.to_string().contains("bytes of secrets"), "{error}");
         let header = |n| serde_json::json!({"key": "authorization", "value": format!("credential {n}")});
-        let many = (0..=HIDDEN_MAX).map(header).collect::<serde_json::Value>().to_string();
+        let many =
+            serde_json::json!({"initial_metadata": (0..=HIDDEN_MAX).map(header).collect::<Vec<_>>()}).to_string();
         assert!(redacted(many.as_bytes(), &Redactor::default()).is_err());
     }
 
     #[test]
     fn credentials_that_begin_alike_are_masked_in_one_pass() {
         let dump = |[short, long, text]: [&str; 3]| {
-            let header = |value| serde_json::json!({"key": "authorization", "value": value});
+            let header = |value| serde_json::json!({"initial_metadata": [{"key": "authorization", "value": value}]});
             serde_json::json!(["quote \" and backslash \\", header(short), header(long), text]).to_string().into_bytes()
         };
         let run = "a".repeat(1_000_000);

@@ -113,6 +113,9 @@ pub(crate) mod u64_text {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProtoTime(pub Timestamp);
 
+/// The start of the year 1. Kuma's clients cannot read an earlier time, so it is read as this one.
+const TIME_MIN: Timestamp = Timestamp::constant(-62_135_596_800, 0);
+
 /// The number of fractional digits that protobuf's JSON shows for `nanos`.
 pub(crate) fn fraction_digits(nanos: u32) -> u8 {
     match nanos {
@@ -145,13 +148,22 @@ impl Serialize for ProtoTime {
 impl<'de> Deserialize<'de> for ProtoTime {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        text.parse().map(Self).map_err(|e| de::Error::custom(format!("bad Timestamp: {e}")))
+        match text.parse::<Timestamp>() {
+            Ok(time) => Ok(Self(time.max(TIME_MIN))),
+            Err(error) => Err(de::Error::custom(format!("bad Timestamp: {error}"))),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_time_is_before_the_year_1() {
+        let time: ProtoTime = serde_json::from_str("\"-009999-01-03T00:00:00Z\"").unwrap();
+        assert_eq!(time.to_string(), "0001-01-01T00:00:00Z");
+    }
 
     #[test]
     fn timestamps_show_thousands_of_digits() {
