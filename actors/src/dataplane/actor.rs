@@ -123,9 +123,9 @@ impl DataplaneActor {
             let drained = actor_shared.draining.clone().cancelled_owned();
             let budget = actor_shared.budget(&admitted.slot.id);
             let requests = counted.memory.clone().throttled(requests, budget.clone());
-            ctx.add_stream(futures::stream::once(futures::future::ready(Ok(first))).chain(requests));
+            ctx.add_stream(futures::stream::once(futures::future::ready(Ok(first))).chain(polled_when_woken(requests)));
             ctx.add_stream(offers);
-            ctx.add_stream(futures::stream::once(drained).map(|()| Draining));
+            ctx.add_stream(polled_when_woken(futures::stream::once(drained)).map(|()| Draining));
             metrics::gauge!(crate::metrics::STREAMS_ACTIVE).increment(1.0);
             actor_shared.insights.connected(StreamInsight::open(&actor_shared.settings, &admitted, Timestamp::now()));
             let token_hash = admitted.token.hash();
@@ -382,6 +382,11 @@ impl DataplaneActor {
             actor.offer_newest(ctx);
         }));
     }
+}
+
+/// An actor polls all its streams for each event. That is costly for those which take locks that other threads use.
+fn polled_when_woken<S: Stream>(stream: S) -> impl Stream<Item = S::Item> {
+    futures::stream::select_all([Box::pin(stream)])
 }
 
 impl Actor for DataplaneActor {

@@ -2,6 +2,7 @@
 
 mod canonical;
 pub(crate) mod envoy_size;
+pub(crate) mod runtime_size;
 mod tables;
 mod template;
 
@@ -31,9 +32,7 @@ const LISTENER_CHAINS: [u32; 3] = [3, 25, 32];
 
 /// An encoded listener with one empty filter chain instead of its own. These can be large, so they are not decoded.
 pub(crate) fn without_filters(listener: &[u8]) -> Vec<u8> {
-    let field_at = |at| canonical::next_field(listener, at);
-    let fields = std::iter::successors(field_at(0), |field| field_at(field.end));
-    let others = fields.filter(|field| !LISTENER_CHAINS.contains(&field.number));
+    let others = canonical::fields(listener).filter(|field| !LISTENER_CHAINS.contains(&field.number));
     let others: Vec<_> = others.map(|field| &listener[field.start..field.end]).collect();
     let empty_chain = Listener { filter_chains: vec![FilterChain::default()], ..Listener::default() };
     template::in_order(&others.concat(), &empty_chain.encode_to_vec())

@@ -116,7 +116,7 @@ impl fmt::Debug for ContentHash {
 }
 
 /// An encoded Envoy resource, shared by all proxies that use it.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct EncodedResource {
     pub ty: ResourceType,
     pub name: Arc<str>,
@@ -129,6 +129,11 @@ pub struct EncodedResource {
 }
 
 impl EncodedResource {
+    /// The same for an Envoy in which it takes so many more bytes.
+    pub(crate) fn larger_by(self: Arc<Self>, bytes: usize) -> Arc<Self> {
+        if bytes == 0 { self } else { Arc::new(Self { envoy_bytes: self.envoy_bytes + bytes, ..Self::clone(&self) }) }
+    }
+
     /// Another version of this listener or cluster.
     fn with_body(&self, body: Vec<u8>, envoy_bytes: usize) -> VersionedResource {
         let (ty, name, hash) = (self.ty, Arc::clone(&self.name), encode::hash(self.ty, &body));
@@ -154,9 +159,10 @@ pub struct VersionedResource {
 }
 
 impl VersionedResource {
-    /// Endpoints for the cluster with this hash.
-    pub(crate) fn endpoints(resource: Arc<EncodedResource>, cluster: ContentHash) -> Self {
-        Self { version: resource.hash.mix(cluster), resource }
+    /// The endpoints of a cluster. Their size includes its health checks.
+    pub(crate) fn endpoints(resource: Arc<EncodedResource>, cluster: &EncodedResource) -> Self {
+        let checks = encode::runtime_size::of_health_checks(&cluster.body, &resource.body);
+        Self { version: resource.hash.mix(cluster.hash), resource: resource.larger_by(checks) }
     }
 
     /// A listener with the same name and address that closes each connection.

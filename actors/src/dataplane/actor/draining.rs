@@ -23,12 +23,13 @@ impl DataplaneActor {
     pub(super) fn offer_after_draining(&mut self, started: Instant, ctx: &mut Context<Self>) {
         let retry_at = self.drain_limit.as_ref().and_then(|limit| limit.retry_at());
         let Some(wait) = retry_at.and_then(|at| at.checked_duration_since(started.into_std())) else { return };
-        self.drain_timer.get_or_insert_with(|| {
-            ctx.run_later(wait, |actor, ctx| {
-                actor.drain_timer = None;
-                actor.offer_newest(ctx);
-            })
+        let timer = ctx.run_later(wait, |actor, ctx| {
+            actor.drain_timer = None;
+            actor.offer_newest(ctx);
         });
+        if let Some(former) = self.drain_timer.replace(timer) {
+            ctx.cancel_future(former);
+        }
     }
 
     pub(super) fn fault_of_draining(&self) -> Option<PolicyFault> {

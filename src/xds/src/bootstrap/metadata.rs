@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::kinds::dataplane_insight;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -238,9 +239,16 @@ impl ProxyMetadata {
     ///
     /// The estimates are for two worker threads. Each further one needs a 32nd more, so the memory counts as that much less.
     pub fn usable_memory(&self) -> Option<usize> {
-        use model::kinds::dataplane_insight::{MEMORY_BYTES, WORKERS};
-        let number = |key| self.dynamic_metadata.get(key)?.parse::<usize>().ok();
-        Some(number(MEMORY_BYTES)? / number(WORKERS).unwrap_or(0).max(2).saturating_add(30) * 32)
+        Some(self.number(dataplane_insight::MEMORY_BYTES)? / (self.workers() + 30) * 32)
+    }
+
+    /// The worker threads of its Envoy, as a number from 2 to 1,024.
+    pub(crate) fn workers(&self) -> usize {
+        self.number(dataplane_insight::WORKERS).unwrap_or(0).clamp(2, 1024)
+    }
+
+    fn number(&self, key: &str) -> Option<usize> {
+        self.dynamic_metadata.get(key)?.parse().ok()
     }
 
     /// The effective transparent proxy configuration. `described` comes from the Dataplane; everything is
@@ -321,7 +329,7 @@ mod tests {
 
     #[test]
     fn many_workers_leave_less_memory() {
-        for (workers, expected) in [("", 6400), ("1", 6400), ("34", 3200), (&*usize::MAX.to_string(), 0)] {
+        for (workers, expected) in [("", 6400), ("1", 6400), ("34", 3200), (&*usize::MAX.to_string(), 192)] {
             let said = json!({"dynamicMetadata": {"memoryBytes": "6400", "workers": workers}});
             assert_eq!(ProxyMetadata::parse(&said).unwrap().usable_memory(), Some(expected));
         }

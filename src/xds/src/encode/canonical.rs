@@ -98,14 +98,12 @@ fn sort_run(bytes: &mut [u8], run: &mut Vec<(usize, usize)>) {
 
 /// The bytes of an outermost field; none when there is no such field.
 pub(super) fn outermost(bytes: &[u8], number: u32) -> &[u8] {
-    let mut at = 0;
-    while let Some(field) = next_field(bytes, at) {
-        if field.number == number {
-            return &bytes[field.start..field.end];
-        }
-        at = field.end;
-    }
-    &[]
+    fields(bytes).find(|field| field.number == number).map_or(&[], |field| &bytes[field.start..field.end])
+}
+
+/// The fields of a message, up to the first malformed one.
+pub(super) fn fields(bytes: &[u8]) -> impl Iterator<Item = Field> {
+    std::iter::successors(next_field(bytes, 0), |field| next_field(bytes, field.end))
 }
 
 /// The field at `at`; `None` at the end or when the bytes are malformed.

@@ -9,11 +9,12 @@ use model::envoy::re2;
 use prost::Name as _;
 
 use super::canonical::{DEPTH_MAX, Field, next_field, unpack};
+use super::runtime_size::{USUAL_WORKERS, of_hash_table, of_scripts};
 use super::tables::{MapField, REGEX, Tables, TypeId};
 use crate::envoy::listener::Listener;
 use crate::proxy_config::ResourceType;
 
-pub(crate) const LISTENER_BYTES: usize = 40 << 10;
+const LISTENER_BYTES: usize = 40 << 10;
 pub(crate) const CLUSTER_BYTES: usize = 96 << 10;
 pub(crate) const ENDPOINT_BYTES: usize = 12 << 10;
 /// Beside these, for each encoded byte.
@@ -43,8 +44,8 @@ static LARGE: LazyLock<LargeTypes> = LazyLock::new(|| LargeTypes {
 /// The size of a resource whose message has the type `full_name`.
 pub(super) fn of_resource(ty: ResourceType, full_name: &str, body: &[u8]) -> usize {
     let own = match ty {
-        ResourceType::Listener => LISTENER_BYTES,
-        ResourceType::Cluster => CLUSTER_BYTES,
+        ResourceType::Listener => LISTENER_BYTES + of_scripts(body, USUAL_WORKERS + 1),
+        ResourceType::Cluster => CLUSTER_BYTES + of_hash_table(body),
         ResourceType::Endpoint | ResourceType::Route | ResourceType::Secret => 0,
     };
     own + of_fields(full_name, body)

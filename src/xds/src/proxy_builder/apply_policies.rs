@@ -23,6 +23,7 @@ impl ProxyContext<'_> {
             guards::pace_accepts(set);
             guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
             guards::health_checks::read_in_turns(set);
+            guards::health_checks::forget_removed_endpoints(set);
             if self.inputs.metadata.has_old_envoy() {
                 guards::remove_known_forged_identities(set);
             } else {

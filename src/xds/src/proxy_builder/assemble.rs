@@ -25,12 +25,12 @@ impl EncodedPart {
     /// A part with these resources. The version of each is the hash of its content.
     pub(super) fn new(resources: Vec<Arc<EncodedResource>>, faults: Vec<PolicyFault>) -> Self {
         let clusters = resources.iter().filter(|resource| resource.ty == ResourceType::Cluster);
-        let clusters: BTreeMap<_, _> = clusters.map(|cluster| (Arc::clone(&cluster.name), cluster.hash)).collect();
+        let clusters: BTreeMap<_, _> = clusters.map(|cluster| (&cluster.name, cluster)).collect();
         let entry = |resource: &Arc<EncodedResource>| match clusters
             .get(&resource.name)
             .filter(|_| resource.ty == ResourceType::Endpoint)
         {
-            Some(cluster) => VersionedResource::endpoints(Arc::clone(resource), *cluster),
+            Some(cluster) => VersionedResource::endpoints(Arc::clone(resource), cluster),
             None => VersionedResource { resource: Arc::clone(resource), version: resource.hash },
         };
         let layer = |ty| resources.iter().filter(|resource| resource.ty == ty).map(entry).collect();

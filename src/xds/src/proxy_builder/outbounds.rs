@@ -19,6 +19,7 @@ use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
 use super::usable_endpoints::UsableEndpoints;
 use crate::encode::encode;
+use crate::encode::runtime_size::{USUAL_WORKERS, of_scripts};
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{DestinationPort, OutboundListener};
 use crate::policies::Part;
@@ -150,7 +151,19 @@ impl ProxyContext<'_> {
     fn class_traits(&self) -> InputsHash {
         let tls = self.upstream_tls.as_ref().map(Message::encode_to_vec);
         let is_old = self.inputs.metadata.has_old_envoy();
-        digest((&self.outbound_traits, is_old, &self.identity, tls, self.proxy_read_for(Part::Outbound)))
+        digest((
+            &self.outbound_traits,
+            is_old,
+            self.further_workers(),
+            &self.identity,
+            tls,
+            self.proxy_read_for(Part::Outbound),
+        ))
+    }
+
+    /// Its worker threads beyond the usual ones. The number is rounded up, so that similar proxies share their outbounds.
+    fn further_workers(&self) -> usize {
+        self.inputs.metadata.workers().next_power_of_two().saturating_sub(USUAL_WORKERS)
     }
 
     /// The resources of the outbounds that fit into the proxy, and what does not. All cached pieces that were used are added to `used`.
@@ -199,7 +212,7 @@ impl ProxyContext<'_> {
                 clusters.push(entry(cluster));
                 if let Some(destination) = destination {
                     let resource = self.endpoint_set(&destinations, &cluster.name, destination, endpoint_traits);
-                    endpoints.push(VersionedResource::endpoints(resource, cluster.hash));
+                    endpoints.push(VersionedResource::endpoints(resource, cluster));
                 }
             }
             part.faults.extend(resources.faults.iter().cloned());
@@ -269,7 +282,9 @@ impl ProxyContext<'_> {
         let backends = backends.map(|backend| (backend.clone(), self.rules_digest(backend))).collect();
         let listeners = set.listeners.into_values().map(|listener| {
             let message = listener.pack();
-            self.encoded(ResourceType::Listener, &message.name, &message)
+            let encoded = self.encoded(ResourceType::Listener, &message.name, &message);
+            let scripts = of_scripts(&encoded.body, self.further_workers());
+            encoded.larger_by(scripts)
         });
         let listeners = listeners.collect();
         let clusters = set.clusters.into_values().map(|cluster| {

@@ -26,7 +26,8 @@ pub(crate) struct ClosedAddresses(Vec<Arc<ClosingChain>>);
 #[derive(Debug, PartialEq, Eq)]
 struct ClosingChain {
     listener: String,
-    addresses: BTreeSet<IpAddr>,
+    /// Each with the owner of its service.
+    addresses: BTreeMap<IpAddr, Namespace>,
     /// A listener that has only this filter chain. In protobuf, appending it to another one adds the chain.
     encoded: Vec<u8>,
 }
@@ -38,11 +39,18 @@ impl ClosedAddresses {
         for (owner, address) in addresses {
             by_owner.entry(owner).or_default().insert(address);
         }
-        let mut lists: Vec<_> = by_owner.into_values().collect();
-        lists.sort_by_key(BTreeSet::len);
-        let (v4, v6): (BTreeSet<_>, _) = lists.into_iter().flatten().take(ADDRESSES_MAX).partition(IpAddr::is_ipv4);
+        let mut lists: Vec<_> = by_owner.into_iter().collect();
+        lists.sort_by_key(|(_, list)| list.len());
+        let all = lists.iter().flat_map(|(owner, list)| list.iter().map(|address| (*address, owner.clone())));
+        let (v4, v6): (BTreeMap<_, _>, _) = all.take(ADDRESSES_MAX).partition(|(address, _)| address.is_ipv4());
         let families = [(4, v4), (6, v6)].into_iter().filter(|(_, addresses)| !addresses.is_empty());
         Self(families.map(|(version, addresses)| Arc::new(ClosingChain::new(version, addresses))).collect())
+    }
+
+    /// The same with the addresses of these listeners.
+    pub(super) fn and<'a>(&self, listeners: impl Iterator<Item = (Namespace, &'a EncodedResource)>) -> Self {
+        let own = self.0.iter().flat_map(|chain| &chain.addresses).map(|(address, owner)| (owner.clone(), *address));
+        Self::new(own.chain(listeners.filter_map(|(owner, listener)| Some((owner, ip_of(listener)?)))))
     }
 
     /// These listeners, with the addresses closed in those of the passthrough.
@@ -66,7 +74,7 @@ impl ClosedAddresses {
     }
 
     pub(super) fn has_address_of(&self, listener: &EncodedResource) -> bool {
-        self.0.iter().any(|chain| ip_of(listener).is_some_and(|ip| chain.addresses.contains(&ip)))
+        self.0.iter().any(|chain| ip_of(listener).is_some_and(|ip| chain.addresses.contains_key(&ip)))
     }
 
     pub(super) fn envoy_bytes(&self) -> usize {
@@ -79,12 +87,12 @@ impl ClosedAddresses {
 }
 
 impl ClosingChain {
-    fn new(ip_version: u8, addresses: BTreeSet<IpAddr>) -> Self {
+    fn new(ip_version: u8, addresses: BTreeMap<IpAddr, Namespace>) -> Self {
         let range = |address: &IpAddr| CidrRange {
             address_prefix: address.to_string(),
             prefix_len: Some(UInt32Value { value: if address.is_ipv4() { 32 } else { 128 } }),
         };
-        let matched = FilterChainMatch { prefix_ranges: addresses.iter().map(range).collect(), ..Default::default() };
+        let matched = FilterChainMatch { prefix_ranges: addresses.keys().map(range).collect(), ..Default::default() };
         // Envoy closes a connection whose chain has no filters.
         let chain = FilterChain { filter_chain_match: Some(matched), ..Default::default() };
         let encoded = Listener { filter_chains: vec![chain], ..Default::default() }.encode_to_vec();

@@ -139,12 +139,21 @@ impl DrainLimit {
         if changes.iter().map(|change| change.bytes).sum::<usize>() + passthrough <= room {
             return None;
         }
-        let (part, deadline) = if may_step {
-            (changes::beyond_step(changes, room).step(&former, wanted)?, now + DRAIN_TIME)
+        let mut wait = Wait { wanted: Arc::clone(wanted), retry_at: now + WARMING_TIME, deadline };
+        let part = if may_step {
+            wait.deadline = now + DRAIN_TIME;
+            changes::beyond_step(changes, room).step(&former, wanted)?
         } else {
-            (self.shares.take(changes, now).while_draining(&former, wanted, settings)?, deadline)
+            let postponed = self.shares.take(changes, now);
+            let mut closed = postponed.addresses_to_close(wanted);
+            if closed != former.closed
+                && let Err(later) = self.shares.change_passthrough(&closed, now)
+            {
+                (closed, wait.retry_at) = (former.closed.clone(), wait.retry_at.min(later));
+            }
+            postponed.while_draining(&former, wanted, &closed, settings)?
         };
-        self.wait = Some(Wait { wanted: Arc::clone(wanted), retry_at: deadline.min(now + WARMING_TIME), deadline });
+        self.wait = Some(Wait { retry_at: wait.retry_at.min(wait.deadline), ..wait });
         Some(part)
     }
 

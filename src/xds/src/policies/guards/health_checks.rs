@@ -7,7 +7,7 @@ use crate::envoy::core::RequestMethod;
 use crate::envoy::core::health_check::{GrpcHealthCheck, HealthChecker, HttpHealthCheck, Payload, payload};
 use crate::envoy::types::CodecClientType;
 use crate::generators::envoy_builders::added_header;
-use crate::resource_set::ResourceSet;
+use crate::resource_set::{ClusterResource, ResourceSet};
 
 /// What Envoy reads from one connection before it serves others. Its default is 1 MiB.
 const BUFFER_BYTES: u32 = 32 << 10;
@@ -28,6 +28,14 @@ struct HealthCheckRequest {
 pub(crate) fn read_in_turns(set: &mut ResourceSet) {
     for checked in set.clusters.values_mut().filter(|resource| !resource.cluster.health_checks.is_empty()) {
         checked.cluster.per_connection_buffer_limit_bytes.get_or_insert(UInt32Value { value: BUFFER_BYTES });
+    }
+}
+
+/// Envoy would keep a removed endpoint, and call it, as long as it passes its checks. That includes the proxy of a revoked token.
+pub(crate) fn forget_removed_endpoints(set: &mut ResourceSet) {
+    for ClusterResource { cluster, .. } in set.clusters.values_mut() {
+        cluster.ignore_health_on_host_removal |=
+            !cluster.health_checks.is_empty() && cluster.eds_cluster_config.is_some();
     }
 }
 

@@ -13,12 +13,17 @@ use model::{Kri, registry};
 
 use crate::bootstrap::ProxyMetadata;
 use crate::encode::envoy_size::{CLUSTER_BYTES, ENDPOINT_BYTES};
+use crate::encode::runtime_size::of_health_check;
 use crate::proxy_config::{EncodedResource, PolicyFault};
 use crate::view::{DataplaneEntry, EndpointSet, MeshView, Namespace, PortEndpoints};
 
 /// What a namespace may use for each port that it may have.
 const ALLOWED_BYTES: usize = 256 << 10;
 const TAG_BYTES: usize = 1536;
+/// A listener cannot be replaced in steps, so Envoy needs room for two versions of it.
+const LISTENER_BYTES_MAX: usize = 24 << 20;
+/// An owner with no more than this part of the total limit gives way only after all larger ones.
+const SMALL_OWNER_PART: usize = 8;
 
 /// What differs between proxies. With the default, only the limit of each namespace holds.
 #[derive(Debug, Default, Hash)]
@@ -142,12 +147,23 @@ impl<'a> MemoryEstimate<'a> {
     ) {
         let owner = self.owner(port);
         let mut bytes = listeners.iter().map(|listener| listener.envoy_bytes).sum();
+        if let Some(owner) = owner.as_ref().filter(|_| bytes > LISTENER_BYTES_MAX) {
+            let why = || {
+                format!(
+                    "one port would need more than {} MiB in this Envoy: give it fewer routes",
+                    LISTENER_BYTES_MAX >> 20
+                )
+            };
+            return self.left_out.add(self.view, owner, Item { port: port.clone(), as_endpoints_of: None, bytes }, why);
+        }
         for (cluster, destination) in clusters {
             if owner.as_ref().is_some_and(|owner| self.usage(owner).clusters.insert(Arc::clone(&cluster.name))) {
                 bytes += cluster.envoy_bytes;
             }
             if let Some(destination) = destination {
-                bytes += self.add_endpoints(owner.as_ref(), &cluster.name, destination, |source| &source.endpoints);
+                let check = of_health_check(&cluster.body);
+                bytes +=
+                    self.add_endpoints(owner.as_ref(), &cluster.name, check, destination, |source| &source.endpoints);
             }
         }
         self.add(owner, port, None, bytes);
@@ -156,7 +172,7 @@ impl<'a> MemoryEstimate<'a> {
     /// Counts a port that a zone ingress offers.
     pub(crate) fn add_offered(&mut self, port: &Kri) {
         let owner = self.owner(port);
-        let endpoints = self.add_endpoints(owner.as_ref(), &port.to_string().into(), port, |source| &source.local);
+        let endpoints = self.add_endpoints(owner.as_ref(), &port.to_string().into(), 0, port, |source| &source.local);
         self.add(owner, port, None, CLUSTER_BYTES + endpoints);
     }
 
@@ -174,7 +190,8 @@ impl<'a> MemoryEstimate<'a> {
         self.left_out
     }
 
-    /// The largest zone gives way, and in it the largest namespace: a zone can invent namespaces.
+    /// The largest zone gives way, and in it the largest namespace: a zone can invent namespaces. Small owners come last, so another
+    /// zone takes little from many small namespaces of this one.
     fn shrink_to(&mut self, limit: usize) {
         let why = || {
             format!(
@@ -189,8 +206,13 @@ impl<'a> MemoryEstimate<'a> {
             *bytes += usage.bytes;
             namespaces.push((usage.bytes, owner.clone()));
         }
+        let own_zone = &self.view.settings().zone;
+        let rank = |zone: &Arc<str>, (bytes, namespaces): &(usize, BinaryHeap<(usize, Namespace)>)| {
+            let of_owner = namespaces.peek().filter(|_| zone == own_zone).map_or(*bytes, |(bytes, _)| *bytes);
+            (of_owner > limit / SMALL_OWNER_PART, *bytes)
+        };
         while self.left_out.kept_bytes > limit
-            && let Some((of_zone, namespaces)) = zones.values_mut().max_by_key(|(bytes, _)| *bytes)
+            && let Some((_, (of_zone, namespaces))) = zones.iter_mut().max_by_key(|(zone, usage)| rank(zone, usage))
             && let Some((of_namespace, owner)) = namespaces.pop()
             && let Some(item) = self.usage(&owner).items.pop()
         {
@@ -206,6 +228,7 @@ impl<'a> MemoryEstimate<'a> {
         &mut self,
         called: Option<&Namespace>,
         cluster: &Arc<str>,
+        health_check_bytes: usize,
         destination: &Kri,
         endpoints_of: fn(&PortEndpoints) -> &EndpointSet,
     ) -> usize {
@@ -224,7 +247,7 @@ impl<'a> MemoryEstimate<'a> {
                 continue;
             }
             usage.endpoints.insert(key, usage.items.len());
-            let bytes = set.endpoints.len() * ENDPOINT_BYTES + set.tag_count * TAG_BYTES;
+            let bytes = set.endpoints.len() * (ENDPOINT_BYTES + health_check_bytes) + set.tag_count * TAG_BYTES;
             if called == Some(&owner) {
                 of_called += bytes;
             } else {

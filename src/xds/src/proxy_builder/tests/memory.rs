@@ -135,6 +135,70 @@ fn a_zone_gets_no_more_memory_by_inventing_namespaces() {
     }
 }
 
+#[test]
+fn a_zone_takes_nothing_from_many_small_namespaces() {
+    let mut world = world();
+    world.set_memory("sidecar", 10 << 20);
+    (1..=16).for_each(|n| add_pods(&mut world, &format!("local{n}"), n, 1));
+    for n in 0..100 {
+        let mut copy = service(&format!("s{n}"), "far", &format!("241.1.0.{n}"));
+        copy["labels"] = json!({"kuma.io/zone": "west", "kuma.io/origin": "global"});
+        world.put(&copy);
+    }
+    assert_eq!(endpoints(&mut world, "sidecar", "_local").len(), 16);
+}
+
+fn for_all(kind: &str, mut item: Value) -> Value {
+    item["targetRef"] = json!({"kind": "MeshService", "labels": {"kuma.io/zone": "east"}});
+    json!({"type": kind, "name": "p", "spec": {"to": [item]}})
+}
+
+/// The figures are what a port with two endpoints adds at least to the memory of Envoy 1.40 with four workers, in KiB.
+#[test]
+fn what_envoy_builds_at_run_time_counts() {
+    let ring = json!({"default": {"loadBalancer": {"type": "RingHash", "ringHash": {"minRingSize": 16_384}}}});
+    let redirect = json!({"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}});
+    for (policy, in_envoy) in [
+        (for_all("MeshLoadBalancingStrategy", ring), 800),
+        (for_all("MeshHTTPRoute", json!({"rules": [{"matches": [{}], "default": {"filters": [redirect]}}]})), 475),
+        (for_all("MeshHealthCheck", json!({"default": {"http": {"path": "/"}}})), 160),
+    ] {
+        let mut world = world();
+        (1..=16).for_each(|n| add_pods(&mut world, &format!("n{n}"), n, 2));
+        let size =
+            |world: &mut World| world.config("sidecar").unwrap().iter().map(|e| e.resource.envoy_bytes).sum::<usize>();
+        let before = size(&mut world);
+        world.put(&policy);
+        assert!(size(&mut world) >= before + 16 * (in_envoy << 10), "{policy}");
+        world.set_memory("sidecar", 10 << 20);
+        assert!(endpoints(&mut world, "sidecar", "_msvc_").len() <= 4096 / (in_envoy + 200), "{policy}");
+    }
+}
+
+#[test]
+fn a_removed_endpoint_is_not_kept_for_its_health() {
+    let settings = ViewSettings { hardens_listeners: true, ..ViewSettings::default() };
+    let check = for_all("MeshHealthCheck", json!({"default": {"http": {"path": "/"}}}));
+    let mut world =
+        World::with_settings(&[dataplane("web", "10.0.0.1"), service("db", "db", "241.0.0.1"), check], settings);
+    let config = world.config("web").unwrap();
+    let cluster = config.of(ResourceType::Cluster).iter().find(|e| e.resource.name.contains("_db_")).unwrap();
+    assert!(crate::envoy::cluster::Cluster::decode(&*cluster.resource.body).unwrap().ignore_health_on_host_removal);
+}
+
+#[test]
+fn a_listener_that_is_too_large_to_replace_is_left_out() {
+    let settings = ViewSettings { ports_of_namespace_max: 1024.try_into().ok(), ..ViewSettings::default() };
+    let mut world = World::with_settings(&[dataplane("web", "10.0.0.1")], settings);
+    add_pods(&mut world, "large", 1, 1);
+    let regex = |n| json!({"path": {"type": "RegularExpression", "value": format!("/{n}({}){{7}}", "ab".repeat(64))}});
+    for (count, faults) in [(10, 0), (40, 1)] {
+        let matches: Vec<_> = (0..count).map(regex).collect();
+        world.put(&for_all("MeshHTTPRoute", json!({"rules": [{"matches": matches, "default": {}}]})));
+        assert_eq!(services_in_faults(&mut world, "web"), ["large"].repeat(faults));
+    }
+}
+
 /// Adds a MeshMultiZoneService. Each member has a namespace, a name, and so many short SPIFFE IDs. Returns the names of those
 /// whose IDs callers accept.
 fn accepted_members(world: &mut World, zone: &str, members: &[(&str, &str, usize)]) -> String {

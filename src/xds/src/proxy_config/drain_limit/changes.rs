@@ -81,7 +81,7 @@ pub(super) fn between<'a>(former: &ProxyConfig, wanted: &'a ProxyConfig, setting
     by_name.into_values().chain(of_endpoints(former, wanted, settings)).collect()
 }
 
-/// The endpoints of former clusters that need more memory now. Endpoints that move or go away never wait.
+/// The lists of endpoints of former clusters that need more memory now. Other lists never wait.
 pub(super) fn of_endpoints<'a>(
     former: &ProxyConfig,
     wanted: &'a ProxyConfig,
@@ -129,10 +129,10 @@ pub(super) fn beyond_step(mut changes: Vec<Change<'_>>, mut room: usize) -> Post
     let mut postponed = Postponed::default();
     for (_, change) in in_turns {
         if room == 0 {
-            postponed.add(&change);
-            postponed.close_meanwhile(&change);
+            postponed.add(change);
+        } else {
+            room = room.saturating_sub(change.bytes);
         }
-        room = room.saturating_sub(change.bytes);
     }
     postponed
 }

@@ -6,20 +6,20 @@ use std::time::Instant;
 use super::DRAIN_TIME;
 use super::changes::{Change, Owner};
 use super::partial::Postponed;
-use crate::encode::envoy_size::LISTENER_BYTES;
-use crate::proxy_config::ResourceType::Endpoint;
+use crate::proxy_config::ClosedAddresses;
+use crate::proxy_config::ResourceType::{Cluster, Endpoint};
 
 /// All owners together may use this part of the memory for each [`Purpose`].
 const TOTAL_PART: usize = 32;
-/// The same for one owner: about 20 ports, 100 closed ones or 200 endpoints in a sidecar of 512 MiB.
+/// The same for one owner: about 20 ports or 200 endpoints in a sidecar of 512 MiB.
 const OWNER_PART: usize = 128;
+/// The two listeners of the passthrough without closed addresses.
+const PASSTHROUGH_BYTES: usize = 100 << 10;
 
 /// Each has its own share: a policy that changes all listeners of an owner must not keep his new ports waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Purpose {
     NewPorts,
-    /// Listeners that close the calls to further new ports, which would take the passthrough without mTLS.
-    ClosedPorts,
     Endpoints,
     Other,
 }
@@ -31,6 +31,7 @@ pub(super) struct Shares {
     by_owner: BTreeMap<(Purpose, Owner), usize>,
     total: BTreeMap<Purpose, usize>,
     renewed_at: Option<Instant>,
+    next_passthrough: Option<Instant>,
 }
 
 impl Shares {
@@ -40,14 +41,15 @@ impl Shares {
     }
 
     /// Counts the changes that fit, the smallest first, and returns the others. The ports of a service change together, because
-    /// they can swap their numbers.
+    /// they can swap their numbers. A cluster without a listener comes alone: a route of another service may need it.
     pub(super) fn take<'a>(&mut self, changes: Vec<Change<'a>>, now: Instant) -> Postponed<'a> {
         if self.renewed_at.is_none_or(|at| at + DRAIN_TIME <= now) {
-            *self = Self { renewed_at: Some(now), ..Self::new(self.memory) };
+            (self.renewed_at, self.by_owner, self.total) = (Some(now), BTreeMap::new(), BTreeMap::new());
         }
         let mut services = BTreeMap::<_, Vec<_>>::new();
         for change in changes {
-            let key = (change.owner.clone(), change.service.clone().ok_or(change.name), change.types == [Endpoint]);
+            let service = change.service.clone().filter(|_| change.types != [Cluster]);
+            let key = (change.owner.clone(), service.ok_or(change.name), change.types == [Endpoint]);
             services.entry(key).or_default().push(change);
         }
         let bytes = |ports: &[Change<'_>]| ports.iter().map(|port| port.bytes.max(port.former_bytes)).sum::<usize>();
@@ -62,16 +64,24 @@ impl Shares {
                 (false, true) => Purpose::NewPorts,
                 (false, false) => Purpose::Other,
             };
-            if self.try_use(purpose, &owner, bytes(&ports)) {
-                continue;
-            }
-            ports.iter().for_each(|port| postponed.add(port));
-            let closed_bytes = ports.iter().filter(|port| port.at_new_address.is_some()).count() * LISTENER_BYTES;
-            if is_open && self.try_use(Purpose::ClosedPorts, &owner, closed_bytes) {
-                ports.iter().for_each(|port| postponed.close_meanwhile(port));
+            if !self.try_use(purpose, &owner, bytes(&ports)) {
+                ports.into_iter().for_each(|port| postponed.add(port));
             }
         }
         postponed
+    }
+
+    /// Counts a new version of the passthrough. It is one listener for all owners, so its size decides when the next one may come.
+    ///
+    /// # Errors
+    /// That time, if it is too early.
+    pub(super) fn change_passthrough(&mut self, closed: &ClosedAddresses, now: Instant) -> Result<(), Instant> {
+        if let Some(at) = self.next_passthrough.filter(|at| now < *at) {
+            return Err(at);
+        }
+        let versions = self.memory / TOTAL_PART / (PASSTHROUGH_BYTES + closed.envoy_bytes());
+        self.next_passthrough = Some(now + DRAIN_TIME / u32::try_from(versions).unwrap_or(u32::MAX).max(1));
+        Ok(())
     }
 
     fn try_use(&mut self, purpose: Purpose, owner: &Owner, bytes: usize) -> bool {

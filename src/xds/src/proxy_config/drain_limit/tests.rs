@@ -182,8 +182,7 @@ fn pod(namespace: &str, app: &str, n: u8) -> Value {
 fn what_only_operators_change_does_not_wait() {
     let mut proxy = Proxy::new();
     proxy.begin_wait();
-    proxy.put(&with_ports(other_ports(0), 1..200));
-    assert!(!proxy.has_newest(Listener, "passthrough_outbound"), "closed addresses wait");
+    assert!(!proxy.has_newest(Listener, "passthrough_outbound"), "it closes what waits");
     let only = json!({"passthroughMode": "Matched", "appendMatch": [{"type": "IP", "value": "192.0.2.1", "port": 80, "protocol": "tcp"}]});
     proxy.put(&json!({"type": "MeshPassthrough", "name": "p", "spec": {"default": only}}));
     assert!(proxy.has_newest(Listener, "passthrough_outbound"));
@@ -196,8 +195,32 @@ fn what_only_operators_change_does_not_wait() {
 fn new_ports_that_wait_are_not_called_in_plain_text() {
     let mut proxy = Proxy::new();
     proxy.begin_wait();
-    proxy.put(&with_ports(in_namespace("shop", service("pay", "pay", "241.0.0.2")), 80..90));
-    assert!((80..90).all(|port| proxy.is_closed(&format!("_pay_{port}"))));
+    let left_out = in_namespace("evil", service("z", "z", "241.0.0.3"));
+    proxy.put(&with_ports(other_ports(0), 1..200));
+    proxy.put(&left_out);
+    proxy.put(&with_ports(in_namespace("shop", service("pay", "pay", "241.0.0.2")), 80..120));
+    proxy.now += Duration::from_secs(2);
+    assert!(proxy.limit.retry_at().unwrap() <= proxy.now && !proxy.offer());
+    let passthrough = &proxy.limit.offered.get(Listener, &crate::names::passthrough_outbound(4)).unwrap().resource;
+    assert!(["241.0.0.2", "241.0.0.3"].iter().all(|ip| String::from_utf8_lossy(&passthrough.body).contains(ip)));
+}
+
+#[test]
+fn a_route_gets_the_cluster_of_a_backend_that_waits() {
+    let (mut proxy, mut backend) = (Proxy::new(), in_namespace("shop", service("new", "new", "241.0.0.3")));
+    proxy.put(&in_namespace("shop", service("pay", "pay", "241.0.0.2")));
+    proxy.begin_wait();
+    let port = |n| json!({"port": n, "name": format!("p{n}"), "appProtocol": "http"});
+    backend["spec"]["ports"] = (80..110).map(port).collect();
+    proxy.put(&backend);
+    let named = |name| in_namespace("shop", json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}}));
+    let mut rule = json!({"matches": [{}], "default": {"backendRefs": [named("new")]}});
+    rule["default"]["backendRefs"][0]["port"] = json!(80);
+    proxy.put(
+        &json!({"type": "MeshHTTPRoute", "name": "r", "spec": {"to": [{"targetRef": named("pay"), "rules": [rule]}]}}),
+    );
+    assert!(proxy.has_newest(Listener, "_pay_") && !proxy.has_newest(Listener, "_new_"));
+    assert!(proxy.limit.offered.of(Cluster).iter().any(|e| e.resource.name.ends_with("_new_80")));
 }
 
 #[test]
@@ -241,11 +264,12 @@ fn permissions_endpoints_and_small_changes_of_others_do_not_wait() {
 }
 
 #[test]
-fn a_listener_that_waits_for_its_removal_gives_up_its_address() {
+fn a_deleted_service_gives_up_its_address_at_once() {
     let (mut proxy, former) = (Proxy::new(), in_namespace("evil", service("former", "former", "241.0.0.2")));
     proxy.put(&former);
     proxy.begin_wait();
     proxy.world.delete(&former);
+    assert!(!proxy.offer() && proxy.has_newest(Listener, "_former_"));
     proxy.put(&in_namespace("shop", service("pay", "pay", "241.0.0.2")));
     assert!(proxy.has_newest(Listener, "_former_") && proxy.has_newest(Listener, "_pay_"));
 }
