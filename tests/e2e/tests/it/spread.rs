@@ -147,8 +147,10 @@ async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_b
     let revision = crowd.replicas.get(2)?.control_plane.write(&only_others).await?;
     let everywhere = kumactl.ok(&["wait", "--revision", &revision, "--timeout=60s"], "").await?;
     ensure!(everywhere.contains("has reached"), "{everywhere}");
-    let told = crowd.replicas.get(0)?.control_plane.get("/propagation").await?;
-    ensure!(told["complete"] == true && told["concerned"] == PROXIES && told["replicas"] == 3, "{told}");
+    // The newest revision can be an insight that was written just now.
+    let is_everywhere =
+        |told: &Value| told["complete"] == true && told["concerned"] == PROXIES && told["replicas"] == 3;
+    crowd.replicas.get(0)?.control_plane.until("/propagation?wait=10s", SOON, is_everywhere).await?;
     for client in &crowd.proxies[..crowd.proxies.len() - 1] {
         client.call_until(SOON, |status, _| status == 403).await?;
     }
