@@ -14,6 +14,7 @@ use model::Key;
 
 pub(crate) use closed_addresses::ClosedAddresses;
 pub use drain_limit::DrainLimit;
+pub(crate) use layers::LayerData;
 pub use layers::{LAYERS, Layer, TypeConfig};
 
 use crate::{encode, names};

@@ -12,7 +12,7 @@ use super::inbounds::InboundTemplates;
 use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
 pub(super) use crate::proxy_config::digest::{InputsHash, digest};
-use crate::proxy_config::{ContentHash, EncodedResource, Layer, ResourceType, VersionedResource};
+use crate::proxy_config::{ContentHash, EncodedResource, Layer, LayerData, ResourceType, VersionedResource};
 
 /// Counts work since the first view of the mesh. Tests use differences to check the cost of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,7 +58,7 @@ struct AcrossViews {
     counters: [AtomicU64; 10],
     epoch: AtomicU64,
     resources: Mutex<WeakCache<ResourceKey, EncodedResource>>,
-    layers: Mutex<WeakCache<InputsHash, [VersionedResource]>>,
+    layers: Mutex<WeakCache<InputsHash, LayerData>>,
     outbounds: Mutex<StrongCache<OutboundResources>>,
     endpoints: Mutex<StrongCache<EncodedResource>>,
 }
@@ -218,10 +218,9 @@ impl MeshCache {
     /// Deduplicates a list of resources in the same way.
     pub(super) fn intern_layer(&self, entries: Vec<VersionedResource>) -> Layer {
         let Layer(Some(own)) = entries.into_iter().collect() else { return Layer::default() };
-        let key = digest(own.iter().map(|entry| entry.version.0).collect::<Vec<_>>());
+        let key = digest(own.entries.iter().map(|entry| entry.version.0).collect::<Vec<_>>());
         let known = lock(&self.across_views.layers).get_or_insert(key, || Arc::clone(&own));
-        let is_same = known.iter().map(|entry| &entry.resource).eq(own.iter().map(|entry| &entry.resource));
-        Layer(Some(if is_same { known } else { own }))
+        Layer(Some(if known == own { known } else { own }))
     }
 
     /// The resources of an outbound with these inputs.

@@ -11,15 +11,23 @@ use super::VersionedResource;
 ///
 /// Most lists are empty. These are `None`: all threads would compete for the reference count of an empty `Arc`.
 #[derive(Clone, Debug, Default)]
-pub struct Layer(pub(crate) Option<Arc<[VersionedResource]>>);
+pub struct Layer(pub(crate) Option<Arc<LayerData>>);
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct LayerData {
+    /// The sum for all entries. Each proxy needs it at each change.
+    envoy_bytes: usize,
+    pub(crate) entries: Box<[VersionedResource]>,
+}
 
 impl Layer {
     fn of_ordered(entries: Vec<VersionedResource>) -> Self {
-        Self((!entries.is_empty()).then(|| entries.into()))
+        let envoy_bytes = entries.iter().map(|entry| entry.resource.envoy_bytes).sum();
+        Self((!entries.is_empty()).then(|| Arc::new(LayerData { envoy_bytes, entries: entries.into() })))
     }
 
     pub fn entries(&self) -> &[VersionedResource] {
-        self.0.as_deref().unwrap_or_default()
+        self.0.as_ref().map_or(&[], |data| &data.entries)
     }
 
     /// The resource of this name.
@@ -30,7 +38,7 @@ impl Layer {
 
     /// Whether both are the same list, or both are empty. Does not compare resources.
     pub fn is_same(&self, other: &Self) -> bool {
-        std::ptr::eq(self.entries(), other.entries()) || (self.entries().is_empty() && other.entries().is_empty())
+        self.0.as_ref().map(Arc::as_ptr) == other.0.as_ref().map(Arc::as_ptr)
     }
 
     /// Replaces the list by `former` if both are equal, so that later comparisons are cheap.
@@ -100,7 +108,7 @@ impl TypeConfig {
 
     /// About the memory of all resources in Envoy, in bytes. The layers are not merged for this, which would take much longer.
     pub(super) fn envoy_bytes(&self) -> usize {
-        self.0.iter().flat_map(Layer::entries).map(|entry| entry.resource.envoy_bytes).sum()
+        self.0.iter().flat_map(|layer| &layer.0).map(|data| data.envoy_bytes).sum()
     }
 
     /// The resource of this name.

@@ -14,6 +14,8 @@ pub(super) struct Subscription {
     wildcard: bool,
     /// Individual names, whether such resources exist or not.
     names: BTreeSet<Arc<str>>,
+    /// The length of all these.
+    name_bytes: usize,
 }
 
 impl Subscription {
@@ -25,15 +27,15 @@ impl Subscription {
         for name in subscribe {
             if &**name == WILDCARD {
                 self.wildcard = true;
-            } else {
-                self.names.insert(Arc::clone(name));
+            } else if self.names.insert(Arc::clone(name)) {
+                self.name_bytes += name.len();
             }
         }
         for name in unsubscribe {
             if &**name == WILDCARD {
                 self.wildcard = false;
-            } else {
-                self.names.remove(name);
+            } else if self.names.remove(name) {
+                self.name_bytes -= name.len();
             }
         }
     }
@@ -46,6 +48,11 @@ impl Subscription {
     /// Whether all names are included.
     pub(super) fn is_wildcard(&self) -> bool {
         self.wildcard
+    }
+
+    /// The length of all individual names.
+    pub(super) fn name_bytes(&self) -> usize {
+        self.name_bytes
     }
 
     /// The individual names.
@@ -81,6 +88,13 @@ mod tests {
         subscription.update(false, &names(&["a"]), &[]);
         subscription.update(false, &[], &names(&["a"]));
         assert!(subscription.wants("a") && subscription.wants("b"));
+    }
+
+    #[test]
+    fn a_name_counts_once_while_it_is_subscribed() {
+        let mut subscription = Subscription::default();
+        subscription.update(true, &names(&["*", "a", "bc", "bc"]), &names(&["a", "a", "unknown"]));
+        assert_eq!(subscription.name_bytes(), 2);
     }
 
     #[test]

@@ -128,7 +128,8 @@ impl TypeState {
             let (seen, len) = names.fold((0, 0), |(seen, len), name| (seen + 1, len + name.len()));
             seen > count || len > bytes
         };
-        exceeds(&mut self.subscription.names().iter())
+        self.subscription.names().len() > count
+            || self.subscription.name_bytes() > bytes
             || exceeds(&mut self.known.differences().keys())
             || exceeds(&mut self.in_flight.removed().chain(&self.refused_removals))
     }
@@ -137,8 +138,9 @@ impl TypeState {
     pub(super) fn memory_of_names(&self) -> usize {
         // What the proxy lacks has the names of the configuration, which are shared.
         let had = self.known.differences().iter().filter(|(_, has)| **has != ProxyHas::Nothing).map(|(name, _)| name);
-        let names = self.subscription.names().iter().chain(had);
-        names.chain(self.in_flight.removed()).chain(&self.refused_removals).map(|name| name.len() + NAME_OVERHEAD).sum()
+        let others = had.chain(self.in_flight.removed()).chain(&self.refused_removals);
+        let subscribed = self.subscription.name_bytes() + self.subscription.names().len() * NAME_OVERHEAD;
+        subscribed + others.map(|name| name.len() + NAME_OVERHEAD).sum::<usize>()
     }
 
     /// The configuration of this type was changed by these revisions. If they bring back a rejected version, they are
