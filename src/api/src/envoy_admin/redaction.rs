@@ -10,7 +10,7 @@ use xds::Redactor;
 
 /// The dump without the proxy's token and without values of Secrets, wherever they occur.
 pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde_json::Error> {
-    let Found { mut masked, searched, .. } = secrets_in(dump, secrets)?;
+    let Found { mut masked, searched, strings } = secrets_in(dump, secrets)?;
     masked.sort_unstable();
     // The proxy chooses the values. The faster automatons need up to a kilobyte for each of their bytes.
     let search = AhoCorasick::builder()
@@ -19,7 +19,13 @@ pub(crate) fn redacted(dump: &[u8], secrets: &Redactor) -> Result<Vec<u8>, serde
         .prefilter(false)
         .build(searched)
         .map_err(serde_json::Error::custom)?;
-    Ok(mask_strings(dump, |position, text| masked.binary_search(&position).is_ok() || search.is_match(text)))
+    let mut seen = 0;
+    let shown = mask_strings(dump, |position, text| {
+        seen += 1;
+        masked.binary_search(&position).is_ok() || search.is_match(text)
+    });
+    // Otherwise the positions would be those of other strings, and a secret would be shown.
+    if seen == strings { Ok(shown) } else { Err(serde_json::Error::custom("its secrets cannot be located")) }
 }
 
 /// The part of a secret that is searched for. To build an automaton of long values can take quadratic time, and the
@@ -31,7 +37,7 @@ fn middle(value: &[u8]) -> &[u8] {
 }
 
 /// Replaces whole strings of valid JSON. To replace only the secrets in them would take quadratic time for some values.
-fn mask_strings(json: &[u8], is_secret: impl Fn(usize, &[u8]) -> bool) -> Vec<u8> {
+fn mask_strings(json: &[u8], mut is_secret: impl FnMut(usize, &[u8]) -> bool) -> Vec<u8> {
     let mut is_escaped = false;
     let parts = json.split(|byte| {
         let is_quote = *byte == b'"' && !is_escaped;
