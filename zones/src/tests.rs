@@ -165,6 +165,7 @@ fn connect_until(
         version: "3.0.0".to_owned(),
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
         skipped_labels: Arc::new([]),
+        message_len_max: 10 << 20,
         backoff_max: Duration::from_secs(1),
     };
     let status = watch::Sender::new(GlobalStatus::default());

@@ -178,6 +178,7 @@ impl SimulatedZone {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             config: "{}".to_owned(),
             skipped_labels: Arc::new([]),
+            message_len_max: 10 << 20,
             backoff_max: Duration::from_secs(5),
         };
         let status = watch::Sender::new(GlobalStatus::default());

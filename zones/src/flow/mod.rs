@@ -18,6 +18,7 @@ mod to_zone;
 pub use copy_name::{BadCopyName, check_other_meshes, names_before_copy};
 pub use direction::{Direction, flows, kinds};
 pub use identities::check_identities;
+pub(crate) use origin::is_of_global;
 pub use origin::zone_of;
 pub use private::stays;
 pub use receive::{Refused, from_global, from_zone, is_governed_by_global, is_governed_by_zone, looks_like_zone};

@@ -7,7 +7,7 @@ use model::labels::{KDS_SYNC, ORIGIN, ORIGIN_GLOBAL, ZONE};
 const DISABLED: &str = "disabled";
 
 /// Whether a resource was written on the global control plane.
-pub(super) fn is_of_global(resource: &Resource) -> bool {
+pub(crate) fn is_of_global(resource: &Resource) -> bool {
     matches!(resource.label(ORIGIN), None | Some(ORIGIN_GLOBAL))
 }
 

@@ -100,7 +100,8 @@ impl KdsSyncService for SyncService {
         let zone = KdsZone::connect(&self.context, &credential, about).await?;
         // After the connection was written: a replica that has that is up to date.
         let started = tokio::time::Instant::now();
-        let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), self.context.store.snapshot());
+        let (state, len_max) = (self.context.store.snapshot(), self.context.settings.message_len_max);
+        let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), state, len_max);
         credential.budget.charge_long_work(started);
         let requests = stream::iter([Ok(first)]).chain(requests);
         let (responses, receiver) = mpsc::channel(QUEUE_LEN_MAX);

@@ -5,6 +5,7 @@
 
 mod admin;
 mod codec;
+mod first_response;
 mod node;
 mod publisher;
 mod stream;

@@ -10,22 +10,22 @@ use prost::Message;
 use store::Snapshot;
 use wire::kds::{ControlPlane, DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 
-use super::codec;
 use super::view::{Difference, View};
+use super::{codec, first_response};
 use crate::flow::{self, Direction, ResourceCopy};
 use crate::link::Receiver;
 
 /// About how many bytes a response has. The first one of a kind can be longer: what it does not name is deleted by
 /// the receiver.
 const RESPONSE_BYTES: usize = 1024 * 1024;
-/// The longest message that Kuma takes unless it is told otherwise.
-const MESSAGE_BYTES_OF_KUMA: usize = 10 * 1024 * 1024;
 
 /// What was sent on a stream, and what is to be sent.
 pub(crate) struct Publisher {
     /// Name of this control plane on the stream.
     identifier: String,
     direction: Direction,
+    /// The longest message that the receiver is expected to take.
+    message_len_max: usize,
     view: View,
     exchanges: BTreeMap<Kind, Exchange>,
 }
@@ -63,7 +63,7 @@ type Answer = (Option<Answered>, Vec<DeltaDiscoveryResponse>);
 
 impl Publisher {
     /// A new stream. `state` must be up to date: the receiver deletes what it does not have.
-    pub(crate) fn new(identifier: &str, receiver: Receiver, state: Snapshot) -> Self {
+    pub(crate) fn new(identifier: &str, receiver: Receiver, state: Snapshot, message_len_max: usize) -> Self {
         let direction = match receiver {
             Receiver::Zone(_) => Direction::ToZone,
             Receiver::Global(_) => Direction::ToGlobal,
@@ -71,6 +71,7 @@ impl Publisher {
         Self {
             identifier: identifier.to_owned(),
             direction,
+            message_len_max,
             view: View::new(state, receiver),
             exchanges: BTreeMap::new(),
         }
@@ -124,16 +125,17 @@ impl Publisher {
     }
 
     fn subscribe(&mut self, kind: Kind) -> DeltaDiscoveryResponse {
-        let resources: Vec<_> = encode(self.view.all(kind)).collect();
-        let bytes: usize = resources.iter().map(Bytes::len).sum();
-        if bytes > MESSAGE_BYTES_OF_KUMA {
+        let all = self.view.all(kind).filter_map(|(original, copy)| Some((original, encode(&copy)?))).collect();
+        let (resources, rest) = first_response::split(all, self.direction, self.message_len_max);
+        let bytes: usize = resources.iter().chain(&rest).map(Bytes::len).sum();
+        if bytes > self.message_len_max || !rest.is_empty() {
             tracing::warn!(
-                %kind, bytes, "Kuma refuses a message of this length unless multizone.zone.kds.maxMsgSize of zones and \
-                multizone.global.kds.maxMsgSize of global control planes allow it"
+                %kind, bytes, sent_later = rest.len(), "these resources are too long for one message. The receiver refuses it, \
+                or lacks those that are sent later for a moment: raise multizone.zone.kds.maxMsgSize in zones and \
+                multizone.global.kds.maxMsgSize on the global control plane"
             );
         }
-        let exchange =
-            Exchange { sent: self.view.as_sent(), rest: VecDeque::new(), removed: BTreeSet::new(), unanswered: None };
+        let exchange = Exchange { sent: self.view.as_sent(), rest, removed: BTreeSet::new(), unanswered: None };
         self.exchanges.insert(kind, exchange);
         self.respond(kind, resources, BTreeSet::new())
     }
@@ -150,7 +152,7 @@ impl Publisher {
                 exchange.removed.remove(&copy.key);
             }
             exchange.removed.extend(removed);
-            exchange.rest = encode(changed).collect();
+            exchange.rest = changed.iter().filter_map(encode).collect();
         }
         // This can compare all resources of a kind, so it is asked only if it matters.
         let removes_secrets = kind == SECRET && !exchange.removed.is_empty();
@@ -186,13 +188,9 @@ impl Publisher {
     }
 }
 
-/// Encodes resources. One that cannot be encoded keeps no other back.
-fn encode(copies: Vec<ResourceCopy>) -> impl Iterator<Item = Bytes> {
-    copies.into_iter().filter_map(|copy| match codec::encode(&copy) {
-        Ok(resource) => Some(resource.encode_to_vec().into()),
-        Err(error) => {
-            tracing::error!(resource = %copy.key, %error, "a resource cannot be sent by KDS");
-            None
-        }
-    })
+/// Encodes a resource. One that cannot be encoded keeps no other back.
+fn encode(copy: &ResourceCopy) -> Option<Bytes> {
+    let encoded = codec::encode(copy)
+        .inspect_err(|error| tracing::error!(resource = %copy.key, %error, "a resource cannot be sent by KDS"));
+    Some(encoded.ok()?.encode_to_vec().into())
 }

@@ -24,6 +24,11 @@ use super::{codec, node};
 use crate::flow::{self, Direction, ResourceCopy, SigningKeys, ZoneIdentity, ZonePeer};
 use crate::link::{Inbox, Receiver, RefusedResource, Sender, UnreadableResource};
 
+mod first_response;
+
+/// The longest message that receivers take.
+const LEN_MAX: usize = 16 << 10;
+
 /// Specs with every field that KDS carries.
 fn examples() -> Vec<(Kind, Value)> {
     let time = "2026-03-01T10:00:00.250Z";
@@ -130,7 +135,7 @@ fn a_response_without_an_answer_keeps_no_resources_of_other_kinds() {
     let (txn, mut state) = (Txn::new().put(key.clone(), labels, spec), store::State::new());
     state.apply(&txn, model::Timestamp::UNIX_EPOCH, 1).unwrap();
     let former = Arc::downgrade(state.get(&key).unwrap());
-    let mut publisher = Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), state.clone().into());
+    let mut publisher = Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), state.clone().into(), LEN_MAX);
     publisher.request(DeltaDiscoveryRequest { type_url: MESH.name.to_owned(), ..Default::default() }).unwrap();
     state.apply(&txn, model::Timestamp::UNIX_EPOCH, 1).unwrap();
     state = state.without_history();
@@ -251,7 +256,7 @@ impl Exchange {
         inbox.begin().await.unwrap();
         let mut exchange = Self {
             from: Arc::clone(from),
-            publisher: Publisher::new("cp", receiver, from.snapshot()),
+            publisher: Publisher::new("cp", receiver, from.snapshot(), LEN_MAX),
             subscriber: Subscriber::new("east", direction),
             inbox,
             responses: Vec::new(),
@@ -393,7 +398,8 @@ async fn a_secret_of_the_zone_stays_and_is_reported_once() {
 #[tokio::test]
 async fn an_unknown_kind_gets_no_answer() {
     let world = World::new().await;
-    let mut publisher = Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), world.global.snapshot());
+    let mut publisher =
+        Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), world.global.snapshot(), LEN_MAX);
     let mut subscribe = |type_url: &str| {
         publisher.request(DeltaDiscoveryRequest { type_url: type_url.to_owned(), ..Default::default() }).unwrap().1
     };
@@ -405,7 +411,8 @@ async fn an_unknown_kind_gets_no_answer() {
 #[tokio::test]
 async fn everything_is_sent_once_until_it_is_answered() {
     let world = World::new().await;
-    let mut publisher = Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), world.global.snapshot());
+    let mut publisher =
+        Publisher::new("global", Receiver::Zone(ZonePeer::new("east")), world.global.snapshot(), LEN_MAX);
     let request = |nonce: &str| DeltaDiscoveryRequest {
         type_url: MESH.name.to_owned(),
         response_nonce: nonce.to_owned(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::registry::SECRET;
-use model::{Key, Kind};
+use model::{Key, Kind, Resource};
 use store::{Snapshot, State};
 
 use crate::flow::ResourceCopy;
@@ -54,9 +54,9 @@ impl View {
         }
     }
 
-    /// Everything of a kind.
-    pub(super) fn all(&self, kind: Kind) -> Vec<ResourceCopy> {
-        self.state.of_kind(kind).filter_map(|resource| self.receiver.copy(resource)).collect()
+    /// Everything of a kind, as it is stored and as it is sent.
+    pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = (&Resource, ResourceCopy)> {
+        self.state.of_kind(kind).filter_map(|resource| Some((&**resource, self.receiver.copy(resource)?)))
     }
 
     /// What leads from an earlier view of the same receiver to this one.

@@ -138,7 +138,8 @@ impl<'a> Session<'a> {
         let requests = self.sync.clone().zone_to_global_sync(request).await.map_err(LinkError::Refused)?;
         let ZoneSettings { name, skipped_labels, version, .. } = self.settings;
         let zone = ZoneIdentity { skipped_labels: Arc::clone(skipped_labels), ..ZoneIdentity::new(name) };
-        let publisher = Publisher::new(name, Receiver::Global(zone), self.store.snapshot());
+        let publisher =
+            Publisher::new(name, Receiver::Global(zone), self.store.snapshot(), self.settings.message_len_max);
         let send = |response| kds::send(&responses, response);
         let mut is_checked = false;
         // The first request says who asks.

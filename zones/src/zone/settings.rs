@@ -23,6 +23,8 @@ pub struct ZoneSettings {
     pub config: String,
     /// `multizone.zone.kds.labels.skipPrefixes`.
     pub skipped_labels: Arc<[String]>,
+    /// `multizone.zone.kds.maxMsgSize`: the longest message that is sent with Kuma's protocol, in bytes.
+    pub message_len_max: usize,
     /// The longest pause before the next try to connect (`general.resilientComponentMaxBackoff`).
     pub backoff_max: Duration,
 }

@@ -229,6 +229,7 @@ impl Settings {
             version: VERSION.to_owned(),
             config: tree.masked().to_string(),
             skipped_labels: tree.list("multizone.zone.kds.labels.skipPrefixes").into(),
+            message_len_max: usize::try_from(tree.number("multizone.zone.kds.maxMsgSize")).unwrap_or(usize::MAX),
             backoff_max: tree.time("general.resilientComponentBaseBackoff").to_std(),
         })
     }
