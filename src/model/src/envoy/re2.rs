@@ -8,13 +8,16 @@
 
 mod class;
 mod cursor;
+mod dfa;
 mod escape;
+mod translate;
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
 use cursor::Cursor;
+pub use dfa::dfa_bytes;
 
 /// Why RE2 refuses an expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,7 @@ use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::common_lb_config::LocalityConfigSpecifier::LocalityWeightedLbConfig;
 use crate::envoy::cluster::cluster::{LbConfig, LbPolicy};
 
-/// Envoy can keep the former table beside the current one.
+/// The growth of Envoy's memory for each entry, as it was measured.
 const RING_ENTRY_BYTES: u64 = 52;
 const MAGLEV_ENTRY_BYTES: u64 = 4;
 /// Envoy's defaults.
@@ -23,12 +23,15 @@ const LUA_FILTER: &[u8] = b".lua.v3.Lua\x12";
 /// The size of an encoded listener is that with so many worker threads.
 pub(crate) const USUAL_WORKERS: usize = 4;
 
-/// A connection needs about 35 KiB. The server can make it keep this much, by not finishing its handshake.
+/// A connection needs about 35 KiB. It was seen to keep this much if the server does not finish its handshake.
 const HEALTH_CHECK_BYTES: usize = 144 << 10;
+/// Envoy needs 1 MiB to parse a padded certificate, and no setting limits that. While a cluster is replaced, each endpoint has two checks.
+pub(crate) const HOSTILE_HEALTH_CHECK_BYTES: usize = 2 << 20;
 
-/// Numbers of the fields `Cluster.lb_policy` and `Cluster.health_checks`.
+/// Numbers of the fields `lb_policy`, `health_checks` and `transport_socket` of a cluster.
 const LB_POLICY: u32 = 6;
 const HEALTH_CHECKS: u32 = 8;
+const TRANSPORT_SOCKET: u32 = 24;
 /// Number of both `ClusterLoadAssignment.endpoints` and `LocalityLbEndpoints.lb_endpoints`.
 const ENDPOINTS: u32 = 2;
 
@@ -59,6 +62,11 @@ pub(super) fn of_hash_table(cluster: &[u8]) -> usize {
 /// The Lua VMs of an encoded listener in so many threads.
 pub(crate) fn of_scripts(listener: &[u8], threads: usize) -> usize {
     memchr::memmem::find_iter(listener, LUA_FILTER).count() * threads * LUA_VM_BYTES
+}
+
+/// Whether the health checks of an encoded cluster receive certificates.
+pub(crate) fn is_checked_with_tls(cluster: &[u8]) -> bool {
+    [HEALTH_CHECKS, TRANSPORT_SOCKET].iter().all(|field| !outermost(cluster, *field).is_empty())
 }
 
 /// What an encoded cluster needs to check the health of one endpoint.

@@ -32,18 +32,22 @@ pub fn generate<'a>(
     if services.is_empty() {
         return set;
     }
-    let services: BTreeSet<_> = services.iter().map(String::as_str).collect();
-    let all = services.contains("*");
-    let wanted = |service: Option<&str>| all || service.is_some_and(|s| services.contains(s));
+    let is_wanted = selector(services);
     // An IPv6 address can be written in many ways, and Envoy refuses a second listener for it.
     let mut taken: BTreeSet<_> = taken.iter().map(|(address, port)| (canonical_ip(address), *port)).collect();
     for peer in peers {
-        if wanted(peer.service) && taken.insert((canonical_ip(peer.address), peer.port)) {
+        if is_wanted(&peer) && taken.insert((canonical_ip(peer.address), peer.port)) {
             set.add_listener(listener(peer.address, peer.port));
         }
     }
     set.add_cluster(ClusterResource::new(Origin::DirectAccess, original_dst_cluster(DIRECT_ACCESS)));
     set
+}
+
+/// Says whether an inbound belongs to one of these services.
+pub(crate) fn selector(services: &[String]) -> impl Fn(&PeerInbound<'_>) -> bool {
+    let services: BTreeSet<_> = services.iter().map(String::as_str).collect();
+    move |peer| services.contains("*") || peer.service.is_some_and(|service| services.contains(service))
 }
 
 /// A peer can name a second address of this machine. Envoy's own connection to it comes back to the listener, and is closed.

@@ -1,11 +1,13 @@
 //! Base resources of a proxy: admin, passthrough, zone listeners, DNS names and secrets.
 
+mod direct_access;
+
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::address::{is_ipv6, is_remote};
+use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
@@ -18,21 +20,18 @@ use super::{IdentitySource, WorkloadIdentity};
 use crate::bootstrap::Feature;
 use crate::envoy::canonical_ip;
 use crate::generators::admin::{self, AdminCerts};
-use crate::generators::dataplane::{peer_inbounds, zone_listeners};
+use crate::generators::dataplane::zone_listeners;
 use crate::generators::dns::{self, VipDomains};
 use crate::generators::dynamic_config::ListenerLocation;
 use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
 use crate::generators::outbound::{Endpoint, load_assignment};
+use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
 use crate::generators::zone_proxy::ingress::{self, IngressDestination};
-use crate::generators::{direct_access, transparent_proxy};
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
-
-/// Label with the service of a dataplane.
-const SERVICE: &str = "kuma.io/service";
 
 impl ProxyContext<'_> {
     /// The base resources, before policies edit them.
@@ -41,7 +40,7 @@ impl ProxyContext<'_> {
         if let Some(inputs) = &self.passthrough {
             set.append(transparent_proxy::generate(inputs));
         }
-        set.append(self.direct_access());
+        set.append(self.direct_access(faults));
         self.zone_ingress(&mut set, faults);
         self.zone_egress(&mut set, faults);
         set
@@ -108,25 +107,6 @@ impl ProxyContext<'_> {
             faults.push(self.fault(error));
             ResourceSet::new()
         })
-    }
-
-    fn direct_access(&self) -> ResourceSet {
-        let redirection = self.entry.spec.networking.as_ref().and_then(|n| n.transparent_proxying.as_ref());
-        let services = redirection.map(|r| r.direct_access_services.as_slice()).unwrap_or_default();
-        if !self.is_transparent || services.is_empty() {
-            return ResourceSet::new();
-        }
-        let others = self.view.dataplanes().filter(|other| *other.name() != self.inputs.dataplane);
-        let peers = others.flat_map(|other| peer_inbounds(&other.spec, other.labels.get(SERVICE).map(String::as_str)));
-        // Peers choose their addresses. A listener for an address of this proxy would let plain text in.
-        let own: Vec<_> = self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect();
-        // Clouds serve the credentials of a machine at an address that a MeshPassthrough may forbid.
-        let is_elsewhere = |ip: IpAddr| is_remote(ip) && !own.contains(&ip);
-        // The listener for an IPv4 address that is written as IPv6 would get no connection, and displace the one that does.
-        let peers = peers
-            .filter(|peer| peer.address.parse().is_ok_and(|ip: IpAddr| ip == ip.to_canonical() && is_elsewhere(ip)));
-        let taken = self.outbounds.list.iter().map(|outbound| (outbound.address.as_str(), outbound.port)).collect();
-        direct_access::generate(services, peers, &taken)
     }
 
     fn asks_for_names(&self) -> bool {

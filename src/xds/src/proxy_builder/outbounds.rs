@@ -2,6 +2,7 @@
 //! cached pieces, whose keys are hashes of all their inputs, so most of them survive a change of the
 //! mesh.
 
+pub(super) mod checked_endpoints;
 pub(super) mod envoy_memory;
 
 use std::cell::OnceCell;
@@ -113,7 +114,7 @@ impl ProxyContext<'_> {
     /// The outbounds and the key under which proxies of this view share them. The `former` ones are kept if their inputs are unchanged.
     pub(super) fn outbound_part(&self, former: Option<&Arc<OutboundPart>>) -> (InputsHash, Arc<OutboundPart>) {
         // As long as no limit is exceeded, proxies of all namespaces share them.
-        let (key, shared) = self.outbound_part_for(&ProxyLimits::default(), former);
+        let (key, shared) = self.outbound_part_for(&ProxyLimits::shared(&self.inputs.metadata), former);
         if shared.left_out.holds_for(self.view, self.entry, &self.inputs.metadata) {
             return (key, shared);
         }

@@ -11,24 +11,23 @@ use std::sync::Arc;
 
 use model::{Kri, registry};
 
+use super::checked_endpoints::CheckedEndpoints;
 use crate::bootstrap::ProxyMetadata;
-use crate::encode::envoy_size::{CLUSTER_BYTES, ENDPOINT_BYTES};
-use crate::encode::runtime_size::of_health_check;
+use crate::encode::envoy_size::{CLUSTER_BYTES, ENDPOINT_BYTES, LISTENER_BYTES_MAX};
+use crate::encode::runtime_size::{is_checked_with_tls, of_health_check};
 use crate::proxy_config::{EncodedResource, PolicyFault};
 use crate::view::{DataplaneEntry, EndpointSet, MeshView, Namespace, PortEndpoints};
 
 /// What a namespace may use for each port that it may have.
 const ALLOWED_BYTES: usize = 256 << 10;
 const TAG_BYTES: usize = 1536;
-/// A listener cannot be replaced in steps, so Envoy needs room for two versions of it.
-const LISTENER_BYTES_MAX: usize = 24 << 20;
 /// An owner with no more than this part of the total limit gives way only after all larger ones.
 const SMALL_OWNER_PART: usize = 8;
 
-/// What differs between proxies. With the default, only the limit of each namespace holds.
-#[derive(Debug, Default, Hash)]
+/// What differs between proxies.
+#[derive(Debug, Hash)]
 pub(crate) struct ProxyLimits {
-    /// The proxy's own namespace, which does not count.
+    /// The proxy's own namespace, which does not count. `None` for the [`Self::shared`] limits.
     own: Option<Namespace>,
     /// For all others together.
     total: Option<usize>,
@@ -37,6 +36,11 @@ pub(crate) struct ProxyLimits {
 impl ProxyLimits {
     pub(crate) fn of(view: &MeshView, entry: &DataplaneEntry, metadata: &ProxyMetadata) -> Self {
         Self { own: Some(view.namespace_of_proxy(entry)), total: total_limit(metadata) }
+    }
+
+    /// Wider limits that many proxies have in common. They only keep the control plane from generating far more than fits.
+    pub(crate) fn shared(metadata: &ProxyMetadata) -> Self {
+        Self { own: None, total: total_limit(metadata).and_then(usize::checked_next_power_of_two) }
     }
 }
 
@@ -59,6 +63,9 @@ pub(crate) struct LeftOut {
     faults_of_members: BTreeSet<PolicyFault>,
     /// The memory of the rest.
     kept_bytes: usize,
+    /// Whether the total of the shared limits was exceeded, so that this holds for no proxy.
+    exceeds_shared_total: bool,
+    pub(crate) checked: CheckedEndpoints,
 }
 
 impl LeftOut {
@@ -73,12 +80,14 @@ impl LeftOut {
     }
 
     pub(crate) fn faults(&self) -> impl Iterator<Item = PolicyFault> {
-        self.faults.values().chain(&self.faults_of_members).cloned()
+        self.faults.values().chain(&self.faults_of_members).chain(&self.checked.faults).cloned()
     }
 
-    /// Whether the [`ProxyLimits`] of this proxy would leave out the same as the default ones have.
+    /// Whether the [`ProxyLimits`] of this proxy would leave out the same as the shared ones have.
     pub(crate) fn holds_for(&self, view: &MeshView, entry: &DataplaneEntry, metadata: &ProxyMetadata) -> bool {
-        (self.kept_bytes == 0 || total_limit(metadata).is_none_or(|limit| self.kept_bytes <= limit))
+        let bytes = self.kept_bytes.max(self.checked.worst_bytes());
+        !self.exceeds_shared_total
+            && (bytes == 0 || total_limit(metadata).is_none_or(|limit| bytes <= limit))
             && (self.faults.is_empty() || !self.faults.contains_key(&view.namespace_of_proxy(entry)))
     }
 
@@ -150,7 +159,8 @@ impl<'a> MemoryEstimate<'a> {
         if let Some(owner) = owner.as_ref().filter(|_| bytes > LISTENER_BYTES_MAX) {
             let why = || {
                 format!(
-                    "one port would need more than {} MiB in this Envoy: give it fewer routes",
+                    "one port would need more than {} MiB in this Envoy: give it fewer routes, or simpler \
+                     regular expressions",
                     LISTENER_BYTES_MAX >> 20
                 )
             };
@@ -161,12 +171,31 @@ impl<'a> MemoryEstimate<'a> {
                 bytes += cluster.envoy_bytes;
             }
             if let Some(destination) = destination {
+                if is_checked_with_tls(&cluster.body) {
+                    self.add_checks(destination);
+                }
                 let check = of_health_check(&cluster.body);
                 bytes +=
                     self.add_endpoints(owner.as_ref(), &cluster.name, check, destination, |source| &source.endpoints);
             }
         }
         self.add(owner, port, None, bytes);
+        // Further services of the owners that give way now are not generated.
+        if let Some(limit) = self.limits.total.filter(|limit| self.left_out.kept_bytes > limit + limit / 2) {
+            self.shrink_to(limit);
+        }
+    }
+
+    fn add_checks(&mut self, destination: &Kri) {
+        let mut counts = BTreeMap::new();
+        for source in self.view.service_ports(destination) {
+            if self.owner(&source.port.kri).is_some() {
+                *counts.entry(self.view.settings().owner_of(&source.port.kri)).or_default() +=
+                    source.endpoints.endpoints.len();
+            }
+        }
+        let bytes_max = self.limits.total.filter(|_| self.limits.own.is_some());
+        self.left_out.checked.add(self.view, destination, counts, bytes_max);
     }
 
     /// Counts a port that a zone ingress offers.
@@ -178,7 +207,6 @@ impl<'a> MemoryEstimate<'a> {
 
     /// What is left out of all that was counted.
     pub(crate) fn finish(mut self) -> LeftOut {
-        self.left_out.kept_bytes = self.used.values().map(|usage| usage.bytes).sum();
         if let Some(limit) = self.limits.total {
             self.shrink_to(limit);
         }
@@ -217,6 +245,8 @@ impl<'a> MemoryEstimate<'a> {
             && let Some(item) = self.usage(&owner).items.pop()
         {
             *of_zone -= item.bytes;
+            self.usage(&owner).bytes -= item.bytes;
+            self.left_out.exceeds_shared_total = self.limits.own.is_none();
             self.left_out.kept_bytes -= item.bytes;
             namespaces.push((of_namespace - item.bytes, owner.clone()));
             self.left_out.add(self.view, &owner, item, why);
@@ -266,7 +296,9 @@ impl<'a> MemoryEstimate<'a> {
         let usage = self.usage(&owner);
         if !has_exceeded && usage.bytes + bytes <= limit {
             usage.bytes += bytes;
-            return usage.items.push(item);
+            usage.items.push(item);
+            self.left_out.kept_bytes += bytes;
+            return;
         }
         self.left_out.add(self.view, &owner, item, || {
             format!(

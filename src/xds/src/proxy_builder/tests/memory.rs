@@ -176,6 +176,60 @@ fn what_envoy_builds_at_run_time_counts() {
 }
 
 #[test]
+fn an_owner_has_few_endpoints_checked_and_keeps_its_services() {
+    let is_checked = |world: &mut World, proxy: &str, part: &str| {
+        let config = world.config(proxy).unwrap();
+        assert_eq!(config, world.config_anew(proxy).unwrap(), "{proxy}");
+        let set = config.of(ResourceType::Endpoint).iter().find(|set| set.resource.name.contains(part)).unwrap();
+        let set = crate::json::to_json(&ClusterLoadAssignment::decode(&*set.resource.body).unwrap()).unwrap();
+        set["endpoints"][0]["lbEndpoints"][0]["endpoint"]["healthCheckConfig"]["disableActiveHealthCheck"] != true
+    };
+    let mut world = world();
+    world.put(&for_all("MeshHealthCheck", json!({"default": {"http": {"path": "/"}}})));
+    let locality = json!({"localZone": {"affinityTags": [{"key": "app"}]}});
+    world.put(&for_all("MeshLoadBalancingStrategy", json!({"default": {"localityAwareness": locality}})));
+    for (network, (namespace, pods)) in (1..).zip([("own", 12), ("small", 8), ("large", 12)]) {
+        add_pods(&mut world, namespace, network, pods);
+    }
+    for proxy in ["sidecar", "patched"] {
+        for (memory, faults) in [(50 << 20, 1), (70 << 20, 0)] {
+            world.set_memory(proxy, memory);
+            let checked = ["_own_", "_small_", "_large_"].map(|service| is_checked(&mut world, proxy, service));
+            assert_eq!(checked, [true, true, faults == 0], "{proxy}");
+            assert_eq!(services_in_faults(&mut world, proxy), ["large"].repeat(faults));
+        }
+    }
+}
+
+#[test]
+fn namespaces_share_a_limited_number_of_listeners_for_direct_access() {
+    let mut world = world();
+    let mut direct = dataplane("direct", "10.0.0.3");
+    direct["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
+    world.put(&direct);
+    world.set_memory("direct", 12 << 20);
+    add_pods(&mut world, "large", 1, 100);
+    add_pods(&mut world, "small", 2, 5);
+    let names = world.names("direct", ResourceType::Listener);
+    let count = |network| names.iter().filter(|name| name.starts_with(&format!("direct_access_10.{network}."))).count();
+    assert_eq!([0, 1, 2].map(count), [2, 25, 5]);
+    assert_eq!(services_in_faults(&mut world, "direct"), ["direct"]);
+}
+
+#[test]
+fn little_is_generated_beyond_what_fits_into_a_proxy() {
+    let mut world = world();
+    world.set_memory("sidecar", 10 << 20);
+    for n in 0..250 {
+        let mut copy = service(&format!("s{n}"), "far", &format!("241.1.0.{n}"));
+        copy["labels"] = json!({"kuma.io/zone": "west", "kuma.io/origin": "global"});
+        world.put(&in_namespace(&format!("n{}", n % 16), copy));
+    }
+    world.config("sidecar");
+    assert!(world.view.counters().generated_outbounds < 80, "{:?}", world.view.counters());
+}
+
+#[test]
 fn a_removed_endpoint_is_not_kept_for_its_health() {
     let settings = ViewSettings { hardens_listeners: true, ..ViewSettings::default() };
     let check = for_all("MeshHealthCheck", json!({"default": {"http": {"path": "/"}}}));
