@@ -26,6 +26,9 @@ const LEN_MAX: usize = 128 << 10;
 const OPERATORS_MAX: u64 = 48;
 const MIRRORS_MAX: u64 = 4;
 const LIST_LEN_MAX: u64 = 64;
+const FILTER_BYTES_MAX: u64 = 16 << 10;
+/// A format for times can become 16 times as long.
+const FORMAT_BYTES_MAX: u64 = 2 << 10;
 
 /// With a wrong value in one of these headers, a body is read as the next message of the connection.
 const FRAMING_HEADERS: [&str; 3] = ["content-length", "transfer-encoding", "upgrade"];
@@ -109,7 +112,10 @@ pub fn costly_call(conf: &Value) -> Option<Confinement> {
         return Some(Confinement::Set(format!("a header with %{operator}%")));
     }
     let mirrors = list(&conf["filters"]).filter(|filter| filter["type"] == "RequestMirror");
+    let formats = all().filter_map(|header| header["value"].as_str()).filter(|value| value.contains('%'));
     let counts = [
+        ("the bytes of the filters of a rule", conf["filters"].to_string().len(), FILTER_BYTES_MAX),
+        ("the bytes of the header values with % of a rule", formats.map(str::len).sum(), FORMAT_BYTES_MAX),
         ("the number of command operators of a rule", conf.to_string().matches('%').count() / 2, OPERATORS_MAX),
         ("the number of mirrors of a rule", mirrors.count(), MIRRORS_MAX),
         ("the length of a list", longest_list(conf), LIST_LEN_MAX),
@@ -185,7 +191,13 @@ mod tests {
         let length = json!({"set": [{"name": "content-length", "value": "0"}]});
         let of_server = json!({"add": [{"name": "b", "value": "%UPSTREAM_PEER_DNS_SAN%"}]});
         let of_path = json!({"set": [{"name": "b", "value": "%QUERY_PARAM(q)%"}]});
+        let long = |value: String| {
+            let set = json!({"set": [{"name": "b", "value": value}]});
+            json!({"type": "RequestHeaderModifier", "requestHeaderModifier": set})
+        };
         for (filter, most) in [
+            (long("a".repeat(8000)), 2),
+            (long(format!("%START_TIME(%9000c{})%", "a".repeat(900))), 2),
             (json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": of_server}), 0),
             (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": of_path}), 0),
             (json!({"type": "RequestHeaderModifier", "requestHeaderModifier": length}), 0),

@@ -1,6 +1,7 @@
 //! Rules for outgoing traffic.
 
 mod authors;
+mod mirrors;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! All policies of one kind in a mesh, decoded and sorted.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 
 use model::{Key, Kind, Resource};
 
@@ -34,6 +34,7 @@ pub struct PolicySet {
     policies: Vec<Arc<Policy>>,
     to: Vec<ToEntry>,
     faults: Vec<InvalidPolicy>,
+    mirroring_namespaces: OnceLock<BTreeSet<String>>,
 }
 
 /// The policies that select a dataplane, as indexes into the set, lowest precedence first.
@@ -82,7 +83,14 @@ impl PolicySet {
             let (policy, other) = (&policies[a.policy as usize], &policies[b.policy as usize]);
             policy.to_precedence(a.item as usize, other, b.item as usize)
         });
-        Self { kind, policies, to, faults }
+        Self { kind, policies, to, faults, mirroring_namespaces: OnceLock::new() }
+    }
+
+    /// Whether the clients in a namespace of this zone can have mirrors that others do not get.
+    pub fn has_mirrors_for(&self, namespace: &str) -> bool {
+        let all =
+            || self.policies.iter().filter_map(|policy| policy.mirroring_namespace()).map(str::to_owned).collect();
+        self.mirroring_namespaces.get_or_init(all).contains(namespace)
     }
 
     /// The kind of the policies.

@@ -58,8 +58,9 @@ const ACCESS_LOG: &[Row] = &[
 ];
 
 const CIRCUIT_BREAKER: &[Row] = &[
-    // No application waits for a mirrored request, so only these limit how many a client keeps.
-    ("connectionLimits.", &["maxConnections", "maxPendingRequests", "maxRequests"], AtMost(16_384)),
+    // Envoy's defaults. A server can keep connections that the application has closed, and a proxy has only a few thousand.
+    ("connectionLimits.", &["maxConnections", "maxPendingRequests"], AtMost(1024)),
+    ("connectionLimits.", &["maxRequests"], AtMost(16_384)),
     ("connectionLimits.", &["maxConnectionPools", "maxRetries"], Any),
     ("outlierDetection.", &["interval"], Interval),
     ("outlierDetection.", &["baseEjectionTime", "disabled", "healthyPanicThreshold", "maxEjectionPercent"], Any),

@@ -182,7 +182,7 @@ fn conf_of(item: &RuleOrigin) -> &Value {
     &item.policy.spec.to[item.rule_index].conf
 }
 
-fn list(value: &Value) -> &[Value] {
+pub(super) fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod direct_access;
 pub(crate) mod duplicate_endpoints;
 pub(crate) mod health_checks;
+pub(crate) mod outbound_connections;
 
 use std::sync::LazyLock;
 
@@ -31,7 +32,7 @@ use crate::envoy::tls::downstream_tls_context::SessionTicketKeysType;
 use crate::envoy::{UInt32Value, matcher, pack, seconds, unpack};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
 use crate::generators::tls::MESH_ALPN;
-use crate::resource_set::{ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};
+use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};
 
 const COUNTED_STATUS: &str = "[0-9]{1,3}";
 /// Matches every header that is present, also one that is not UTF-8.
@@ -77,12 +78,7 @@ pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
         if chain.terminates_tls() {
             chain.chain.transport_socket_connect_timeout.get_or_insert(seconds(HANDSHAKE_TIMEOUT_S));
         }
-        if !matches!(chain.filters.first(), Some(NetworkFilter::Other(first)) if first.name == CONNECTION_LIMIT) {
-            let max_connections = Some(UInt64Value { value: OPEN_CLIENTS_MAX });
-            let limit =
-                ConnectionLimit { stat_prefix: "system_open_ports".to_owned(), max_connections, ..Default::default() };
-            chain.filters.insert(0, NetworkFilter::other(CONNECTION_LIMIT, pack(&limit)));
-        }
+        limit_connections(chain, "system_open_ports", OPEN_CLIENTS_MAX);
     }
     for resource in set.clusters.values_mut().filter(|cluster| is_open(cluster.origin)) {
         let mut most = OPEN_CONNECTIONS_MAX;
@@ -96,6 +92,15 @@ pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
         for Thresholds { max_connections, .. } in thresholds(&mut resource.cluster) {
             max_connections.get_or_insert(UInt32Value { value: most });
         }
+    }
+}
+
+/// Closes further connections of a filter chain, unless a patch has given it a limit.
+fn limit_connections(chain: &mut Chain, stat_prefix: &str, most: u64) {
+    if !matches!(chain.filters.first(), Some(NetworkFilter::Other(first)) if first.name == CONNECTION_LIMIT) {
+        let max_connections = Some(UInt64Value { value: most });
+        let limit = ConnectionLimit { stat_prefix: stat_prefix.to_owned(), max_connections, ..Default::default() };
+        chain.filters.insert(0, NetworkFilter::other(CONNECTION_LIMIT, pack(&limit)));
     }
 }
 

@@ -9,9 +9,8 @@ mod routes;
 
 use std::sync::Arc;
 
-use model::Kri;
 use model::kinds::mesh_http_route::HttpRouteRule;
-use policy::Rules;
+use policy::ResourceRule;
 use policy::matches_hash::matches_hash;
 use serde::Deserialize;
 
@@ -45,10 +44,8 @@ pub struct HttpRules {
 }
 
 impl HttpRules {
-    /// The rules of the matching policies for a destination; `None` without any. An invalid conf is
-    /// reported and ignored.
-    pub fn of(rules: &Rules, destination: &Kri, faults: &mut Vec<PolicyFault>) -> Option<Self> {
-        let rule = rules.to.compute(destination)?;
+    /// Reads the merged rule for a destination. An invalid conf is reported and ignored.
+    pub fn of(rule: &ResourceRule, faults: &mut Vec<PolicyFault>) -> Option<Self> {
         let conf: Arc<HttpRouteConf> = read_conf(rule, faults)?;
         let matches = rule.conf.value()["rules"].as_array().into_iter().flatten().map(|rule| &rule["matches"]);
         let source = |matches| {

@@ -9,6 +9,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
+use model::labels::NAMESPACE;
 use model::{Kind, Kri, registry};
 use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
@@ -155,6 +156,7 @@ impl ProxyContext<'_> {
         digest((
             &self.outbound_traits,
             is_old,
+            self.mirroring_namespace(),
             self.further_workers(),
             &self.identity,
             tls,
@@ -308,7 +310,7 @@ impl ProxyContext<'_> {
         let of = |kind: Kind| self.rules.get(&kind).cloned().unwrap_or_else(|| Rules::none(kind));
         let (http, tcp) = (of(registry::MESH_HTTP_ROUTE), of(registry::MESH_TCP_ROUTE));
         let mut set = ResourceSet::new();
-        mesh_http_route::generate(&inputs, |outbound| HttpRules::of(&http, &outbound.destination, faults), &mut set);
+        mesh_http_route::generate(&inputs, |outbound| self.http_rules(&http, &outbound.destination, faults), &mut set);
         mesh_tcp_route::generate(
             &inputs,
             |outbound| TcpRules::of(&tcp, &http, &outbound.destination, faults),
@@ -319,6 +321,25 @@ impl ProxyContext<'_> {
                 .extend([&http, &tcp].into_iter().flat_map(|rules| self.backend_faults(rules, &outbound.destination)));
         }
         set
+    }
+
+    /// The namespace of the proxy, if it has mirrors that apply only there. All other namespaces share their outbounds.
+    fn mirroring_namespace(&self) -> Option<&str> {
+        let routes = self.view.policies().of_kind(registry::MESH_HTTP_ROUTE)?;
+        self.entry.resource.label(NAMESPACE).filter(|namespace| routes.has_mirrors_for(namespace))
+    }
+
+    fn http_rules(&self, routes: &Rules, called: &Kri, faults: &mut Vec<PolicyFault>) -> Option<HttpRules> {
+        const WHY: &str = "its mirrors are left out: the owner of a service mirrors only the calls of his own namespace. \
+            Write them in the namespace of the client, or in that of the control plane";
+        let rule = routes.to.compute(called)?;
+        if !self.view.settings().trusts_producers
+            && let Some((rest, policies)) = rule.without_mirrors_of_others(self.mirroring_namespace())
+        {
+            faults.extend(policies.into_iter().map(|key| PolicyFault { key, message: WHY.to_owned() }));
+            return HttpRules::of(&rest, faults);
+        }
+        HttpRules::of(rule, faults)
     }
 
     /// The first backend of each item of a route that would have a destination if it named its namespace and zone.

@@ -225,8 +225,10 @@ fn a_route_has_the_limits_of_its_namespace() {
 
 #[test]
 fn a_route_has_one_size_for_all_its_parents() {
-    let headers: Vec<_> = (0..16).map(|n| json!({"name": format!("h{n}"), "value": "<".repeat(4000)})).collect();
-    let rules = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": headers}}]}]);
+    let set = json!({"set": [{"name": "h", "value": "<".repeat(4000)}]});
+    let filters = json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]);
+    let rule = |n| json!({"matches": [{"path": {"type": "Exact", "value": format!("/{n}")}}], "filters": filters});
+    let rules = (0..16).map(rule).collect();
     let parents = ["web", "next"].map(|name| json!({"group": "", "kind": "Service", "name": name}));
     let outcome = outcome(&route(json!(parents), rules));
     assert!(matches!(&outcome.routes[..], [only] if only.name == "r-shop-web.shop"));

@@ -35,6 +35,36 @@ fn equal_routes_of_two_namespaces_lead_to_their_own_backends() {
     }
 }
 
+#[test]
+fn a_producer_mirrors_only_the_calls_of_his_namespace() {
+    let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": named("shadow")}});
+    let rule = json!({"matches": [{}], "default": {"filters": [mirror], "backendRefs": [named("canary")]}});
+    for (role, origin, trusts_producers, expected) in [
+        ("producer", "zone", false, [true, false]),
+        ("producer", "global", false, [false, false]),
+        ("producer", "zone", true, [true, true]),
+        ("system", "zone", false, [true, true]),
+    ] {
+        let mut world = World::with_settings(&[], ViewSettings { trusts_producers, ..ViewSettings::default() });
+        for (n, name) in (1..).zip(["api", "shadow", "canary"]) {
+            world.put(&in_namespace("shop", service(name, name, &format!("241.0.0.{n}"))));
+        }
+        let route = json!({"type": "MeshHTTPRoute", "name": "r",
+            "labels": {"kuma.io/policy-role": role, "kuma.io/origin": origin},
+            "spec": {"to": [{"targetRef": named("api"), "rules": [rule]}]}});
+        world.put(&in_namespace("shop", route));
+        let clients = ["shop", "other"];
+        clients.iter().for_each(|client| _ = world.put(&in_namespace(client, dataplane(client, "10.0.0.1"))));
+        for (client, mirrors) in clients.into_iter().zip(expected) {
+            let config = world.config(client).unwrap();
+            let listener = &config.get(ResourceType::Listener, "kri_msvc_m_east_shop_api_http").unwrap().resource;
+            let has = |backend| String::from_utf8_lossy(&listener.body).contains(backend);
+            let found = [has("_canary_"), has("_shadow_"), config.faults.is_empty()];
+            assert_eq!(found, [true, mirrors, mirrors], "{role} {origin} {client}");
+        }
+    }
+}
+
 /// A client in each of two namespaces. They reach only `api`, whose route leads to `bank`.
 fn two_clients() -> World {
     let rule = json!({"matches": [{}], "default": {"backendRefs": [named("bank")]}});
