@@ -17,7 +17,8 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use cursor::Cursor;
-pub use dfa::dfa_bytes;
+pub(crate) use dfa::GrowthCheck;
+pub use dfa::memory;
 
 /// Why RE2 refuses an expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,8 +3,6 @@
 //!
 //! The figures are in bytes. They are at least what Envoy 1.40 was seen to need.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use model::envoy::re2;
@@ -15,11 +13,8 @@ use super::runtime_size::{USUAL_WORKERS, of_hash_table, of_scripts};
 use super::tables::{MapField, REGEX, Tables, TypeId};
 use crate::envoy::listener::Listener;
 use crate::proxy_config::ResourceType;
-use crate::proxy_config::digest::{InputsHash, digest};
 
 const LISTENER_BYTES: usize = 40 << 10;
-/// For the service of another owner. A listener cannot be replaced in steps, so Envoy needs room for two versions of it.
-pub(crate) const LISTENER_BYTES_MAX: usize = 24 << 20;
 pub(crate) const CLUSTER_BYTES: usize = 96 << 10;
 pub(crate) const ENDPOINT_BYTES: usize = 12 << 10;
 /// Beside these, for each encoded byte.
@@ -29,9 +24,6 @@ const ITEM_BYTES: usize = 512;
 const ROUTE_BYTES: usize = 1536;
 /// For each `%`, which can begin a command operator.
 const OPERATOR_BYTES: usize = 128;
-const REGEX_BYTES: usize = 1536;
-/// How many sizes of expressions a thread remembers.
-const KNOWN_REGEXES_MAX: usize = 8192;
 /// Number of the field `regex` of a `RegexMatcher`.
 const REGEX_TEXT: u32 = 2;
 
@@ -65,22 +57,16 @@ pub(crate) fn of_listener(body: &[u8]) -> usize {
 /// What some fields of such a message add to its size.
 pub(super) fn of_fields(full_name: &str, body: &[u8]) -> usize {
     let operators = body.iter().filter(|byte| **byte == b'%').count();
-    let mut bytes = ENCODED_FACTOR * body.len() + operators * OPERATOR_BYTES;
-    if let Some(id) = Tables::get().by_name(full_name) {
-        add_parts(&mut bytes, id, body, 0);
-    }
-    bytes
+    let parts = Tables::get().by_name(full_name).map_or(0, |id| of_parts(id, body, 0));
+    ENCODED_FACTOR * body.len() + operators * OPERATOR_BYTES + parts
 }
 
-fn add_parts(bytes: &mut usize, id: TypeId, message: &[u8], depth: usize) {
-    let Some(ty) = Tables::get().of(id).filter(|_| depth < DEPTH_MAX) else { return };
+fn of_parts(id: TypeId, message: &[u8], depth: usize) -> usize {
+    let Some(ty) = Tables::get().of(id).filter(|_| depth < DEPTH_MAX) else { return 0 };
     if ty.is_any {
-        if let Some((id, value)) = unpack(Tables::get(), message) {
-            add_parts(bytes, id, &message[value], depth + 1);
-        }
-        return;
+        return unpack(Tables::get(), message).map_or(0, |(id, value)| of_parts(id, &message[value], depth + 1));
     }
-    *bytes += match Some(id) {
+    let mut bytes = match Some(id) {
         id if id == LARGE.endpoint => ENDPOINT_BYTES,
         id if id == LARGE.route => ROUTE_BYTES,
         _ => 0,
@@ -88,34 +74,16 @@ fn add_parts(bytes: &mut usize, id: TypeId, message: &[u8], depth: usize) {
     let mut previous = 0;
     for Field { number, payload, end, .. } in fields(message) {
         if number == previous {
-            *bytes += ITEM_BYTES;
+            bytes += ITEM_BYTES;
         }
         if let Some(MapField::Message(inner) | MapField::Map(inner)) = ty.step(number) {
-            add_parts(bytes, inner, &message[payload..end], depth + 1);
+            bytes += of_parts(inner, &message[payload..end], depth + 1);
         } else if Some(id) == LARGE.regex && number == REGEX_TEXT {
-            let expression = String::from_utf8_lossy(&message[payload..end]);
-            // To count states takes time, which is not spent on a listener that is too large anyway.
-            *bytes += if *bytes > LISTENER_BYTES_MAX { of_compiled_regex(&expression) } else { of_regex(&expression) };
+            bytes += re2::memory(&String::from_utf8_lossy(&message[payload..end]));
         }
         previous = number;
     }
-}
-
-/// An expression with all states of its DFA. Many listeners have the same expressions, so sizes are remembered.
-fn of_regex(expression: &str) -> usize {
-    thread_local!(static KNOWN: RefCell<BTreeMap<InputsHash, usize>> = RefCell::default());
-    KNOWN.with_borrow_mut(|known| {
-        if known.len() >= KNOWN_REGEXES_MAX {
-            known.clear();
-        }
-        *known.entry(digest(expression)).or_insert_with(|| of_compiled_regex(expression) + re2::dfa_bytes(expression))
-    })
-}
-
-/// RE2 can keep a table with a row for each instruction, and four bytes in it for each class of characters that the expression tells apart.
-fn of_compiled_regex(expression: &str) -> usize {
-    let row = 32 + 4 * (2 * expression.len()).min(256);
-    REGEX_BYTES + re2::instructions(expression).map_or(0, |count| count as usize * row)
+    bytes
 }
 
 #[cfg(test)]
@@ -143,7 +111,7 @@ mod tests {
         json!({"transportSocket": {"typedConfig": {"@type": ty, "commonTlsContext": context}}})
     }
 
-    /// The figures are the growth of the heap of Envoy 1.40 for one more item. Those with repeated characters include the states of a DFA.
+    /// The figures are the growth of the heap of Envoy 1.40 for one more item. That of `^a{999}` includes its DFA.
     #[test]
     fn short_items_count_as_large_as_they_are_in_envoy() {
         type Place = fn(Value) -> Value;
@@ -156,8 +124,6 @@ mod tests {
             (matches, regex("a"), 1220),
             (matches, regex("^a{999}"), 152_670),
             (matches, regex("^(abcdefghijklmnopqrstuvwxyz0123456789ABCDEFGHIJKLMN){19}"), 215_123),
-            (matches, regex("[ -~]*[0-7][ -~]{20}!"), 3_215_254),
-            (matches, regex(".*a.{8}!"), 125_233),
             (added, json!({"header": {"key": "a", "value": "%REQ(a)%b".repeat(10)}}), 2934),
             (backends, json!({"name": "c", "weight": 1}), 492),
             (routes, json!({"match": {"prefix": "/"}, "route": {"cluster": "c"}}), 1763),

@@ -17,7 +17,7 @@ use model::address::is_ipv6;
 use model::kinds::target_ref::BackendRef;
 
 use super::context::ProxyContext;
-use super::outbounds::checked_endpoints::disable_checks;
+use super::outbounds::checked_endpoints::check_only;
 use super::outbounds::envoy_memory::LeftOut;
 use crate::envoy::canonical_ip;
 use crate::envoy::endpoint::ClusterLoadAssignment;
@@ -82,7 +82,7 @@ impl UsableEndpoints<'_> {
     pub(super) fn difference(&self, destination: &Kri) -> impl Hash {
         let sources = self.too_large.kept_sources(self.view, destination);
         let kept: Option<Vec<_>> = sources.map(|sources| sources.iter().map(|source| source.endpoints.hash).collect());
-        (kept, self.unusable(destination), self.too_large.checked.is_beyond_limit(destination))
+        (kept, self.unusable(destination), self.too_large.checked.only(self.view, destination))
     }
 
     fn unusable(&self, destination: &Kri) -> Vec<&Endpoint> {
@@ -128,18 +128,18 @@ impl Destinations for UsableEndpoints<'_> {
     }
 
     fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment> {
-        let is_unchecked = self.too_large.checked.is_beyond_limit(destination);
+        let checked = self.too_large.checked.only(self.view, destination);
         let fitting = match self.too_large.kept_sources(self.view, destination) {
             Some(sources) => sources.iter().map(|source| source.endpoints.endpoints.as_slice()).collect(),
-            None if !is_unchecked && self.unusable(destination).is_empty() => {
+            None if checked.is_none() && self.unusable(destination).is_empty() => {
                 return Destinations::load_assignment(self.view, cluster, destination);
             }
             None => vec![self.endpoints(destination)],
         };
         let others = fitting.into_iter().flatten().filter(|endpoint| self.is_usable(endpoint));
         let mut endpoints = outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>());
-        if is_unchecked {
-            disable_checks(&mut endpoints);
+        if let Some(checked) = checked {
+            check_only(&checked, &mut endpoints);
         }
         Arc::new(endpoints)
     }

@@ -3,27 +3,22 @@
 
 use std::fmt::Write as _;
 
-use regex_syntax::hir::{Class, HirKind};
-
 use super::cursor::Cursor;
 use super::{escape, repetitions};
 
-/// The same expression as Envoy reads it, in Latin-1. It must be valid. `None` if it ignores case and has characters beyond ASCII.
+/// The same expression, which must be valid. `None` if it has `\Q`, or names characters beyond ASCII, which versions of Envoy read
+/// differently.
 pub(super) fn for_bytes(expression: &str) -> Option<String> {
-    let latin1: String = expression.bytes().map(char::from).collect();
-    let mut translation =
-        Translation { rest: Cursor::new(&latin1), text: String::new(), folds_case: false, is_ascii: true };
+    let mut translation = Translation { rest: Cursor::new(expression), text: String::new() };
     while translation.rest.peek().is_some() {
         translation.token()?;
     }
-    (translation.is_ascii || !translation.folds_case).then_some(translation.text)
+    Some(translation.text)
 }
 
 struct Translation<'a> {
     rest: Cursor<'a>,
     text: String,
-    folds_case: bool,
-    is_ascii: bool,
 }
 
 impl Translation<'_> {
@@ -35,21 +30,13 @@ impl Translation<'_> {
             self.rest.skip_past('>')?;
             self.text.push('(');
         } else if self.rest.starts_with("(?") {
-            let flags = self.rest.text().split_inclusive([':', ')']).next()?;
-            self.folds_case |= flags.contains('i');
-            self.copy(flags);
-        } else if self.rest.skip_text(r"\Q") {
-            while !self.rest.skip_text(r"\E")
-                && let Some(literal) = self.rest.next()
-            {
-                self.literal(literal)?;
-            }
+            self.copy(self.rest.text().split_inclusive([':', ')']).next()?);
         } else if self.rest.skip_text(r"\C") {
             self.text.push_str("(?s:.)");
         } else if self.copy("[") {
             self.class()?;
         } else if !self.copy_any(&["(", ")", "|", "*", "+", "?", ".", "^", "$", r"\A", r"\z", r"\b", r"\B"])
-            && !self.shorthand()?
+            && !self.shorthand()
         {
             self.character()?;
         }
@@ -65,7 +52,7 @@ impl Translation<'_> {
                 && let Some(name) = ahead.before_posix_end()
             {
                 self.copy(&format!("[:{name}:]"));
-            } else if !self.shorthand()? {
+            } else if !self.shorthand() {
                 self.character()?;
                 if !self.rest.starts_with("-]") && self.copy("-") {
                     self.character()?;
@@ -77,47 +64,21 @@ impl Translation<'_> {
         }
     }
 
-    /// Translates a class such as `\d` or `\pL`; `false` when none stands here.
-    fn shorthand(&mut self) -> Option<bool> {
+    /// Translates a class such as `\d`; `false` when none stands here.
+    fn shorthand(&mut self) -> bool {
         if self.rest.skip_text(r"\s") {
             self.text.push_str(r"[\t\n\f\r ]");
         } else if self.rest.skip_text(r"\S") {
             self.text.push_str(r"[^\t\n\f\r ]");
-        } else if self.rest.starts_with(r"\p") || self.rest.starts_with(r"\P") {
-            self.unicode_group()?;
         } else {
-            return Some(self.copy_any(&[r"\d", r"\D", r"\w", r"\W"]));
+            return self.copy_any(&[r"\d", r"\D", r"\w", r"\W"]);
         }
-        Some(true)
-    }
-
-    fn unicode_group(&mut self) -> Option<()> {
-        let is_negated = self.rest.starts_with(r"\P");
-        self.rest.skip(2);
-        let name =
-            if self.rest.skip_text("{") { self.rest.skip_past('}')?.into() } else { self.rest.next()?.to_string() };
-        let sign = if is_negated == name.starts_with('^') { 'p' } else { 'P' };
-        let group = regex_syntax::parse(&format!(r"\{sign}{{{}}}", name.trim_start_matches('^'))).ok()?;
-        let HirKind::Class(Class::Unicode(class)) = group.kind() else { return None };
-        // It begins with an empty class, because most groups have no character in Latin-1.
-        self.text.push_str(r"[[^\x00-\xff]");
-        for range in class.iter().take_while(|range| range.start() <= '\u{ff}') {
-            self.literal(range.start())?;
-            self.text.push('-');
-            self.literal(range.end().min('\u{ff}'))?;
-        }
-        self.text.push(']');
-        Some(())
+        true
     }
 
     fn character(&mut self) -> Option<()> {
         let literal = if self.rest.starts_with("\\") { escape::parse(&mut self.rest).ok() } else { self.rest.next() };
-        self.literal(literal?)
-    }
-
-    fn literal(&mut self, literal: char) -> Option<()> {
-        self.is_ascii &= literal.is_ascii();
-        write!(self.text, r"\x{:02x}", u8::try_from(literal).ok()?).ok()
+        write!(self.text, r"\x{:02x}", u32::from(literal.filter(char::is_ascii)?)).ok()
     }
 
     /// Copies the text if it stands here.
@@ -142,11 +103,9 @@ mod tests {
             ("[]a-][^]]", "-x", "-]"),
             ("[[:digit:]x-z]{2,}?", "1y", "1"),
             ("/{id}a{,2}", "/{id}a{,2}", "/a"),
-            (r"\Qa.\E+\101\<", "a..A<", "abA<"),
+            (r"a\.+\101\<", "a..A<", "abA<"),
             (r"(?P<n>a)(?i:b)\C\b\w", "aB\nc", "AB\nc"),
             (r"[\s\d]\S", " \x0b", "\x0ba"),
-            (r"\pL\P{Greek}[\p{^Lu}]\p{Han}*", "a1b", "a1B"),
-            ("é..", "éé", "éa"),
         ] {
             let translated = super::for_bytes(expression).unwrap();
             let regex = regex::bytes::Regex::new(&format!("(?-u)^(?:{translated})$")).unwrap();

@@ -1,21 +1,24 @@
 //! Limits how many endpoints of one namespace or zone a proxy checks over TLS. It checks them without ever calling them, and each can
 //! answer with a certificate that takes much memory. Services beyond the limit can still be called.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Kri;
 
 use crate::encode::runtime_size::HOSTILE_HEALTH_CHECK_BYTES;
+use crate::envoy::core::address::Address;
+use crate::envoy::core::socket_address::PortSpecifier;
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::envoy::endpoint::lb_endpoint::HostIdentifier;
 use crate::proxy_config::PolicyFault;
-use crate::view::{MeshView, Namespace};
+use crate::view::{MeshView, Namespace, PortEndpoints};
 
 /// The endpoints that one proxy checks.
 #[derive(Debug, Default)]
 pub(crate) struct CheckedEndpoints {
-    /// Whether each destination that was counted has its checks.
-    is_checked: BTreeMap<Kri, bool>,
+    /// For each destination that was counted, the owners whose endpoints it does not check.
+    unchecked: BTreeMap<Kri, BTreeSet<Namespace>>,
     by_owner: BTreeMap<Namespace, usize>,
     /// The greatest of these numbers.
     most: usize,
@@ -24,33 +27,38 @@ pub(crate) struct CheckedEndpoints {
 }
 
 impl CheckedEndpoints {
-    /// Counts a destination that has so many endpoints of each owner, unless one of these would then need more than `bytes_max`.
+    /// Counts the ports of services that a destination leads to, except those of owners who would then need more than `bytes_max`.
     pub(super) fn add(
         &mut self,
         view: &MeshView,
         destination: &Kri,
-        mut counts: BTreeMap<Namespace, usize>,
+        sources: &[&PortEndpoints],
         bytes_max: Option<usize>,
     ) {
-        if self.is_checked.contains_key(destination) {
-            return;
+        let Entry::Vacant(entry) = self.unchecked.entry(destination.clone()) else { return };
+        let (unchecked, mut added) = (entry.insert(BTreeSet::new()), BTreeMap::new());
+        for PortEndpoints { port, endpoints, .. } in sources {
+            added.entry(view.settings().owner_of(&port.kri)).or_insert((&port.kri, 0)).1 += endpoints.endpoints.len();
         }
-        counts.iter_mut().for_each(|(owner, count)| *count += self.by_owner.get(owner).unwrap_or(&0));
         let limit = bytes_max.map_or(usize::MAX, |bytes| bytes / HOSTILE_HEALTH_CHECK_BYTES);
-        let Some((largest, &count)) = counts.iter().max_by_key(|(_, count)| **count) else { return };
-        self.is_checked.insert(destination.clone(), count <= limit);
-        if count <= limit {
-            self.most = self.most.max(count);
-            self.by_owner.extend(counts);
-        } else if self.beyond_limit.insert(largest.clone())
-            && let Some(service) = view.destination(destination)
-        {
-            let message = format!(
-                "{} {} and maybe others get no health checks, because this proxy checks at most {limit} endpoints of \
-                 a namespace or zone: name fewer services in reachableBackends, or give the proxy more memory",
-                service.key.kind, service.key.name
-            );
-            self.faults.push(PolicyFault { key: service.key.clone(), message });
+        for (owner, (port, added)) in added {
+            let count = self.by_owner.entry(owner.clone()).or_default();
+            if *count + added <= limit {
+                *count += added;
+                self.most = self.most.max(*count);
+                continue;
+            }
+            if self.beyond_limit.insert(owner.clone())
+                && let Some(service) = view.destination(port)
+            {
+                let message = format!(
+                    "MeshService {} and maybe others get no health checks, because this proxy checks at most {limit} \
+                     endpoints of a namespace or zone: name fewer services in reachableBackends, or give the proxy more memory",
+                    service.key.name
+                );
+                self.faults.push(PolicyFault { key: service.key.clone(), message });
+            }
+            unchecked.insert(owner);
         }
     }
 
@@ -59,15 +67,24 @@ impl CheckedEndpoints {
         self.most * HOSTILE_HEALTH_CHECK_BYTES
     }
 
-    pub(crate) fn is_beyond_limit(&self, destination: &Kri) -> bool {
-        self.is_checked.get(destination) == Some(&false)
+    /// The addresses and ports that a destination checks; `None` if it checks all.
+    pub(crate) fn only<'a>(&self, view: &'a MeshView, destination: &Kri) -> Option<BTreeSet<(&'a str, u32)>> {
+        let unchecked = self.unchecked.get(destination).filter(|owners| !owners.is_empty())?;
+        let mut sources = view.service_ports(destination);
+        sources.retain(|source| !unchecked.contains(&view.settings().owner_of(&source.port.kri)));
+        let endpoints = sources.into_iter().flat_map(|source| &source.endpoints.endpoints);
+        Some(endpoints.map(|endpoint| (endpoint.address.as_str(), endpoint.port.into())).collect())
     }
 }
 
-/// Has Envoy take these endpoints as healthy without checks.
-pub(crate) fn disable_checks(endpoints: &mut ClusterLoadAssignment) {
+/// Has Envoy take all other endpoints as healthy without checks.
+pub(crate) fn check_only(checked: &BTreeSet<(&str, u32)>, endpoints: &mut ClusterLoadAssignment) {
     for host in endpoints.endpoints.iter_mut().flat_map(|locality| &mut locality.lb_endpoints) {
-        if let Some(HostIdentifier::Endpoint(endpoint)) = &mut host.host_identifier {
+        if let Some(HostIdentifier::Endpoint(endpoint)) = &mut host.host_identifier
+            && let Some(Address::SocketAddress(socket)) = endpoint.address.as_ref().and_then(|at| at.address.as_ref())
+            && let Some(PortSpecifier::PortValue(port)) = socket.port_specifier
+            && !checked.contains(&(socket.address.as_str(), port))
+        {
             endpoint.health_check_config.get_or_insert_default().disable_active_health_check = true;
         }
     }

@@ -13,7 +13,7 @@ use model::{Kri, registry};
 
 use super::checked_endpoints::CheckedEndpoints;
 use crate::bootstrap::ProxyMetadata;
-use crate::encode::envoy_size::{CLUSTER_BYTES, ENDPOINT_BYTES, LISTENER_BYTES_MAX};
+use crate::encode::envoy_size::{CLUSTER_BYTES, ENDPOINT_BYTES};
 use crate::encode::runtime_size::{is_checked_with_tls, of_health_check};
 use crate::proxy_config::{EncodedResource, PolicyFault};
 use crate::view::{DataplaneEntry, EndpointSet, MeshView, Namespace, PortEndpoints};
@@ -21,6 +21,8 @@ use crate::view::{DataplaneEntry, EndpointSet, MeshView, Namespace, PortEndpoint
 /// What a namespace may use for each port that it may have.
 const ALLOWED_BYTES: usize = 256 << 10;
 const TAG_BYTES: usize = 1536;
+/// A listener cannot be replaced in steps, so Envoy needs room for two versions of it.
+const LISTENER_BYTES_MAX: usize = 24 << 20;
 /// An owner with no more than this part of the total limit gives way only after all larger ones.
 const SMALL_OWNER_PART: usize = 8;
 
@@ -187,15 +189,10 @@ impl<'a> MemoryEstimate<'a> {
     }
 
     fn add_checks(&mut self, destination: &Kri) {
-        let mut counts = BTreeMap::new();
-        for source in self.view.service_ports(destination) {
-            if self.owner(&source.port.kri).is_some() {
-                *counts.entry(self.view.settings().owner_of(&source.port.kri)).or_default() +=
-                    source.endpoints.endpoints.len();
-            }
-        }
+        let mut sources = self.view.service_ports(destination);
+        sources.retain(|source| self.owner(&source.port.kri).is_some());
         let bytes_max = self.limits.total.filter(|_| self.limits.own.is_some());
-        self.left_out.checked.add(self.view, destination, counts, bytes_max);
+        self.left_out.checked.add(self.view, destination, &sources, bytes_max);
     }
 
     /// Counts a port that a zone ingress offers.

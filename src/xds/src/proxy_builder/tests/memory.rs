@@ -177,25 +177,27 @@ fn what_envoy_builds_at_run_time_counts() {
 
 #[test]
 fn an_owner_has_few_endpoints_checked_and_keeps_its_services() {
-    let is_checked = |world: &mut World, proxy: &str, part: &str| {
+    let unchecked = |world: &mut World, proxy: &str, part: &str| {
         let config = world.config(proxy).unwrap();
         assert_eq!(config, world.config_anew(proxy).unwrap(), "{proxy}");
         let set = config.of(ResourceType::Endpoint).iter().find(|set| set.resource.name.contains(part)).unwrap();
         let set = crate::json::to_json(&ClusterLoadAssignment::decode(&*set.resource.body).unwrap()).unwrap();
-        set["endpoints"][0]["lbEndpoints"][0]["endpoint"]["healthCheckConfig"]["disableActiveHealthCheck"] != true
+        set.to_string().matches("disableActiveHealthCheck").count()
     };
     let mut world = world();
-    world.put(&for_all("MeshHealthCheck", json!({"default": {"http": {"path": "/"}}})));
+    let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"http": {"path": "/"}}}]);
+    world.put(&json!({"type": "MeshHealthCheck", "name": "p", "spec": {"to": to}}));
+    world.put(&multi_zone_service("east", &[("large", "large"), ("small", "small")]));
     let locality = json!({"localZone": {"affinityTags": [{"key": "app"}]}});
     world.put(&for_all("MeshLoadBalancingStrategy", json!({"default": {"localityAwareness": locality}})));
-    for (network, (namespace, pods)) in (1..).zip([("own", 12), ("small", 8), ("large", 12)]) {
+    for (network, (namespace, pods)) in (1..).zip([("own", 12), ("small", 4), ("large", 12)]) {
         add_pods(&mut world, namespace, network, pods);
     }
     for proxy in ["sidecar", "patched"] {
-        for (memory, faults) in [(50 << 20, 1), (70 << 20, 0)] {
+        for (memory, faults) in [(50 << 20, 1), (140 << 20, 0)] {
             world.set_memory(proxy, memory);
-            let checked = ["_own_", "_small_", "_large_"].map(|service| is_checked(&mut world, proxy, service));
-            assert_eq!(checked, [true, true, faults == 0], "{proxy}");
+            let counts = ["_own_", "_small_", "_large_", "_all_"].map(|service| unchecked(&mut world, proxy, service));
+            assert_eq!(counts, [0, 0, 12 * faults, 12 * faults], "{proxy}");
             assert_eq!(services_in_faults(&mut world, proxy), ["large"].repeat(faults));
         }
     }
@@ -246,7 +248,7 @@ fn a_listener_that_is_too_large_to_replace_is_left_out() {
     let mut world = World::with_settings(&[dataplane("web", "10.0.0.1")], settings);
     add_pods(&mut world, "large", 1, 1);
     let regex = |n| json!({"path": {"type": "RegularExpression", "value": format!("/{n}({}){{7}}", "ab".repeat(64))}});
-    for (count, faults) in [(10, 0), (40, 1)] {
+    for (count, faults) in [(3, 0), (40, 1)] {
         let matches: Vec<_> = (0..count).map(regex).collect();
         world.put(&for_all("MeshHTTPRoute", json!({"rules": [{"matches": matches, "default": {}}]})));
         assert_eq!(services_in_faults(&mut world, "web"), ["large"].repeat(faults));
