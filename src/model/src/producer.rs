@@ -8,14 +8,11 @@ mod footprint;
 
 pub use footprint::{Footprint, TooLarge};
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 
 use self::fields::INTERVAL_MIN;
 use crate::descriptor::Kind;
 use crate::envoy::format::{operator_beyond_call, operator_with_any_bytes};
-use crate::envoy::re2::GrowthCheck;
 use crate::envoy::size::{COUNTED, expanded_len};
 use crate::labels::NAMESPACE;
 use crate::registry::{MESH_ACCESS_LOG, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE};
@@ -55,12 +52,6 @@ pub enum Confinement {
     /// It is too large.
     #[error("a policy must not be larger than {LEN_MAX} bytes in Envoy: {COUNTED}")]
     Large,
-    /// This regular expression can take megabytes in each client while it is used.
-    #[error(
-        "regular expressions must be simpler, and have neither \\Q nor characters beyond ASCII: Envoy's memory can grow with {0:?}. \
-         Avoid large counts, above all after .*"
-    )]
-    Growing(String),
     /// This field is set.
     #[error("{0} must not be set")]
     Set(String),
@@ -96,9 +87,6 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
     if expanded_len(&spec) > LEN_MAX {
         return Some(Confinement::Large);
     }
-    if let Some(growing) = growing_expression(&spec) {
-        return Some(growing);
-    }
     spec["to"].as_array()?.iter().find_map(|item| {
         if kind == MESH_ACCESS_LOG && item["targetRef"]["kind"] == MESH_HTTP_ROUTE.name {
             return Some(Confinement::LogsOfRoutes);
@@ -106,25 +94,6 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
         let mut confs = item["rules"].as_array().into_iter().flatten().chain([item]).map(|rule| &rule["default"]);
         confs.find_map(|conf| fields::check(kind, conf, namespace).or_else(|| costly_call(conf)))
     })
-}
-
-/// The first regular expression in a part of a policy that is not known to stay small.
-pub fn growing_expression(part: &Value) -> Option<Confinement> {
-    let mut expressions = BTreeSet::new();
-    collect_expressions(part, &mut expressions);
-    expressions.first()?;
-    let mut check = GrowthCheck::new(part.to_string().len());
-    let growing = expressions.into_iter().find(|expression| !check.stays_small(expression))?;
-    Some(Confinement::Growing(format!("{growing:.60}")))
-}
-
-fn collect_expressions<'a>(value: &'a Value, found: &mut BTreeSet<&'a str>) {
-    found.extend(value["value"].as_str().filter(|_| value["type"] == "RegularExpression"));
-    match value {
-        Value::Object(fields) => fields.values().for_each(|field| collect_expressions(field, found)),
-        Value::Array(items) => items.iter().for_each(|item| collect_expressions(item, found)),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
 }
 
 /// What makes one call with this configuration too costly, or lets it affect other calls.
@@ -245,26 +214,6 @@ mod tests {
                 confinement(kind, &spec.unwrap(), "shop").is_some()
             };
             assert_eq!([most, most + 1].map(is_confined), [false, true], "{filter}");
-        }
-    }
-
-    #[test]
-    fn no_expression_of_a_producer_grows_in_its_clients() {
-        for (text, is_growing) in [("a.*", false), (".*a.{20}", true)] {
-            let named = json!([{"type": "RegularExpression", "name": "a", "value": text}]);
-            let route = |matches| (MESH_HTTP_ROUTE, json!({"rules": [{"matches": [matches], "default": {}}]}));
-            let retry = |field: &str| (crate::registry::MESH_RETRY, json!({"default": {"http": {field: named}}}));
-            for (kind, mut item) in [
-                route(json!({"path": {"type": "RegularExpression", "value": text}})),
-                route(json!({"headers": named})),
-                route(json!({"queryParams": named})),
-                retry("retriableRequestHeaders"),
-                retry("retriableResponseHeaders"),
-            ] {
-                item["targetRef"] = json!({"kind": "Mesh"});
-                let found = confinement(kind, &(kind.codec.decode)(json!({"to": [item]})).unwrap(), "shop");
-                assert_eq!(found, is_growing.then(|| Confinement::Growing(text.to_owned())), "{item}");
-            }
         }
     }
 

@@ -8,17 +8,13 @@
 
 mod class;
 mod cursor;
-mod dfa;
 mod escape;
-mod translate;
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
 use cursor::Cursor;
-pub(crate) use dfa::GrowthCheck;
-pub use dfa::memory;
 
 /// Why RE2 refuses an expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::producer::{Footprint, costly_call, growing_expression};
+use model::producer::{Footprint, costly_call};
 use model::{Document, Labels, labels, registry};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -91,12 +91,11 @@ pub fn http_route(
     let mesh = mesh_of(&meta.labels, namespace_labels);
     let (rules, fault) = rules::rules(route, facts);
     // The MeshHTTPRoutes are in the system namespace, but their author has only the rights of his own.
-    let costly = rules.iter().find_map(|rule| costly_call(&rule["default"]));
+    let costly = rules.iter().find_map(|rule| costly_call(&rule["default"])).map(unsupported);
     // The webhooks, which refuse other meshes, do not see what the control plane writes.
     let without_mesh = (!facts.meshes.contains(&mesh)).then(|| unsupported(format!("mesh {mesh:?} does not exist")));
     let invalid = without_mesh.or_else(|| check(&rules).err());
     let conf = json!({"rules": rules});
-    let costly = costly.or_else(|| invalid.is_none().then(|| growing_expression(&conf))?).map(unsupported);
     let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &conf);
     let mut ports_left = STORED_LEN_MAX / (TARGET_LEN + stored_len(&conf));
     let mut used: BTreeMap<String, Footprint> = BTreeMap::new();

@@ -248,7 +248,7 @@ fn a_listener_that_is_too_large_to_replace_is_left_out() {
     let mut world = World::with_settings(&[dataplane("web", "10.0.0.1")], settings);
     add_pods(&mut world, "large", 1, 1);
     let regex = |n| json!({"path": {"type": "RegularExpression", "value": format!("/{n}({}){{7}}", "ab".repeat(64))}});
-    for (count, faults) in [(3, 0), (40, 1)] {
+    for (count, faults) in [(10, 0), (40, 1)] {
         let matches: Vec<_> = (0..count).map(regex).collect();
         world.put(&for_all("MeshHTTPRoute", json!({"rules": [{"matches": matches, "default": {}}]})));
         assert_eq!(services_in_faults(&mut world, "web"), ["large"].repeat(faults));
