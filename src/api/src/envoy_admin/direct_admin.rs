@@ -13,7 +13,7 @@ mod tests;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use identity::client_tls::{Trust, client_config};
@@ -30,6 +30,7 @@ use reqwest::{Client, ClientBuilder};
 use rustls::ClientConfig;
 use serde::Deserialize;
 use store::Store;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::control_plane::{AdminAnswer, AdminBody, AdminRequest, EnvoyAdmin, EnvoyAdminError};
 use answer::{Memory, ProxyMemory};
@@ -49,6 +50,12 @@ const SOCKET_NAME: &str = "kuma-envoy-admin.sock";
 
 static LOOKUPS: Lookups = Lookups::at_most(32);
 
+/// A proxy can keep the thread busy that reads its answer, for example with `100 Continue` without end. So all share one
+/// thread that serves nobody else.
+static RUNTIME: LazyLock<std::io::Result<Runtime>> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).thread_name(THREAD_NAME).enable_all().build());
+const THREAD_NAME: &str = "envoy-admin";
+
 /// Connects to proxies at their own address.
 pub struct DirectAdmin {
     store: Arc<dyn Store>,
@@ -57,7 +64,6 @@ pub struct DirectAdmin {
     /// TLS settings of the client, and the version of the CA secret that they were made from.
     tls: Arc<Mutex<Option<(u64, ClientConfig)>>>,
     memory: Memory,
-    /// A permit for each proxy that is being asked.
     /// Envoy answers on the thread that also applies its configuration and reports its health. So it gets one request at a
     /// time.
     turns: SharesByKey<Key, 1>,
@@ -94,7 +100,7 @@ impl DirectAdmin {
                 Err(_) => Ok(()),
             }
         };
-        in_time(asked).await
+        run_apart(asked).await
     }
 
     /// A client for the admin API of a proxy, and the beginning of its URLs.
@@ -170,18 +176,23 @@ impl EnvoyAdmin for DirectAdmin {
             let turn = tokio::time::timeout(TOTAL_TIMEOUT, turn.acquire_owned()).await;
             let turn = turn.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;
             // Envoy goes on with a request whose client has disconnected, so the turn lasts until it has answered.
-            let asked = tokio::spawn(in_time(async move {
+            run_apart(async move {
                 let _turn = turn;
                 let (client, url) = client.await?;
                 memory.get(&client, &format!("{url}{}", request.path())).await
-            }));
-            asked.await.map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))?
+            })
+            .await
         })
     }
 }
 
-async fn in_time<T>(asked: impl Future<Output = Result<T, String>>) -> Result<T, EnvoyAdminError> {
-    let answer = tokio::time::timeout(TOTAL_TIMEOUT, asked).await;
+/// Runs a request on the [`RUNTIME`] until it ends or its time is over, also if the caller does not wait for that.
+async fn run_apart<T: Send + 'static>(
+    asked: impl Future<Output = Result<T, String>> + Send + 'static,
+) -> Result<T, EnvoyAdminError> {
+    let runtime = RUNTIME.as_ref().map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))?;
+    let answer = runtime.spawn(async { tokio::time::timeout(TOTAL_TIMEOUT, asked).await }).await;
+    let answer = answer.map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))?;
     answer.unwrap_or_else(|_| Err("no answer in time".to_owned())).map_err(EnvoyAdminError::Unreachable)
 }
 

@@ -107,6 +107,15 @@ async fn a_proxy_is_asked_with_the_control_planes_certificate() {
 }
 
 #[tokio::test]
+async fn answers_of_proxies_are_read_on_a_thread_of_their_own() {
+    let authority = authority();
+    let port = proxy(&authority, &own_hosts(), OK, 0).await;
+    // The caller asks about 127.0.0.1, and the request about the address of the proxy.
+    let is_apart = |ip| ip == IpAddr::from([127, 0, 0, 1]) || std::thread::current().name() == Some(THREAD_NAME);
+    ask(&authority, ADDRESS, port, is_apart).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_proxy_may_end_without_an_answer() {
     let authority = authority();
     for (head, is_ended) in [(OK, true), ("", true), ("HTTP/1.1 404 Not Found\r\nconnection: close\r\n\r\n", false)] {
