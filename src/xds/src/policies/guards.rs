@@ -24,6 +24,7 @@ use crate::envoy::core::address::Address;
 use crate::envoy::core::socket_option::{self, SocketState};
 use crate::envoy::core::{SocketOption, TrafficDirection, TypedExtensionConfig, transport_socket};
 use crate::envoy::hcm::HttpConnectionManager;
+use crate::envoy::hcm::http_connection_manager::ForwardClientCertDetails;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
@@ -51,7 +52,9 @@ const CONNECTION_LIMIT: &str = "envoy.filters.network.connection_limit";
 /// Answers with metrics are long. A client that does not read its answer keeps a connection to kuma-dp, and its buffers.
 const METRICS_CONNECTIONS_MAX: u32 = 256;
 const METRICS_BUFFER_BYTES: u32 = 32 << 10;
-/// `x-forwarded-client-cert` with other punctuation in the first, the second or the third place.
+/// `x-forwarded-client-cert` with any punctuation.
+const IDENTITY_HEADERS: &str = r"x[\W_]forwarded[\W_]client[\W_]cert";
+/// The same with other punctuation in the first, the second or the third place.
 const FORGED_IDENTITY_HEADERS: &str = concat!(
     "x(?:[^a-z0-9-]forwarded[^a-z0-9]client[^a-z0-9]",
     "|-forwarded[^a-z0-9-]client[^a-z0-9]",
@@ -118,16 +121,23 @@ pub(crate) fn pace_accepts(set: &mut ResourceSet) {
 /// Envoy replaces the header that names the caller. Servers in the style of CGI read `_` and `.` as `-`, and would take a
 /// forged one.
 pub(crate) fn remove_forged_identities(set: &mut ResourceSet) {
-    static REMOVAL: LazyLock<TypedExtensionConfig> = LazyLock::new(|| {
-        let regex = matcher::RegexMatcher { regex: FORGED_IDENTITY_HEADERS.to_owned(), ..Default::default() };
+    fn removal(names: &str) -> TypedExtensionConfig {
+        let regex = matcher::RegexMatcher { regex: names.to_owned(), ..Default::default() };
         let match_pattern = Some(matcher::string_matcher::MatchPattern::SafeRegex(regex));
         let key_matcher = Some(matcher::StringMatcher { match_pattern, ..Default::default() });
         let mutations = vec![HeaderMutation { action: Some(Action::RemoveOnMatch(RemoveOnMatch { key_matcher })) }];
         let typed_config = Some(pack(&EarlyMutation { mutations }));
-        TypedExtensionConfig { name: "envoy.http.early_header_mutation.header_mutation".to_owned(), typed_config }
-    });
+        TypedExtensionConfig { name: "forged_identities".to_owned(), typed_config }
+    }
+    static ALL: LazyLock<TypedExtensionConfig> = LazyLock::new(|| removal(IDENTITY_HEADERS));
     for hcm in naming_callers(set) {
-        hcm.early_header_mutation_extensions.push(REMOVAL.clone());
+        // A patch can have Envoy pass on the header of the caller. Only then the long expression is needed.
+        let replaces = hcm.forward_client_cert_details() == ForwardClientCertDetails::SanitizeSet;
+        hcm.early_header_mutation_extensions.push(if replaces {
+            ALL.clone()
+        } else {
+            removal(FORGED_IDENTITY_HEADERS)
+        });
     }
 }
 
