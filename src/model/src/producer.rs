@@ -6,7 +6,7 @@
 mod fields;
 mod footprint;
 
-pub use footprint::{Footprint, TooLarge};
+pub use footprint::{Footprint, TooLarge, expressions_of_match};
 
 use serde_json::Value;
 
@@ -55,6 +55,9 @@ pub enum Confinement {
     /// This field is set.
     #[error("{0} must not be set")]
     Set(String),
+    /// This field asks for a regular expression.
+    #[error("{0} must not be RegularExpression")]
+    Expression(String),
     /// This field is above its maximum.
     #[error("{0} must be at most {1}")]
     Above(String, u64),
@@ -96,6 +99,11 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
     })
 }
 
+/// Whether a filter of a MeshHTTPRoute copies requests.
+pub fn is_mirror(filter: &Value) -> bool {
+    filter["type"] == "RequestMirror"
+}
+
 /// What makes one call with this configuration too costly, or lets it affect other calls.
 pub fn costly_call(conf: &Value) -> Option<Confinement> {
     // The Envoy of the client obeys these headers, and with them retries without a limit.
@@ -111,7 +119,7 @@ pub fn costly_call(conf: &Value) -> Option<Confinement> {
     if let Some(operator) = all().find_map(|header| operator_with_any_bytes(header["value"].as_str()?)) {
         return Some(Confinement::Set(format!("a header with %{operator}%")));
     }
-    let mirrors = list(&conf["filters"]).filter(|filter| filter["type"] == "RequestMirror");
+    let mirrors = list(&conf["filters"]).filter(|filter| is_mirror(filter));
     let formats = all().filter_map(|header| header["value"].as_str()).filter(|value| value.contains('%'));
     let counts = [
         ("the bytes of the filters of a rule", conf["filters"].to_string().len(), FILTER_BYTES_MAX),

@@ -115,7 +115,9 @@ impl Policy {
         let role = PolicyRole::of(resource);
         let is_limited = role != PolicyRole::System || resource.label(HTTP_ROUTE_OWNER).is_some();
         let limited = spec.to.iter().filter(|_| is_limited);
-        let footprint = if role == PolicyRole::Producer { Footprint::for_others } else { Footprint::of };
+        let is_for_others =
+            role == PolicyRole::Producer || role == PolicyRole::System && spec.target_ref.kind == RefKind::Mesh;
+        let footprint = if is_for_others { Footprint::for_others } else { Footprint::of };
         Self {
             footprints: limited.map(|item| footprint(resource.key.kind, &item.conf)).collect(),
             inbound_len: inbound::expanded_len(&spec.rules),

@@ -1,4 +1,4 @@
-//! Whether Envoy can read a regular expression.
+//! Whether Envoy can read a regular expression, and how much memory it needs for it.
 //!
 //! Envoy reads expressions with RE2 (<https://github.com/google/re2/wiki/Syntax>). The `regex` crate has
 //! nearly the same language, but takes some expressions that RE2 refuses (`a**`, `(?x)`, `a{1001}`,
@@ -6,15 +6,21 @@
 //!
 //! Envoy 1.40 reads an expression as Latin-1, byte by byte. RE2's default is UTF-8. An expression must be valid in both.
 
+mod byte_set;
 mod class;
 mod cursor;
+mod dfa;
 mod escape;
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use regex::Regex;
 
+use byte_set::ByteSet;
+use class::Class;
 use cursor::Cursor;
+use dfa::{Dfa, DfaBuilder};
 
 /// Why RE2 refuses an expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,6 +39,9 @@ pub enum Re2Error {
     /// Its text is too long.
     #[error("it is longer than {LEN_MAX} bytes")]
     TooLong,
+    /// Its groups are nested too deeply.
+    #[error("it has more than {DEPTH_MAX} nested groups")]
+    TooDeep,
 }
 
 /// Greatest number of repetitions, also of nested ones taken together.
@@ -42,21 +51,29 @@ const SIZE_MAX: u64 = 690_000;
 
 /// Maximum length of an expression, in bytes. RE2 itself needs quadratic time for some.
 const LEN_MAX: usize = 16 << 10;
+/// Limits the memory of the parser. Go has the same limit.
+const DEPTH_MAX: usize = 1000;
+
+/// RE2 empties a DFA that has a third of its 8 MiB. This includes what Envoy's allocator adds.
+const DFA_BYTES_MAX: usize = 7 << 19;
 
 /// What can be repeated.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 struct Operand {
     /// Its number of instructions, roughly.
     size: u64,
     /// How often its most repeated part is repeated.
     repeats: u32,
+    dfa: Dfa,
 }
 
 /// A group that is open, or the whole expression.
 #[derive(Debug, Default)]
 struct Group {
-    /// All alternatives but the last operand of the last one.
-    before: Operand,
+    /// As in an [`Operand`], for all that stands before `last`.
+    size: u64,
+    repeats: u32,
+    dfa: DfaBuilder,
     /// What an operator would repeat; `None` at the start of an alternative.
     last: Option<Operand>,
     /// Whether the group ignores case.
@@ -64,8 +81,12 @@ struct Group {
 }
 
 impl Group {
-    fn push(&mut self, size: u64) {
-        self.push_operand(Operand { size, repeats: 1 });
+    fn push(&mut self, size: u64, dfa: Dfa) {
+        self.push_operand(Operand { size, repeats: 1, dfa });
+    }
+
+    fn push_class(&mut self, class: Class) {
+        self.push(class.size, Dfa::class(class.bytes.unwrap_or(ByteSet::ALL)));
     }
 
     fn push_operand(&mut self, operand: Operand) {
@@ -75,9 +96,15 @@ impl Group {
 
     fn flush(&mut self) {
         if let Some(last) = self.last.take() {
-            self.before.size = self.before.size.saturating_add(last.size);
-            self.before.repeats = self.before.repeats.max(last.repeats);
+            self.size = self.size.saturating_add(last.size);
+            self.repeats = self.repeats.max(last.repeats);
+            self.dfa.push(last.dfa);
         }
+    }
+
+    fn close(mut self) -> Operand {
+        self.flush();
+        Operand { size: self.size, repeats: self.repeats.max(1), dfa: self.dfa.build() }
     }
 }
 
@@ -91,7 +118,7 @@ pub fn check(expression: &str) -> Result<(), Re2Error> {
     }
     instructions(expression)?;
     if !expression.is_ascii() {
-        instructions(&expression.bytes().map(char::from).collect::<String>())?;
+        instructions(&as_latin_1(expression))?;
     }
     Ok(())
 }
@@ -101,7 +128,43 @@ pub fn check(expression: &str) -> Result<(), Re2Error> {
 /// # Errors
 /// Why RE2 does not take it.
 pub fn instructions(expression: &str) -> Result<u64, Re2Error> {
-    Parser { rest: Cursor::new(expression), groups: Vec::new(), open: Group::default() }.parse(expression)
+    Ok(parse(expression)?.size)
+}
+
+/// The most memory that an expression takes in Envoy 1.40 beyond its [`instructions`] if whole texts are matched, in bytes. The figure is
+/// several times too high for most expressions, and 4 GiB for one that [`check`] refuses.
+pub fn worst_case_bytes(expression: &str) -> usize {
+    const INSTRUCTION_BYTES: usize = 8;
+    let Ok(whole) = parse(&as_latin_1(expression)) else { return u32::MAX as usize };
+    // When RE2 flattens its program, each branch can get a copy of what follows it.
+    let copied = (whole.dfa.branches as usize).saturating_mul(whole.size as usize);
+    copied.saturating_mul(INSTRUCTION_BYTES).saturating_add(dfa_bytes(expression, &whole, copied))
+}
+
+fn dfa_bytes(expression: &str, Operand { dfa, size, .. }: &Operand, copied: usize) -> usize {
+    /// For the DFA without states, for each instruction in its queues, and for a state without its lists.
+    const EMPTY_BYTES: usize = 1024;
+    const QUEUE_BYTES: usize = 48;
+    const STATE_BYTES: usize = 64;
+    let size = *size as usize;
+    // A state has a pointer for each class of bytes that the expression tells apart, and a list of instructions.
+    let named = expression.bytes().collect::<BTreeSet<_>>().len() + expression.matches('\\').count();
+    let state = STATE_BYTES + 8 * (2 * named).min(256) + 4 * size;
+    // RE2 also notes in a state whether the one before it matched, and for assertions whether it is in a word.
+    let states = dfa.states.saturating_add(dfa.states - dfa.states_before_match) as usize;
+    let variants = if dfa.has_assertions { 2 } else { 1 };
+    let queues = copied.saturating_add(size).saturating_mul(QUEUE_BYTES).saturating_add(EMPTY_BYTES);
+    states.saturating_mul(variants * state).saturating_add(queues).min(DFA_BYTES_MAX)
+}
+
+fn as_latin_1(expression: &str) -> String {
+    expression.bytes().map(char::from).collect()
+}
+
+fn parse(expression: &str) -> Result<Operand, Re2Error> {
+    let after_flag = expression.trim_start_matches('^').strip_prefix("(?i)");
+    let folds_all = after_flag.is_some_and(|rest| rest.split("(?").skip(1).all(|group| group.starts_with(':')));
+    Parser { rest: Cursor::new(expression), groups: Vec::new(), open: Group::default(), folds_all }.parse(expression)
 }
 
 struct Parser<'a> {
@@ -109,10 +172,12 @@ struct Parser<'a> {
     /// The groups around the innermost open one.
     groups: Vec<Group>,
     open: Group,
+    /// Whether the whole expression is known to ignore case.
+    folds_all: bool,
 }
 
 impl<'a> Parser<'a> {
-    fn parse(mut self, expression: &'a str) -> Result<u64, Re2Error> {
+    fn parse(mut self, expression: &'a str) -> Result<Operand, Re2Error> {
         let mut former_operator = None;
         while let Some(next) = self.rest.peek() {
             let start = self.rest;
@@ -123,11 +188,12 @@ impl<'a> Parser<'a> {
                 '|' => {
                     self.rest.skip(1);
                     self.open.flush();
-                    self.open.before.size += 1;
+                    self.open.size += 1;
+                    self.open.dfa.begin_alternative();
                 }
                 '[' => {
-                    let size = class::parse(&mut self.rest)?;
-                    self.open.push(size);
+                    let class = class::parse(&mut self.rest, self.open.folds_case)?;
+                    self.open.push_class(class);
                 }
                 '*' | '+' | '?' | '{' => {
                     if self.repeat(operator.unwrap_or(start), operator.is_some())? {
@@ -137,19 +203,28 @@ impl<'a> Parser<'a> {
                 '\\' => self.escape()?,
                 other => {
                     self.rest.skip(other.len_utf8());
-                    let size = match other {
-                        '.' => 12,
-                        _ => escape::size_of(other, self.open.folds_case),
-                    };
-                    self.open.push(size);
+                    match other {
+                        '.' => self.open.push(12, Dfa::class(ByteSet::ALL)),
+                        '^' | '$' => self.open.push(1, Dfa::ASSERTION),
+                        _ => self.push_literal(other),
+                    }
                 }
             }
         }
         if !self.groups.is_empty() {
             return Err(syntax("missing )", expression));
         }
-        self.open.flush();
-        if self.open.before.size > SIZE_MAX { Err(Re2Error::TooLarge) } else { Ok(self.open.before.size) }
+        Some(self.open.close()).filter(|whole| whole.size <= SIZE_MAX).ok_or(Re2Error::TooLarge)
+    }
+
+    fn push_literal(&mut self, literal: char) {
+        let bytes = ByteSet::range(literal, literal);
+        let dfa = match self.open.folds_case && literal.is_alphabetic() {
+            false => Dfa::literal(bytes),
+            true if self.folds_all && literal.is_ascii() => Dfa::literal(bytes.folded()),
+            true => Dfa::class(bytes.folded()),
+        };
+        self.open.push(escape::size_of(literal, self.open.folds_case), dfa);
     }
 
     fn escape(&mut self) -> Result<(), Re2Error> {
@@ -157,18 +232,18 @@ impl<'a> Parser<'a> {
             while !self.rest.skip_text("\\E")
                 && let Some(literal) = self.rest.next()
             {
-                self.open.push(escape::size_of(literal, self.open.folds_case));
+                self.push_literal(literal);
             }
-            return Ok(());
-        }
-        let size = if ["\\A", "\\z", "\\b", "\\B", "\\C"].iter().any(|known| self.rest.skip_text(known)) {
-            1
-        } else if let Some(size) = class::parse_shorthand(&mut self.rest)? {
-            size
+        } else if ["\\A", "\\z", "\\b", "\\B"].iter().any(|known| self.rest.skip_text(known)) {
+            self.open.push(1, Dfa::ASSERTION);
+        } else if self.rest.skip_text("\\C") {
+            self.open.push(1, Dfa::class(ByteSet::ALL));
+        } else if let Some(class) = class::parse_shorthand(&mut self.rest)? {
+            self.open.push_class(class);
         } else {
-            escape::size_of(escape::parse(&mut self.rest)?, self.open.folds_case)
-        };
-        self.open.push(size);
+            let literal = escape::parse(&mut self.rest)?;
+            self.push_literal(literal);
+        }
         Ok(())
     }
 
@@ -183,7 +258,7 @@ impl<'a> Parser<'a> {
             _ => match repetitions(&mut self.rest) {
                 Some(bounds) => bounds,
                 None => {
-                    self.open.push(1);
+                    self.push_literal('{');
                     return Ok(false);
                 }
             },
@@ -205,6 +280,7 @@ impl<'a> Parser<'a> {
             return Err(syntax("invalid repetition size", operator));
         }
         repeated.size = repeated.size.saturating_add(1).saturating_mul(times.into());
+        repeated.dfa = repeated.dfa.repeated(least, most);
         Ok(true)
     }
 
@@ -224,6 +300,9 @@ impl<'a> Parser<'a> {
                 }
                 inner.folds_case = folds_case;
             }
+        }
+        if self.groups.len() == DEPTH_MAX {
+            return Err(Re2Error::TooDeep);
         }
         self.groups.push(std::mem::replace(&mut self.open, inner));
         Ok(())
@@ -265,10 +344,8 @@ impl<'a> Parser<'a> {
     fn close_group(&mut self, expression: &str) -> Result<(), Re2Error> {
         self.rest.skip(1);
         let Some(outer) = self.groups.pop() else { return Err(syntax("unexpected )", expression)) };
-        let mut closed = std::mem::replace(&mut self.open, outer);
-        closed.flush();
-        let Operand { size, repeats } = closed.before;
-        self.open.push_operand(Operand { size: size.saturating_add(2), repeats: repeats.max(1) });
+        let closed = std::mem::replace(&mut self.open, outer).close();
+        self.open.push_operand(Operand { size: closed.size.saturating_add(2), ..closed });
         Ok(())
     }
 }

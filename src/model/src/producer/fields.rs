@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use self::Limit::{Absent, Any, AtMost, Collector, Interval, Items, OwnBackend, Text};
+use self::Limit::{Absent, Any, AtMost, Collector, Interval, Items, NoExpression, OwnBackend, Text};
 use super::Confinement;
 use crate::descriptor::Kind;
 use crate::kinds::duration::GoDuration;
@@ -31,6 +31,8 @@ enum Limit {
     Items(u64),
     /// A list of at most so many backends for logs that belong to the operator. Their fields have their own rows.
     Collector(u64),
+    /// A type of match other than `RegularExpression`.
+    NoExpression,
     /// A service of the producer, or a collector.
     OwnBackend,
 }
@@ -122,8 +124,10 @@ const RETRY: &[Row] = &[
     ("http.", TRIES, Any),
     ("http.", &["numRetries", "hostSelectionMaxAttempts"], AtMost(100)),
     ("http.hostSelection.", &["predicate", "tags", "updateFrequency"], Any),
-    ("http.retriableRequestHeaders.", &["name", "type", "value"], Any),
-    ("http.retriableResponseHeaders.", &["name", "type", "value"], Any),
+    ("http.retriableRequestHeaders.", &["name", "value"], Any),
+    ("http.retriableResponseHeaders.", &["name", "value"], Any),
+    // Each route would have a copy, which can grow to megabytes.
+    ("http.", &["retriableRequestHeaders.type", "retriableResponseHeaders.type"], NoExpression),
 ];
 
 const TIMEOUT: &[Row] = &[
@@ -172,6 +176,7 @@ fn check_field(rows: &[Row], path: String, given: &Value, namespace: &str) -> Op
             let interval = given.as_str().and_then(|text| text.parse::<GoDuration>().ok());
             interval.is_none_or(|interval| interval.to_std() < INTERVAL_MIN).then_some(Confinement::Often(path))
         }
+        Some(NoExpression) => (given == "RegularExpression").then_some(Confinement::Expression(path)),
         Some(OwnBackend) => items.iter().any(|item| is_foreign(item, namespace)).then_some(Confinement::Backends),
         Some(Collector(_)) if items.iter().any(|item| item["type"] != "OpenTelemetry") => Some(Confinement::Logs),
         Some(Items(most) | Collector(most)) if items.len() as u64 > most => {
@@ -236,6 +241,7 @@ mod tests {
                     Absent => (None, json!("YQ==")),
                     AtMost(most) => (Some(json!(most)), json!(most + 1)),
                     Text(most) => (Some(json!("a".repeat(most as usize))), json!("a".repeat(most as usize + 1))),
+                    NoExpression => (Some(json!("Prefix")), json!("RegularExpression")),
                     Interval => (Some(json!("500ms")), json!("499ms")),
                     Items(most) => {
                         (Some((0..most).map(|_| json!({})).collect()), (0..=most).map(|_| json!({})).collect())

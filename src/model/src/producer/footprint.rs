@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::list;
 use crate::descriptor::Kind;
+use crate::envoy::re2;
 use crate::envoy::size::{COUNTED, expanded_len};
 use crate::kinds::mesh_http_route::RequestRedirect;
 use crate::registry::{MESH_ACCESS_LOG, MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY, MESH_TIMEOUT};
@@ -22,6 +23,8 @@ const ITEM_BYTES_MIN: usize = 64;
 const TABLES_MAX: usize = 32;
 /// A port with redirects to `https` needs a Lua VM in each thread of Envoy. It counts as so many routes.
 const SCRIPT_ROUTES: usize = 64;
+/// What the regular expressions of routes can grow to. Retries need a second copy of each route, and both must fit into one listener.
+const EXPRESSION_BYTES_MAX: usize = 8 << 20;
 
 /// What items of `to` need in Envoy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +34,7 @@ pub struct Footprint {
     bytes_in_route: usize,
     bytes_merged: usize,
     tables: usize,
+    expression_bytes: usize,
 }
 
 /// The limit that was reached.
@@ -57,6 +61,13 @@ pub enum TooLarge {
     /// That for hash tables.
     #[error("the owner of a service may set RingHash, Maglev or affinity tags for {TABLES_MAX} of its ports")]
     Tables,
+    /// That for regular expressions.
+    #[error(
+        "the regular expressions for a service must not be able to grow beyond {} MiB in its clients: each counts for each port \
+         and each backend. Use fewer, or write [^/]+ instead of .* before further classes",
+        EXPRESSION_BYTES_MAX >> 20
+    )]
+    Expressions,
     /// That for all services together.
     #[error(
         "its items are copied for each service and port that they select, and their author may have {0} bytes of such copies"
@@ -70,7 +81,6 @@ pub enum TooLarge {
 impl Footprint {
     /// That of an item for one port. `conf` is its `default`, or an object with its `rules`.
     pub fn of(kind: Kind, conf: &Value) -> Self {
-        let count = |list: &Value| list.as_array().map_or(1, |items| items.len().max(1));
         let (mut routes, mut bytes) = (0, expanded_len(conf).max(ITEM_BYTES_MIN));
         for rule in list(&conf["rules"]) {
             // Sticky sessions need a copy of the route for each backend.
@@ -86,7 +96,7 @@ impl Footprint {
         let is_in_routes = [MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY].contains(&kind);
         let is_merged = is_in_routes || [MESH_ACCESS_LOG, MESH_TIMEOUT].contains(&kind);
         let [bytes_in_route, bytes_merged] = [is_in_routes, is_merged].map(|counts| if counts { bytes } else { 0 });
-        Self { routes, bytes, bytes_in_route, bytes_merged, tables: 0 }
+        Self { routes, bytes, bytes_in_route, bytes_merged, tables: 0, expression_bytes: 0 }
     }
 
     /// The same for an item that applies to the proxies of others.
@@ -94,7 +104,11 @@ impl Footprint {
         let balancer = &conf["loadBalancer"];
         let makes_table = ["RingHash", "Maglev"].iter().any(|hashing| balancer["type"] == *hashing);
         let sizes = [&balancer["ringHash"], &balancer["maglev"], &conf["localityAwareness"]["localZone"]];
-        Self { tables: usize::from(makes_table || sizes.iter().any(|size| !size.is_null())), ..Self::of(kind, conf) }
+        Self {
+            tables: usize::from(makes_table || sizes.iter().any(|size| !size.is_null())),
+            expression_bytes: list(&conf["rules"]).map(expression_bytes_of_rule).fold(0, usize::saturating_add),
+            ..Self::of(kind, conf)
+        }
     }
 
     /// The same with so many times the bytes.
@@ -112,6 +126,7 @@ impl Footprint {
         let bytes = self.bytes.saturating_add(item.bytes.saturating_mul(ports));
         let tables = self.tables + item.tables * ports;
         let bytes_merged = self.bytes_merged.saturating_add(item.bytes_merged);
+        let expression_bytes = self.expression_bytes.saturating_add(item.expression_bytes.saturating_mul(ports));
         if routes > ROUTES_MAX {
             Err(TooLarge::Routes)
         } else if bytes > BYTES_MAX {
@@ -122,11 +137,33 @@ impl Footprint {
             Err(TooLarge::Merged)
         } else if tables > TABLES_MAX {
             Err(TooLarge::Tables)
+        } else if expression_bytes > EXPRESSION_BYTES_MAX {
+            Err(TooLarge::Expressions)
         } else {
-            *self = Self { routes, bytes, bytes_in_route: 0, bytes_merged, tables };
+            *self = Self { routes, bytes, bytes_in_route: 0, bytes_merged, tables, expression_bytes };
             Ok(())
         }
     }
+}
+
+/// The number of matches or backends. A rule without any has a default one.
+fn count(items: &Value) -> usize {
+    list(items).count().max(1)
+}
+
+/// The regular expressions in a match of a MeshHTTPRoute.
+pub fn expressions_of_match(matched: &Value) -> impl Iterator<Item = &str> {
+    let parts = list(&matched["headers"]).chain(list(&matched["queryParams"])).chain([&matched["path"]]);
+    parts.filter(|part| part["type"] == "RegularExpression").filter_map(|part| part["value"].as_str())
+}
+
+fn expression_bytes_of_rule(rule: &Value) -> usize {
+    let of_match = |matched: &Value| {
+        // A prefix is one route for the path itself, and one for those below it.
+        let routes = if matched["path"]["type"] == "PathPrefix" && matched["path"]["value"] != "/" { 2 } else { 1 };
+        routes * expressions_of_match(matched).map(re2::worst_case_bytes).sum::<usize>()
+    };
+    list(&rule["matches"]).map(of_match).sum::<usize>().saturating_mul(count(&rule["default"]["backendRefs"]))
 }
 
 fn needs_script(filter: &Value) -> bool {
@@ -147,6 +184,22 @@ mod tests {
             let item = Footprint::of(MESH_HTTP_ROUTE, &json!({"rules": [{"default": {"filters": [filter]}}]}));
             let added = [most, most + 1].map(|ports| Footprint::default().add(item, ports));
             assert_eq!(added, [Ok(()), Err(TooLarge::Routes)]);
+        }
+    }
+
+    #[test]
+    fn few_expressions_of_a_producer_can_grow() {
+        let regex = |text| json!({"type": "RegularExpression", "name": "a", "value": text});
+        let (growing, prefix) = (regex(".*a.{20}"), json!({"type": "PathPrefix", "value": "/a"}));
+        for (matched, most) in [
+            (json!({"path": regex("/[0-9]+")}), ROUTES_MAX),
+            (json!({"path": growing}), 2),
+            (json!({"queryParams": [growing]}), 2),
+            (json!({"path": prefix, "headers": [growing]}), 1),
+        ] {
+            let item = Footprint::for_others(MESH_HTTP_ROUTE, &json!({"rules": [{"matches": [matched]}]}));
+            let mut used = Footprint::default();
+            assert_eq!((0..).take_while(|_| used.add(item, 1).is_ok()).count(), most, "{matched}");
         }
     }
 

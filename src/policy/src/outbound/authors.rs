@@ -178,7 +178,7 @@ pub(super) fn confs(items: &[RuleOrigin]) -> Vec<Cow<'_, Value>> {
     confs
 }
 
-fn conf_of(item: &RuleOrigin) -> &Value {
+pub(super) fn conf_of(item: &RuleOrigin) -> &Value {
     &item.policy.spec.to[item.rule_index].conf
 }
 

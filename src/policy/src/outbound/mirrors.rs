@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use model::Key;
+use model::producer::is_mirror;
 use serde_json::Value;
 
 use super::{ResourceRule, authors};
@@ -25,9 +26,9 @@ impl Policy {
 impl ResourceRule {
     /// This rule of HTTP routes for a client in a namespace, and the policies whose mirrors it lacks; `None` if there are no such.
     pub fn without_mirrors_of_others(&self, namespace: Option<&str>) -> Option<(Self, Vec<Key>)> {
-        let is_left_out = |RuleOrigin { policy, rule_index }: &RuleOrigin| {
+        let is_left_out = |item @ RuleOrigin { policy, .. }: &RuleOrigin| {
             let is_own = namespace.is_some() && own_namespace(policy) == namespace;
-            policy.is_of_producer() && !is_own && has_mirrors(&policy.spec.to[*rule_index].conf)
+            policy.is_of_producer() && !is_own && has_mirrors(authors::conf_of(item))
         };
         self.origin.iter().find(|item| is_left_out(item))?;
         let (mut confs, mut policies) = (authors::confs(&self.origin), Vec::new());
@@ -50,10 +51,6 @@ impl ResourceRule {
 /// The namespace of a producer of this zone. One of another zone can call his namespace as he likes.
 fn own_namespace(policy: &Policy) -> Option<&str> {
     Some(policy.producer().filter(|_| policy.origin != PolicyOrigin::Global)?.1)
-}
-
-fn is_mirror(filter: &Value) -> bool {
-    filter["type"] == "RequestMirror"
 }
 
 fn has_mirrors(conf: &Value) -> bool {

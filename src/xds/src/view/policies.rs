@@ -183,7 +183,7 @@ fn rule_digest(rule: &ResourceRule) -> InputsHash {
     rule.conf.value().to_string().hash(&mut hasher);
     let origins = rule.origin.iter().chain(rule.origin_by_matches.values());
     for origin in origins.filter(|origin| ROUTES.contains(&origin.policy.kri.kind)) {
-        (&origin.policy.kri, origin.rule_index).hash(&mut hasher);
+        (&origin.policy.kri, origin.policy.producer(), origin.rule_index).hash(&mut hasher);
     }
     hasher.digest()
 }

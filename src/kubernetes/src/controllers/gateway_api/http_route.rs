@@ -96,7 +96,7 @@ pub fn http_route(
     let without_mesh = (!facts.meshes.contains(&mesh)).then(|| unsupported(format!("mesh {mesh:?} does not exist")));
     let invalid = without_mesh.or_else(|| check(&rules).err());
     let conf = json!({"rules": rules});
-    let footprint = Footprint::of(registry::MESH_HTTP_ROUTE, &conf);
+    let [for_own, for_others] = [Footprint::of, Footprint::for_others].map(|of| of(registry::MESH_HTTP_ROUTE, &conf));
     let mut ports_left = STORED_LEN_MAX / (TARGET_LEN + stored_len(&conf));
     let mut used: BTreeMap<String, Footprint> = BTreeMap::new();
     let mut parents = Vec::new();
@@ -115,6 +115,7 @@ pub fn http_route(
                     );
                     Err(unsupported(why))
                 } else {
+                    let footprint = if target["kind"] == "Mesh" { for_others } else { for_own };
                     used.entry(name.clone()).or_default().add(footprint, to.len()).map_err(unsupported)
                 };
                 if added.is_ok() {

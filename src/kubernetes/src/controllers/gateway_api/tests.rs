@@ -216,7 +216,8 @@ fn a_route_has_the_limits_of_its_namespace() {
     let costly = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]}]);
     let many = (0..1025).map(|n| json!({"matches": [{"path": {"type": "Exact", "value": format!("/{n}")}}]}));
     let invalid = json!([{"matches": [{"path": {"type": "RegularExpression", "value": "(("}}]}]);
-    for rules in [costly, invalid, many.collect()] {
+    let growing = json!([{"matches": vec![json!({"path": {"type": "RegularExpression", "value": ".*a.{20}"}}); 3]}]);
+    for rules in [costly, growing, invalid, many.collect()] {
         let outcome = outcome(&route(json!([web()]), rules));
         assert!(outcome.routes.is_empty());
         assert_eq!(outcome.parents[0]["conditions"][0]["reason"], "UnsupportedValue");

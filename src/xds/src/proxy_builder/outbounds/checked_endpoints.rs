@@ -1,8 +1,9 @@
-//! Limits how many endpoints of one namespace or zone a proxy checks over TLS. It checks them without ever calling them, and each can
+//! Limits how many endpoints of one owner a proxy checks over TLS. It checks them without ever calling them, and each can
 //! answer with a certificate that takes much memory. Services beyond the limit can still be called.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::Kri;
 
@@ -14,16 +15,34 @@ use crate::envoy::endpoint::lb_endpoint::HostIdentifier;
 use crate::proxy_config::PolicyFault;
 use crate::view::{MeshView, Namespace, PortEndpoints};
 
+/// A namespace or another zone. A zone on Universal has no namespaces, so in it each service is an owner.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Owner {
+    Namespace(Namespace),
+    Service(Arc<str>),
+}
+
+impl Owner {
+    fn of(view: &MeshView, port: &Kri) -> Self {
+        match view.settings().owner_of(port) {
+            (zone, namespace) if zone == view.settings().zone && namespace.is_empty() => {
+                Self::Service(Arc::clone(&port.name))
+            }
+            namespace => Self::Namespace(namespace),
+        }
+    }
+}
+
 /// The endpoints that one proxy checks.
 #[derive(Debug, Default)]
 pub(crate) struct CheckedEndpoints {
     /// For each destination that was counted, the owners whose endpoints it does not check.
-    unchecked: BTreeMap<Kri, BTreeSet<Namespace>>,
-    by_owner: BTreeMap<Namespace, usize>,
+    unchecked: BTreeMap<Kri, BTreeSet<Owner>>,
+    by_owner: BTreeMap<Owner, usize>,
     /// The greatest of these numbers.
     most: usize,
-    beyond_limit: BTreeSet<Namespace>,
-    pub(super) faults: Vec<PolicyFault>,
+    /// One for each owner that is beyond the limit.
+    faults: BTreeMap<Owner, PolicyFault>,
 }
 
 impl CheckedEndpoints {
@@ -38,7 +57,7 @@ impl CheckedEndpoints {
         let Entry::Vacant(entry) = self.unchecked.entry(destination.clone()) else { return };
         let (unchecked, mut added) = (entry.insert(BTreeSet::new()), BTreeMap::new());
         for PortEndpoints { port, endpoints, .. } in sources {
-            added.entry(view.settings().owner_of(&port.kri)).or_insert((&port.kri, 0)).1 += endpoints.endpoints.len();
+            added.entry(Owner::of(view, &port.kri)).or_insert((&port.kri, 0)).1 += endpoints.endpoints.len();
         }
         let limit = bytes_max.map_or(usize::MAX, |bytes| bytes / HOSTILE_HEALTH_CHECK_BYTES);
         for (owner, (port, added)) in added {
@@ -48,18 +67,22 @@ impl CheckedEndpoints {
                 self.most = self.most.max(*count);
                 continue;
             }
-            if self.beyond_limit.insert(owner.clone())
+            if let Entry::Vacant(fault) = self.faults.entry(owner.clone())
                 && let Some(service) = view.destination(port)
             {
                 let message = format!(
                     "MeshService {} and maybe others get no health checks, because this proxy checks at most {limit} \
-                     endpoints of a namespace or zone: name fewer services in reachableBackends, or give the proxy more memory",
+                     endpoints of a service, namespace or zone: name fewer services in reachableBackends, or give the proxy more memory",
                     service.key.name
                 );
-                self.faults.push(PolicyFault { key: service.key.clone(), message });
+                fault.insert(PolicyFault { key: service.key.clone(), message });
             }
             unchecked.insert(owner);
         }
+    }
+
+    pub(super) fn faults(&self) -> impl Iterator<Item = &PolicyFault> {
+        self.faults.values()
     }
 
     /// The memory that the owner with the most checked endpoints can take.
@@ -71,7 +94,7 @@ impl CheckedEndpoints {
     pub(crate) fn only<'a>(&self, view: &'a MeshView, destination: &Kri) -> Option<BTreeSet<(&'a str, u32)>> {
         let unchecked = self.unchecked.get(destination).filter(|owners| !owners.is_empty())?;
         let mut sources = view.service_ports(destination);
-        sources.retain(|source| !unchecked.contains(&view.settings().owner_of(&source.port.kri)));
+        sources.retain(|source| !unchecked.contains(&Owner::of(view, &source.port.kri)));
         let endpoints = sources.into_iter().flat_map(|source| &source.endpoints.endpoints);
         Some(endpoints.map(|endpoint| (endpoint.address.as_str(), endpoint.port.into())).collect())
     }
