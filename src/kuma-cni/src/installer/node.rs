@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
@@ -98,14 +99,14 @@ impl CniNode<'_> {
         let plugin: Value = serde_json::from_str(&text).context("CNI_NETWORK_CONFIG: expected JSON")?;
         if !settings.is_chained {
             let name = if settings.config_name.is_empty() { "YYY-kuma-cni.conf" } else { &settings.config_name };
-            write_config(&settings.net_dir.join(name), &plugin)?;
+            write_config(&settings.net_dir.join(name), &plugin, CONFIG_MODE)?;
             return Ok(true);
         }
         let Some((path, network)) = self.network()? else { return Ok(false) };
         let Ok(chained) = with_plugin(&network, &plugin) else { return Ok(false) };
         // Runtimes read lists from files with this ending only, and prefer the other one when both are there.
         let list = path.with_extension("conflist");
-        write_config(&list, &chained)?;
+        write_config(&list, &chained, mode_of(&path)?)?;
         if path != list {
             files::remove(&path).with_context(|| format!("could not replace {}", path.display()))?;
         }
@@ -143,7 +144,7 @@ impl CniNode<'_> {
         let of_config = if settings.is_chained {
             self.network().and_then(|found| {
                 let Some((path, network)) = found else { return Ok(()) };
-                write_config(&path, &without_plugin(&network)?.into())
+                write_config(&path, &without_plugin(&network)?.into(), mode_of(&path)?)
             })
         } else {
             let name = if settings.config_name.is_empty() { "YYY-kuma-cni.conf" } else { &settings.config_name };
@@ -171,7 +172,12 @@ impl CniNode<'_> {
     }
 }
 
-fn write_config(path: &Path, config: &Value) -> Result<()> {
-    let written = files::write(path, format!("{config:#}\n").as_bytes(), CONFIG_MODE);
+/// The configuration of another plugin can contain a token, so it keeps its permissions.
+fn mode_of(path: &Path) -> Result<u32> {
+    Ok(fs::metadata(path).with_context(|| format!("could not read {}", path.display()))?.mode() & 0o777)
+}
+
+fn write_config(path: &Path, config: &Value, mode: u32) -> Result<()> {
+    let written = files::write(path, format!("{config:#}\n").as_bytes(), mode);
     written.with_context(|| format!("could not write {}", path.display()))
 }

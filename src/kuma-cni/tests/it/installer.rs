@@ -1,6 +1,7 @@
 //! `install-cni` on the folders of a node.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 
@@ -78,7 +79,9 @@ async fn the_plugin_follows_those_of_the_cluster_whatever_others_write() {
     let expected = json!({"name": "cbr0", "cniVersion": "0.3.1", "plugins": [flannel, own]});
     for _ in 0..2 {
         // As its own installer does, also later.
-        fs::write(node.path("net.d/10-flannel.conf"), flannel.to_string()).unwrap();
+        let private = tempfile::NamedTempFile::new_in(node.path("net.d")).unwrap();
+        fs::write(&private, flannel.to_string()).unwrap();
+        private.persist(node.path("net.d/10-flannel.conf")).unwrap();
         eventually("the runtime calls the plugin", async || {
             node.config("10-flannel.conflist") == expected && !node.path("net.d/10-flannel.conf").exists()
         })
@@ -99,6 +102,7 @@ async fn the_plugin_follows_those_of_the_cluster_whatever_others_write() {
     assert!(stop(installer).await.success());
     assert!(!node.is_ready().await && is_empty(&node.path("bin")));
     assert_eq!(node.config("10-flannel.conflist")["plugins"], json!([flannel]));
+    assert_eq!(fs::metadata(node.path("net.d/10-flannel.conflist")).unwrap().mode() & 0o777, 0o600);
     assert!(!node.path("net.d/ZZZ-kuma-cni-kubeconfig").exists());
 }
 
