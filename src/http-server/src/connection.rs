@@ -108,7 +108,7 @@ where
             http2.initial_stream_window_size(windows.0).initial_connection_window_size(windows.1);
             http2.max_concurrent_streams(streams_max);
             let counted = settings.gate.limits().authentication_timeout.map(|_| requests.client.clone());
-            let stream = CountedStream::new(stream, counted);
+            let stream = CountedStream::new(stream, counted, streams_max);
             let service = tower::service_fn(move |request| requests.clone().answer(request));
             let service = TowerToHyperService::new(service);
             let served = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);

@@ -11,6 +11,7 @@ mod body;
 mod connection;
 mod connection_drain;
 mod counted_stream;
+mod frames;
 mod handshake_log;
 mod json;
 mod open_connections;

@@ -12,7 +12,7 @@ use metrics::{Counter, Gauge, counter, gauge};
 pub use self::client::{AuthenticatedStream, Client, Requester};
 use self::waiting::{Source, Waiting};
 use crate::log_limit::LogLimit;
-use crate::memory::{MemoryPool, fitted};
+use crate::memory::{MemoryPool, fitted, fitted_connections};
 use crate::stream::LimitedStream;
 use crate::turn::{HeavySenders, TurnQueue};
 
@@ -24,7 +24,7 @@ const STRANGER_BYTES: usize = 64 << 20;
 pub struct GateLimits {
     /// Maximum number of open connections, including authenticated clients.
     pub connections: usize,
-    /// Maximum number of connections that have not authenticated.
+    /// Maximum number of connections that have not authenticated. A process with little memory has fewer.
     pub unauthenticated: usize,
     /// The same for one client address.
     pub unauthenticated_by_address: usize,
@@ -160,6 +160,7 @@ impl Gate {
         let (connections, messages) = (Mutex::default(), Mutex::default());
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
         let memory = crate::process_memory();
+        let limits = GateLimits { unauthenticated: fitted_connections(limits.unauthenticated, memory), ..limits };
         let tier = |len, byte_time| Tier {
             turns: TurnQueue::new(byte_time),
             memory: MemoryPool::new(fitted(len, memory), metrics.displaced.clone()),

@@ -14,8 +14,19 @@ use crate::turn::Owner;
 /// to a quarter, which still holds the longest request.
 pub(crate) fn fitted(len: usize, memory: Option<u64>) -> usize {
     const FULL_MIB: usize = 1024;
-    let mib = memory.and_then(|bytes| usize::try_from(bytes >> 20).ok()).unwrap_or(FULL_MIB);
+    let mib = in_mib(memory).unwrap_or(FULL_MIB);
     len.saturating_mul(mib.clamp(FULL_MIB / 4, FULL_MIB)) / FULL_MIB
+}
+
+/// How many connections of strangers one server has in such a process: one for each MiB. Each can take about 200 KiB that no pool counts,
+/// and strangers can fill all servers at once.
+pub(crate) fn fitted_connections(count: usize, memory: Option<u64>) -> usize {
+    const COUNT_MIN: usize = 256;
+    in_mib(memory).map_or(count, |mib| count.min(mib.max(COUNT_MIN)))
+}
+
+fn in_mib(memory: Option<u64>) -> Option<usize> {
+    usize::try_from(memory? >> 20).ok()
 }
 
 /// A limit for this memory. Beyond it, the oldest connections of the owner who keeps most are closed. Clones share it.
@@ -157,5 +168,6 @@ mod tests {
     fn a_small_container_has_small_pools() {
         let memories = [None, Some(u64::MAX), Some(1 << 30), Some(512 << 20), Some(1 << 20)];
         assert_eq!(memories.map(|memory| fitted(256 << 20, memory) >> 20), [256, 256, 256, 128, 64]);
+        assert_eq!(memories.map(|memory| fitted_connections(4096, memory)), [4096, 4096, 1024, 512, 256]);
     }
 }

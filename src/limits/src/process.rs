@@ -1,5 +1,7 @@
 //! The open files and the memory that this process may have.
 
+use std::path::{Path, PathBuf};
+
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// Where control groups say how much memory there is: version 1 in two layouts, then version 2.
@@ -17,7 +19,22 @@ pub fn container_memory() -> Option<u64> {
 
 /// The memory that this process can have, in bytes.
 pub fn process_memory() -> Option<u64> {
-    container_memory().or_else(machine_memory)
+    let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let of_groups = limit_paths(&groups).filter_map(|path| std::fs::read_to_string(path).ok()?.trim().parse().ok());
+    of_groups.chain(container_memory()).chain(machine_memory()).min()
+}
+
+/// The files with the limits of these control groups and of those above them. A service of systemd is not at the top, as a container is.
+/// The format is in `cgroups(7)`.
+fn limit_paths(groups: &str) -> impl Iterator<Item = PathBuf> {
+    let own = groups.lines().filter_map(|line| match line.split_once(':')?.1.split_once(":/")? {
+        ("", group) => Some(("/sys/fs/cgroup", group, "memory.max")),
+        ("memory", group) => Some(("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes")),
+        _ => None,
+    });
+    own.flat_map(|(top, group, file)| {
+        Path::new(group).ancestors().map(move |group| Path::new(top).join(group).join(file))
+    })
 }
 
 fn machine_memory() -> Option<u64> {
@@ -34,4 +51,21 @@ pub fn raise_open_files() -> Option<u64> {
         Ok(hard)
     });
     raised.inspect_err(|error| tracing::warn!(%error, "could not raise the limit of file descriptors")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_a_service_counts_like_that_of_a_container() {
+        let found: Vec<_> = limit_paths("5:cpu:/other\n4:memory:/\n0::/system.slice/cp.service\n").collect();
+        let expected = [
+            "memory/memory.limit_in_bytes",
+            "system.slice/cp.service/memory.max",
+            "system.slice/memory.max",
+            "memory.max",
+        ];
+        assert_eq!(found, expected.map(|file| Path::new("/sys/fs/cgroup").join(file)));
+    }
 }
