@@ -6,7 +6,7 @@
 mod fields;
 mod footprint;
 
-pub use footprint::{Footprint, TooLarge, expressions_of_match};
+pub use footprint::{Footprint, TooLarge};
 
 use serde_json::Value;
 

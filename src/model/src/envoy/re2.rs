@@ -11,8 +11,8 @@ mod class;
 mod cursor;
 mod dfa;
 mod escape;
+mod memory;
 
-use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use regex::Regex;
@@ -21,6 +21,7 @@ use byte_set::ByteSet;
 use class::Class;
 use cursor::Cursor;
 use dfa::{Dfa, DfaBuilder};
+pub use memory::{compiled_bytes, dfa_bytes};
 
 /// Why RE2 refuses an expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,9 +54,6 @@ const SIZE_MAX: u64 = 690_000;
 const LEN_MAX: usize = 16 << 10;
 /// Limits the memory of the parser. Go has the same limit.
 const DEPTH_MAX: usize = 1000;
-
-/// RE2 empties a DFA that has a third of its 8 MiB. This includes what Envoy's allocator adds.
-const DFA_BYTES_MAX: usize = 7 << 19;
 
 /// What can be repeated.
 #[derive(Clone, Copy, Debug)]
@@ -129,32 +127,6 @@ pub fn check(expression: &str) -> Result<(), Re2Error> {
 /// Why RE2 does not take it.
 pub fn instructions(expression: &str) -> Result<u64, Re2Error> {
     Ok(parse(expression)?.size)
-}
-
-/// The most memory that an expression takes in Envoy 1.40 beyond its [`instructions`] if whole texts are matched, in bytes. The figure is
-/// several times too high for most expressions, and 4 GiB for one that [`check`] refuses.
-pub fn worst_case_bytes(expression: &str) -> usize {
-    const INSTRUCTION_BYTES: usize = 8;
-    let Ok(whole) = parse(&as_latin_1(expression)) else { return u32::MAX as usize };
-    // When RE2 flattens its program, each branch can get a copy of what follows it.
-    let copied = (whole.dfa.branches as usize).saturating_mul(whole.size as usize);
-    copied.saturating_mul(INSTRUCTION_BYTES).saturating_add(dfa_bytes(expression, &whole, copied))
-}
-
-fn dfa_bytes(expression: &str, Operand { dfa, size, .. }: &Operand, copied: usize) -> usize {
-    /// For the DFA without states, for each instruction in its queues, and for a state without its lists.
-    const EMPTY_BYTES: usize = 1024;
-    const QUEUE_BYTES: usize = 48;
-    const STATE_BYTES: usize = 64;
-    let size = *size as usize;
-    // A state has a pointer for each class of bytes that the expression tells apart, and a list of instructions.
-    let named = expression.bytes().collect::<BTreeSet<_>>().len() + expression.matches('\\').count();
-    let state = STATE_BYTES + 8 * (2 * named).min(256) + 4 * size;
-    // RE2 also notes in a state whether the one before it matched, and for assertions whether it is in a word.
-    let states = dfa.states.saturating_add(dfa.states - dfa.states_before_match) as usize;
-    let variants = if dfa.has_assertions { 2 } else { 1 };
-    let queues = copied.saturating_add(size).saturating_mul(QUEUE_BYTES).saturating_add(EMPTY_BYTES);
-    states.saturating_mul(variants * state).saturating_add(queues).min(DFA_BYTES_MAX)
 }
 
 fn as_latin_1(expression: &str) -> String {

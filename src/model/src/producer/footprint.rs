@@ -23,8 +23,8 @@ const ITEM_BYTES_MIN: usize = 64;
 const TABLES_MAX: usize = 32;
 /// A port with redirects to `https` needs a Lua VM in each thread of Envoy. It counts as so many routes.
 const SCRIPT_ROUTES: usize = 64;
-/// What the regular expressions of routes can grow to. Retries need a second copy of each route, and both must fit into one listener.
-const EXPRESSION_BYTES_MAX: usize = 8 << 20;
+/// What the regular expressions of routes can grow to. They grow only in clients that call the service.
+const EXPRESSION_BYTES_MAX: usize = 32 << 20;
 
 /// What items of `to` need in Envoy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub enum TooLarge {
     /// That for regular expressions.
     #[error(
         "the regular expressions for a service must not be able to grow beyond {} MiB in its clients: each counts for each port \
-         and each backend. Use fewer, or write [^/]+ instead of .* before further classes",
+         and each backend. Use fewer, name the port, or write .* less often: [^/]+ for a part of a path, and .*(a|b).* for .*a.*|.*b.*",
         EXPRESSION_BYTES_MAX >> 20
     )]
     Expressions,
@@ -152,7 +152,7 @@ fn count(items: &Value) -> usize {
 }
 
 /// The regular expressions in a match of a MeshHTTPRoute.
-pub fn expressions_of_match(matched: &Value) -> impl Iterator<Item = &str> {
+fn expressions_of_match(matched: &Value) -> impl Iterator<Item = &str> {
     let parts = list(&matched["headers"]).chain(list(&matched["queryParams"])).chain([&matched["path"]]);
     parts.filter(|part| part["type"] == "RegularExpression").filter_map(|part| part["value"].as_str())
 }
@@ -161,7 +161,8 @@ fn expression_bytes_of_rule(rule: &Value) -> usize {
     let of_match = |matched: &Value| {
         // A prefix is one route for the path itself, and one for those below it.
         let routes = if matched["path"]["type"] == "PathPrefix" && matched["path"]["value"] != "/" { 2 } else { 1 };
-        routes * expressions_of_match(matched).map(re2::worst_case_bytes).sum::<usize>()
+        routes
+            * expressions_of_match(matched).map(|text| re2::compiled_bytes(text) + re2::dfa_bytes(text)).sum::<usize>()
     };
     list(&rule["matches"]).map(of_match).sum::<usize>().saturating_mul(count(&rule["default"]["backendRefs"]))
 }
@@ -193,9 +194,9 @@ mod tests {
         let (growing, prefix) = (regex(".*a.{20}"), json!({"type": "PathPrefix", "value": "/a"}));
         for (matched, most) in [
             (json!({"path": regex("/[0-9]+")}), ROUTES_MAX),
-            (json!({"path": growing}), 2),
-            (json!({"queryParams": [growing]}), 2),
-            (json!({"path": prefix, "headers": [growing]}), 1),
+            (json!({"path": growing}), 9),
+            (json!({"queryParams": [growing]}), 9),
+            (json!({"path": prefix, "headers": [growing]}), 4),
         ] {
             let item = Footprint::for_others(MESH_HTTP_ROUTE, &json!({"rules": [{"matches": [matched]}]}));
             let mut used = Footprint::default();

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use model::envoy::re2;
 use prost::Name as _;
 
-use super::canonical::{DEPTH_MAX, Field, next_field, unpack};
+use super::canonical::{DEPTH_MAX, Field, fields, unpack};
 use super::runtime_size::{USUAL_WORKERS, of_hash_table, of_scripts};
 use super::tables::{MapField, REGEX, Tables, TypeId};
 use crate::envoy::listener::Listener;
@@ -24,7 +24,6 @@ const ITEM_BYTES: usize = 512;
 const ROUTE_BYTES: usize = 1536;
 /// For each `%`, which can begin a command operator.
 const OPERATOR_BYTES: usize = 128;
-const REGEX_BYTES: usize = 1536;
 /// Number of the field `regex` of a `RegexMatcher`.
 const REGEX_TEXT: u32 = 2;
 
@@ -72,25 +71,19 @@ fn of_parts(id: TypeId, message: &[u8], depth: usize) -> usize {
         id if id == LARGE.route => ROUTE_BYTES,
         _ => 0,
     };
-    let (mut at, mut previous) = (0, 0);
-    while let Some(Field { number, payload, end, .. }) = next_field(message, at) {
+    let mut previous = 0;
+    for Field { number, payload, end, .. } in fields(message) {
         if number == previous {
             bytes += ITEM_BYTES;
         }
         if let Some(MapField::Message(inner) | MapField::Map(inner)) = ty.step(number) {
             bytes += of_parts(inner, &message[payload..end], depth + 1);
         } else if Some(id) == LARGE.regex && number == REGEX_TEXT {
-            bytes += of_regex(&String::from_utf8_lossy(&message[payload..end]));
+            bytes += re2::compiled_bytes(&String::from_utf8_lossy(&message[payload..end]));
         }
-        (at, previous) = (end, number);
+        previous = number;
     }
     bytes
-}
-
-/// RE2 can keep a table with a row for each instruction, and four bytes in it for each class of characters that the expression tells apart.
-fn of_regex(expression: &str) -> usize {
-    let row = 32 + 4 * (2 * expression.len()).min(256);
-    REGEX_BYTES + re2::instructions(expression).map_or(0, |count| count as usize * row)
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@
 
 pub(super) mod checked_endpoints;
 pub(super) mod envoy_memory;
-mod producer_expressions;
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use model::kinds::target_ref::BackendRef;
 use model::labels::NAMESPACE;
 use model::{Kind, Kri, registry};
 use policy::backend::{self, Unresolved};
-use policy::{ResourceRule, ResourceRules, Rules};
+use policy::{ResourceRules, Rules};
 use prost::Message;
 
 use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
@@ -41,7 +40,6 @@ pub(super) struct OutboundResources {
     clusters: Vec<(Arc<EncodedResource>, Option<Kri>)>,
     /// Other destinations that its routes lead to, and the hash of the rules with which their clusters were made.
     backends: Vec<(Kri, InputsHash)>,
-    has_producer_route: bool,
     faults: Vec<PolicyFault>,
 }
 
@@ -185,7 +183,7 @@ impl ProxyContext<'_> {
             }
             let Some(port) = self.view.port(&outbound.destination) else { continue };
             let rules = self.rules_digest(&outbound.destination);
-            let routed = self.routes_of(&outbound.destination).next().is_some();
+            let routed = self.is_routed(&outbound.destination);
             let epoch = routed.then(|| (self.view.cache.epoch(), *of_routes.get_or_init(|| self.routes_digest())));
             let key = digest((outbound, port.client_hash, traits, rules, epoch));
             let cached = |key| self.view.cache.outbound(key, || self.make_outbound_resources(outbound));
@@ -195,7 +193,7 @@ impl ProxyContext<'_> {
             if resources.backends.iter().map(|(_, rules)| rules).ne(&own) {
                 used.push(std::mem::replace(&mut resources, cached(digest((key, own)))));
             }
-            memory.add_outbound(&outbound.destination, &resources);
+            memory.add_outbound(&outbound.destination, &resources.listeners, &resources.clusters);
             used.push(Arc::clone(&resources));
             made.push((&outbound.destination, resources));
         }
@@ -247,10 +245,12 @@ impl ProxyContext<'_> {
         }))
     }
 
-    /// The rules of the routes that redirect traffic for the destination.
-    fn routes_of(&self, destination: &Kri) -> impl Iterator<Item = &Arc<ResourceRule>> {
-        let kinds = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE].into_iter();
-        kinds.filter_map(|kind| self.rules.get(&kind)?.to.compute(destination))
+    /// Whether a route redirects traffic for the destination.
+    fn is_routed(&self, destination: &Kri) -> bool {
+        [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE]
+            .iter()
+            .filter_map(|kind| self.rules.get(kind))
+            .any(|rules| rules.to.compute(destination).is_some())
     }
 
     fn rules_digest(&self, destination: &Kri) -> InputsHash {
@@ -283,14 +283,11 @@ impl ProxyContext<'_> {
         let backends = set.clusters.values().filter_map(|cluster| cluster.destination.as_ref());
         let backends = backends.filter(|backend| **backend != outbound.destination);
         let backends = backends.map(|backend| (backend.clone(), self.rules_digest(backend))).collect();
-        let routes =
-            self.rules.get(&registry::MESH_HTTP_ROUTE).and_then(|rules| rules.to.compute(&outbound.destination));
-        let listeners = set.listeners.into_values().map(|mut listener| {
-            let expressions = routes.map_or(0, |rule| producer_expressions::worst_case_bytes(rule, &mut listener));
+        let listeners = set.listeners.into_values().map(|listener| {
             let message = listener.pack();
             let encoded = self.encoded(ResourceType::Listener, &message.name, &message);
             let scripts = of_scripts(&encoded.body, self.further_workers());
-            encoded.larger_by(scripts + expressions)
+            encoded.larger_by(scripts)
         });
         let listeners = listeners.collect();
         let clusters = set.clusters.into_values().map(|cluster| {
@@ -298,11 +295,7 @@ impl ProxyContext<'_> {
             let message = cluster.pack();
             (self.encoded(ResourceType::Cluster, &message.name, &message), destination)
         });
-        let has_producer_route = self
-            .routes_of(&outbound.destination)
-            .flat_map(|rule| &rule.origin)
-            .any(|item| item.policy.producer().is_some());
-        OutboundResources { listeners, clusters: clusters.collect(), backends, has_producer_route, faults }
+        OutboundResources { listeners, clusters: clusters.collect(), backends, faults }
     }
 
     /// Listeners, clusters and endpoints of outbounds, with routes applied.

@@ -216,7 +216,7 @@ fn a_route_has_the_limits_of_its_namespace() {
     let costly = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]}]);
     let many = (0..1025).map(|n| json!({"matches": [{"path": {"type": "Exact", "value": format!("/{n}")}}]}));
     let invalid = json!([{"matches": [{"path": {"type": "RegularExpression", "value": "(("}}]}]);
-    let growing = json!([{"matches": vec![json!({"path": {"type": "RegularExpression", "value": ".*a.{20}"}}); 3]}]);
+    let growing = json!([{"matches": vec![json!({"path": {"type": "RegularExpression", "value": ".*a.{20}"}}); 10]}]);
     for rules in [costly, growing, invalid, many.collect()] {
         let outcome = outcome(&route(json!([web()]), rules));
         assert!(outcome.routes.is_empty());

@@ -11,12 +11,11 @@ use std::sync::Arc;
 
 use model::{Kri, registry};
 
-use super::OutboundResources;
 use super::checked_endpoints::CheckedEndpoints;
 use crate::bootstrap::ProxyMetadata;
 use crate::encode::envoy_size::{CLUSTER_BYTES, ENDPOINT_BYTES};
 use crate::encode::runtime_size::{is_checked_with_tls, of_health_check};
-use crate::proxy_config::PolicyFault;
+use crate::proxy_config::{EncodedResource, PolicyFault};
 use crate::view::{DataplaneEntry, EndpointSet, MeshView, Namespace, PortEndpoints};
 
 /// What a namespace may use for each port that it may have.
@@ -24,10 +23,6 @@ const ALLOWED_BYTES: usize = 256 << 10;
 const TAG_BYTES: usize = 1536;
 /// A listener cannot be replaced in steps, so Envoy needs room for two versions of it.
 const LISTENER_BYTES_MAX: usize = 24 << 20;
-/// Each thread keeps a connection to each endpoint of each backend, whatever the circuit breakers say, and a stalled one takes 95 KiB.
-/// The routes of a producer may lead one port to so many endpoints, or to so many for each of their addresses.
-const ROUTED_ENDPOINTS_MAX: usize = 512;
-const ROUTED_ENDPOINTS_PER_ADDRESS: usize = 4;
 /// An owner with no more than this part of the total limit gives way only after all larger ones.
 const SMALL_OWNER_PART: usize = 8;
 
@@ -154,21 +149,26 @@ impl<'a> MemoryEstimate<'a> {
         skips
     }
 
-    /// Counts the resources of the outbound to a port.
-    pub(super) fn add_outbound(&mut self, port: &Kri, resources: &OutboundResources) {
+    /// Counts the resources of the outbound to a port. Each cluster comes with the destination of its endpoints.
+    pub(crate) fn add_outbound(
+        &mut self,
+        port: &Kri,
+        listeners: &[Arc<EncodedResource>],
+        clusters: &[(Arc<EncodedResource>, Option<Kri>)],
+    ) {
         let owner = self.owner(port);
-        let mut bytes = resources.listeners.iter().map(|listener| listener.envoy_bytes).sum();
-        if let Some(owner) = &owner
-            && let Some(why) = self.excess_of_port(resources, bytes)
-        {
-            return self.left_out.add(
-                self.view,
-                owner,
-                Item { port: port.clone(), as_endpoints_of: None, bytes },
-                || why,
-            );
+        let mut bytes = listeners.iter().map(|listener| listener.envoy_bytes).sum();
+        if let Some(owner) = owner.as_ref().filter(|_| bytes > LISTENER_BYTES_MAX) {
+            let why = || {
+                format!(
+                    "one port would need more than {} MiB in this Envoy: give it fewer routes, or simpler \
+                     regular expressions",
+                    LISTENER_BYTES_MAX >> 20
+                )
+            };
+            return self.left_out.add(self.view, owner, Item { port: port.clone(), as_endpoints_of: None, bytes }, why);
         }
-        for (cluster, destination) in &resources.clusters {
+        for (cluster, destination) in clusters {
             if owner.as_ref().is_some_and(|owner| self.usage(owner).clusters.insert(Arc::clone(&cluster.name))) {
                 bytes += cluster.envoy_bytes;
             }
@@ -186,27 +186,6 @@ impl<'a> MemoryEstimate<'a> {
         if let Some(limit) = self.limits.total.filter(|limit| self.left_out.kept_bytes > limit + limit / 2) {
             self.shrink_to(limit);
         }
-    }
-
-    /// Why one port alone needs too much.
-    fn excess_of_port(&self, resources: &OutboundResources, listener_bytes: usize) -> Option<String> {
-        if listener_bytes > LISTENER_BYTES_MAX {
-            return Some(format!(
-                "one port would need more than {} MiB in this Envoy: give it fewer routes, or simpler regular expressions",
-                LISTENER_BYTES_MAX >> 20
-            ));
-        }
-        let clusters = resources.clusters.iter().filter(|_| resources.has_producer_route);
-        let backends =
-            clusters.filter_map(|(_, backend)| Some(&self.view.port(backend.as_ref()?)?.endpoints.endpoints));
-        let count: usize = backends.clone().map(|endpoints| endpoints.len()).sum();
-        let addresses = || backends.flatten().map(|endpoint| &endpoint.address).collect::<BTreeSet<_>>().len();
-        (count > ROUTED_ENDPOINTS_MAX && count > ROUTED_ENDPOINTS_PER_ADDRESS * addresses()).then(|| {
-            format!(
-                "the routes of one port lead to more than {ROUTED_ENDPOINTS_MAX} endpoints, and to more than \
-             {ROUTED_ENDPOINTS_PER_ADDRESS} for each address: give them fewer backends"
-            )
-        })
     }
 
     fn add_checks(&mut self, destination: &Kri) {

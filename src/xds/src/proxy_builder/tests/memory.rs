@@ -268,42 +268,17 @@ fn a_listener_that_is_too_large_to_replace_is_left_out() {
 }
 
 #[test]
-fn expressions_of_a_producer_count_as_large_as_they_can_grow() {
+fn routes_of_a_producer_with_many_growing_expressions_are_left_out() {
     let mut world = world();
     add_pods(&mut world, "shop", 1, 1);
     let target = json!({"kind": "MeshService", "labels": {model::labels::DISPLAY_NAME: "shop"}});
     for (role, text, faults) in [("producer", "/a.{20}", 0), ("producer", ".*a.{20}", 1), ("system", ".*a.{20}", 0)] {
-        let path = json!({"type": "RegularExpression", "value": text});
-        let named = json!([{"type": "RegularExpression", "name": "a", "value": text}]);
-        for matched in [json!({"path": path, "headers": named}), json!({"path": path, "queryParams": named})] {
-            let route = json!({"type": "MeshHTTPRoute", "name": "r", "labels": {"kuma.io/policy-role": role},
-                "spec": {"to": [{"targetRef": target, "rules": [{"matches": [matched], "default": {}}]}]}});
-            world.put(&in_namespace("shop", route));
-            for proxy in ["sidecar", "patched"] {
-                assert_eq!(services_in_faults(&mut world, proxy), ["shop"].repeat(faults), "{role} {matched}");
-            }
-        }
-    }
-}
-
-#[test]
-fn a_route_of_a_producer_does_not_multiply_his_endpoints() {
-    let named = |name: String| json!({"kind": "MeshService", "labels": {model::labels::DISPLAY_NAME: name}});
-    for (role, pods, backends, faults) in
-        [("producer", 50, 9, 0), ("producer", 50, 11, 1), ("producer", 200, 3, 0), ("system", 50, 11, 0)]
-    {
-        let settings = ViewSettings { ports_of_namespace_max: 1024.try_into().ok(), ..ViewSettings::default() };
-        let mut world = World::with_settings(&[dataplane("web", "10.0.0.1")], settings);
-        add_pods(&mut world, "shop", 1, pods);
-        for n in 0..backends {
-            world.put(&in_namespace("shop", service(&format!("v{n}"), "shop", &format!("241.0.1.{n}"))));
-        }
-        let backends: Vec<_> = (0..backends).map(|n| named(format!("v{n}"))).collect();
-        let rule = json!({"matches": [{}], "default": {"backendRefs": backends}});
+        let matches = vec![json!({"path": {"type": "RegularExpression", "value": text}}); 10];
         let route = json!({"type": "MeshHTTPRoute", "name": "r", "labels": {"kuma.io/policy-role": role},
-            "spec": {"to": [{"targetRef": named("shop".to_owned()), "rules": [rule]}]}});
+            "spec": {"to": [{"targetRef": target, "rules": [{"matches": matches, "default": {}}]}]}});
         world.put(&in_namespace("shop", route));
-        assert_eq!(services_in_faults(&mut world, "web"), ["shop"].repeat(faults), "{role} {pods}");
+        assert_eq!(services_in_faults(&mut world, "sidecar"), ["r"].repeat(faults), "{role} {text}");
+        assert_eq!(endpoints(&mut world, "sidecar", "_shop_"), [1], "the service stays");
     }
 }
 

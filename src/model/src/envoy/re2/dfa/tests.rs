@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::super::{DFA_BYTES_MAX, parse, worst_case_bytes};
+use super::super::memory::{DFA_BYTES_MAX, compiled_bytes, dfa_bytes};
+use super::super::parse;
 
 #[test]
 fn usual_expressions_are_small() {
@@ -20,7 +21,7 @@ fn usual_expressions_are_small() {
         ".*/[0-9a-f]{32}",
         "/café/.*",
     ] {
-        assert!(worst_case_bytes(expression) < DFA_BYTES_MAX / 6, "{expression}: {}", worst_case_bytes(expression));
+        assert!(dfa_bytes(expression) < DFA_BYTES_MAX / 6, "{expression}: {}", dfa_bytes(expression));
     }
 }
 
@@ -41,20 +42,15 @@ fn no_spelling_hides_a_large_dfa() {
         r"[^\x00-\x7f]*é.{20}",
         r"[^\D]*1\pN{20}",
     ] {
-        assert!(worst_case_bytes(expression) >= DFA_BYTES_MAX, "{expression}");
+        assert_eq!(dfa_bytes(expression), DFA_BYTES_MAX, "{expression}");
     }
 }
 
 /// The figures are what RE2 has allocated.
 #[test]
 fn instructions_that_read_nothing_take_memory_too() {
-    for (expression, in_re2) in [
-        (r"^($*?()*(()*)?\B*){2,9}\Q\E{2,9}\Q\E{7}(?:){7}$(?:)", 669_000),
-        (r"((?:$*?(?)*\Q\E{2,30}\Q\E{2,30})*)", 12_996_048),
-        (r"((?:$*?(?:)()*)*?()*\B*){2,9}\Q\E{2,9}(?i){7}(?:|)(?s)$", 687_160),
-    ] {
-        assert!(worst_case_bytes(expression) >= in_re2, "{expression}");
-    }
+    assert!(dfa_bytes(r"^($*?()*(()*)?\B*){2,9}\Q\E{2,9}\Q\E{7}(?:){7}$(?:)") >= 669_000);
+    assert!(compiled_bytes(r"((?:$*?(?)*\Q\E{2,30}\Q\E{2,30})*)") >= 12_996_048);
 }
 
 /// An expression with its Glushkov automaton.
