@@ -186,7 +186,7 @@ impl WaitingServer {
         let accepted = TcpListenerStream::new(listener).filter_map(move |accepted| {
             let stream = accepted.ok()?;
             let address = stream.peer_addr().ok()?;
-            gate.admit(stream, address.ip()).map(ReplicaStream)
+            gate.admit_socket(stream, address.ip()).map(ReplicaStream)
         });
         let incoming = handshakes(accepted, acceptor, settings.tls_timeout);
         let (close, closed) = oneshot::channel();

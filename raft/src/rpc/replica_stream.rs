@@ -7,9 +7,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use limits::{Client, LimitedStream};
+use limits::{Client, ClientSocket, LimitedStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::codegen::http;
@@ -18,7 +17,7 @@ use tonic::transport::server::{Connected, TlsConnectInfo};
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct ReplicaStream(pub(crate) LimitedStream<TcpStream>);
+pub(crate) struct ReplicaStream(pub(crate) LimitedStream<ClientSocket>);
 
 /// The connections whose TLS handshake succeeds in time. Each handshake has its own task.
 pub(crate) fn handshakes(

@@ -83,7 +83,7 @@ impl Listener {
                 loop {
                     match self.listener.accept().await {
                         Ok((stream, peer)) => {
-                            if let Some(stream) = self.gate.admit(stream, peer.ip()) {
+                            if let Some(stream) = self.gate.admit_socket(stream, peer.ip()) {
                                 server.admit(ReplicaStream(stream));
                             }
                         }
@@ -142,7 +142,7 @@ impl ReloadingServer {
 
     fn admit(&self, stream: ReplicaStream) {
         // Without this, the second of two small answers waits up to 40 ms for a TCP acknowledgement.
-        if let Err(error) = stream.0.get_ref().set_nodelay(true) {
+        if let Err(error) = stream.0.tcp().set_nodelay(true) {
             return tracing::debug!(%error, "could not accept a connection from a replica");
         }
         if let Some(server) = self.lock().running.back() {

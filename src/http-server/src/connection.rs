@@ -14,9 +14,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::GracefulConnection;
 use hyper_util::service::TowerToHyperService;
-use limits::{Client, LimitedStream};
+use limits::{Client, ClientSocket, LimitedStream};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
@@ -55,8 +54,8 @@ pub(crate) struct Shared {
 }
 
 /// Serves a new connection until it ends.
-pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, shared: Shared) {
-    if let Err(error) = stream.get_ref().set_nodelay(true) {
+pub(crate) async fn serve(stream: LimitedStream<ClientSocket>, peer: SocketAddr, shared: Shared) {
+    if let Err(error) = stream.tcp().set_nodelay(true) {
         tracing::debug!(%peer, %error, "could not set TCP_NODELAY");
     }
     let client = stream.client().clone();

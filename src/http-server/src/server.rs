@@ -81,7 +81,7 @@ impl HttpServer {
                     continue;
                 }
             };
-            let Some(stream) = shared.settings.gate.admit(stream, peer.ip()) else { continue };
+            let Some(stream) = shared.settings.gate.admit_socket(stream, peer.ip()) else { continue };
             // While a request waits for its answer, nobody may read the stream and notice that it is closed.
             let closed = stream.client().clone().closed();
             // The future is large. On the heap it is not copied from task to task.

@@ -8,12 +8,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use metrics::{Counter, Gauge, counter, gauge};
+use tokio::net::TcpStream;
 
 pub use self::client::{AuthenticatedStream, Client, Requester};
 use self::waiting::{Source, Waiting};
 use crate::log_limit::LogLimit;
 use crate::memory::{MemoryPool, fitted, fitted_connections};
-use crate::stream::LimitedStream;
+use crate::stream::{ClientSocket, LimitedStream};
 use crate::turn::{HeavySenders, TurnQueue};
 
 /// So many bytes of unread answers are kept for the strangers of a server.
@@ -186,6 +187,11 @@ impl Gate {
 
     /// Admits a new connection. Returns `None` if authenticated clients use all connections. Otherwise, if
     /// there are too many connections that have not authenticated, the oldest of them is closed.
+    pub fn admit_socket(&self, stream: TcpStream, peer: IpAddr) -> Option<LimitedStream<ClientSocket>> {
+        Some(LimitedStream::of_socket(stream, self.client(peer)?))
+    }
+
+    /// The same for a stream that has no buffers in the kernel, as in tests.
     pub fn admit<S>(&self, stream: S, peer: IpAddr) -> Option<LimitedStream<S>> {
         let client = self.client(peer)?;
         Some(LimitedStream::new(stream, client))

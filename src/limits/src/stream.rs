@@ -1,12 +1,17 @@
 //! A connection that is closed if its client does not authenticate in time, or if a newer connection takes its
 //! place.
 
+mod socket;
+
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
 
+pub use self::socket::ClientSocket;
 use crate::gate::Client;
 use crate::turn::{NextTurn, TURN_BYTES};
 
@@ -30,51 +35,66 @@ enum Turn {
     Waiting(NextTurn, Option<u8>),
 }
 
+/// A client counts in its gate until this is dropped.
+#[derive(Debug)]
+struct Admission(Client);
+
+impl Drop for Admission {
+    fn drop(&mut self) {
+        self.0.leave();
+    }
+}
+
 /// A connection with limits until its client has authenticated. They take effect when it is read or written, so a server
 /// that may do neither for a while also waits for [`Client::closed`].
 pub struct LimitedStream<S> {
     inner: S,
-    client: Client,
+    admission: Arc<Admission>,
     end: End,
     turn: Turn,
 }
 
 impl<S> std::fmt::Debug for LimitedStream<S> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LimitedStream").field("client", &self.client).finish_non_exhaustive()
+        f.debug_struct("LimitedStream").field("client", self.client()).finish_non_exhaustive()
+    }
+}
+
+impl LimitedStream<ClientSocket> {
+    pub(crate) fn of_socket(stream: TcpStream, client: Client) -> Self {
+        let admission = Arc::new(Admission(client));
+        Self::admitted(ClientSocket::new(stream, Arc::clone(&admission)), admission)
+    }
+
+    /// For its addresses and options.
+    pub fn tcp(&self) -> &TcpStream {
+        self.inner.tcp()
     }
 }
 
 impl<S> LimitedStream<S> {
     pub(crate) fn new(inner: S, client: Client) -> Self {
-        let end = End::When(Box::pin(client.clone().closed()));
-        Self { inner, client, end, turn: Turn::Idle(0) }
+        Self::admitted(inner, Arc::new(Admission(client)))
+    }
+
+    fn admitted(inner: S, admission: Arc<Admission>) -> Self {
+        let end = End::When(Box::pin(admission.0.clone().closed()));
+        Self { inner, admission, end, turn: Turn::Idle(0) }
     }
 
     pub fn client(&self) -> &Client {
-        &self.client
-    }
-
-    /// The inner stream.
-    pub fn get_ref(&self) -> &S {
-        &self.inner
+        &self.admission.0
     }
 
     fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
         if let End::When(end) = &mut self.end {
-            if self.client.is_authenticated() {
+            if self.admission.0.is_authenticated() {
                 self.end = End::Never;
             } else if end.as_mut().poll(cx).is_ready() {
-                self.end = if self.client.is_authenticated() { End::Never } else { End::Now };
+                self.end = if self.admission.0.is_authenticated() { End::Never } else { End::Now };
             }
         }
         matches!(self.end, End::Now)
-    }
-}
-
-impl<S> Drop for LimitedStream<S> {
-    fn drop(&mut self) {
-        self.client.leave();
     }
 }
 
@@ -83,7 +103,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
         if self.has_ended(cx) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        let Self { inner, client, turn, .. } = &mut *self;
+        let Self { inner, admission, turn, .. } = &mut *self;
+        let Admission(client) = &**admission;
         while buf.remaining() > 0 {
             match turn {
                 Turn::Idle(len) if client.is_queued() => {

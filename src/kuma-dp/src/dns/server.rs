@@ -195,7 +195,7 @@ async fn serve_tcp(listener: TcpListener, resolver: Resolver, gate: Gate) -> Res
                 continue;
             }
         };
-        let Some(stream) = gate.admit(stream, client.ip()) else { continue };
+        let Some(stream) = gate.admit_socket(stream, client.ip()) else { continue };
         let resolver = resolver.clone();
         tokio::spawn(async move {
             // A displaced connection must not go on waiting for another resolver.

@@ -16,7 +16,7 @@ use crate::turn::{NextTurn, Owner, Pace, REQUEST_BYTES};
 /// Answers up to this length do not count as long, in bytes.
 const ANSWER_LEN_SHORT: usize = 16 << 10;
 
-/// The most that HTTP/2 can keep in the buffers of a connection, in bytes.
+/// The most that HTTP/2 or the kernel can keep in the buffers of a connection, in bytes.
 const BUFFERED_LEN_MAX: usize = 8 << 20;
 
 /// Who has sent a request with valid credentials.
@@ -190,6 +190,11 @@ impl Client {
     /// Its address, for logs. Of an IPv6 address only the first 64 bits are known, see [`GateLimits::groups_ipv6`].
     pub fn address(&self) -> IpAddr {
         self.source().0
+    }
+
+    /// Cancelled when the connection must be closed.
+    pub(crate) fn end(&self) -> &CancellationToken {
+        &self.0.end
     }
 
     pub(crate) fn source(&self) -> Source {
