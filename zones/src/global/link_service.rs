@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use jiff::Timestamp;
-use limits::Client;
+use limits::{Client, OpenCalls};
 use model::kinds::zone_insight::KumaCpVersion;
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
@@ -23,13 +23,17 @@ use crate::link::{Caller, Inbox, Outbox, Position, Receiver, store_id};
 
 /// The longest message. One has about 256 KiB, or one resource, and a store takes no resource that is as long.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
+/// So many calls with one token are opened at a time. Each can hold such a message.
+const HELLOS_MAX: usize = 4;
 
 pub(super) fn service(context: Arc<GlobalContext>) -> ZoneLinkServer<impl ZoneLink> {
-    ZoneLinkServer::new(LinkService { context }).max_decoding_message_size(MESSAGE_LEN_MAX)
+    ZoneLinkServer::new(LinkService { context, hellos: OpenCalls::at_most(HELLOS_MAX) })
+        .max_decoding_message_size(MESSAGE_LEN_MAX)
 }
 
 struct LinkService {
     context: Arc<GlobalContext>,
+    hellos: OpenCalls,
 }
 
 #[tonic::async_trait]
@@ -45,6 +49,8 @@ impl ZoneLink for LinkService {
         let credential = caller(&request)?;
         let zone = credential.zone.clone();
         let mut messages = request.into_inner();
+        let too_many = || Status::resource_exhausted("too many calls with this token are being opened");
+        let _waiting = self.hellos.open(credential.call.caller()).ok_or_else(too_many)?;
         let first = client.in_time(messages.message()).await;
         let first = first.map_err(|why| Status::deadline_exceeded(why.to_string()))??;
         let Some(ZoneMessage { message: Some(zone_message::Message::Hello(hello)) }) = first else {

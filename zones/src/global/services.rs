@@ -36,14 +36,11 @@ pub(crate) fn all_services(context: &Arc<GlobalContext>) -> Routes {
 /// Those for zones of Kuma.
 pub(crate) fn kds_services(context: &Arc<GlobalContext>) -> Routes {
     let message_len_max = context.settings.message_len_max;
-    Routes::new(admitted(
-        context,
-        Unpacking { service: kds_sync_service::service(Arc::clone(context)), message_len_max },
-    ))
-    .add_service(admitted(
-        context,
-        Unpacking { service: kds_admin_service::service(Arc::clone(context)), message_len_max },
-    ))
+    Routes::new(admitted(context, Unpacking::new(kds_sync_service::service(Arc::clone(context)), message_len_max)))
+        .add_service(admitted(
+            context,
+            Unpacking::new(kds_admin_service::service(Arc::clone(context)), message_len_max),
+        ))
 }
 
 /// A service that only admitted zones reach.

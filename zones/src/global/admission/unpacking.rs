@@ -10,7 +10,7 @@ use flate2::write::GzDecoder;
 use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use limits::Budget;
+use limits::{Budget, OpenCall, OpenCalls};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::Request;
@@ -27,13 +27,24 @@ const SLICE_LEN: usize = 256;
 const STEP_TIME: Duration = Duration::from_millis(1);
 /// Each message of a zone counts as so many more bytes.
 pub(crate) const MESSAGE_BYTES: usize = 512;
+/// A call keeps up to twice its longest message in buffers. So of the calls of one token to one method, only so many may get messages
+/// of more than so many bytes: those of the zone's leader, and of the former one.
+const LONG_CALLS_MAX: usize = 2;
+const SHORT_LEN_MAX: usize = 256 << 10;
 
 /// A service that gets its messages unpacked.
 #[derive(Clone)]
 pub(crate) struct Unpacking<S> {
-    pub(crate) service: S,
+    service: S,
     /// The longest message, packed or not, in bytes.
-    pub(crate) message_len_max: usize,
+    message_len_max: usize,
+    long_calls: OpenCalls,
+}
+
+impl<S> Unpacking<S> {
+    pub(crate) fn new(service: S, message_len_max: usize) -> Self {
+        Self { service, message_len_max, long_calls: OpenCalls::at_most(LONG_CALLS_MAX) }
+    }
 }
 
 impl<S: NamedService> NamedService for Unpacking<S> {
@@ -50,13 +61,37 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for Unpacking<S> {
     }
 
     fn call(&mut self, call: Request<Body>) -> Self::Future {
-        let budget = call.extensions().get::<ZoneCredential>().map(|zone| zone.budget.clone()).unwrap_or_default();
-        self.service.call(call.map(|body| unpacked(body, budget, self.message_len_max)))
+        let zone = call.extensions().get::<ZoneCredential>();
+        let budget = zone.map(|zone| zone.budget.clone()).unwrap_or_default();
+        let caller = format!("{} {}", call.uri().path(), zone.map_or("", |zone| zone.call.caller()));
+        let limit =
+            LengthLimit { len_max: self.message_len_max, long_calls: self.long_calls.clone(), caller, long_call: None };
+        self.service.call(call.map(|body| unpacked(body, budget, limit)))
     }
 }
 
-fn unpacked(body: Body, budget: Budget, len_max: usize) -> Body {
-    let messages = Messages { body, rest: Bytes::new(), budget, len_max };
+/// How long the messages of one call may be.
+struct LengthLimit {
+    len_max: usize,
+    long_calls: OpenCalls,
+    /// Its name in `long_calls`, and its place there from its first long message on.
+    caller: String,
+    long_call: Option<OpenCall>,
+}
+
+impl LengthLimit {
+    fn check(&mut self, len: usize) -> Result<u32, Status> {
+        if len > SHORT_LEN_MAX && self.long_call.is_none() {
+            let too_many = || Status::resource_exhausted("too many calls with this token have sent long messages");
+            self.long_call = Some(self.long_calls.open(&self.caller).ok_or_else(too_many)?);
+        }
+        let too_long = || Status::out_of_range(format!("a message is longer than {} bytes", self.len_max));
+        u32::try_from(len).ok().filter(|_| len <= self.len_max).ok_or_else(too_long)
+    }
+}
+
+fn unpacked(body: Body, budget: Budget, limit: LengthLimit) -> Body {
+    let messages = Messages { body, rest: Bytes::new(), budget, limit };
     Body::new(StreamBody::new(stream::try_unfold(messages, |mut messages| async move {
         Ok::<_, Status>(messages.next().await?.map(|message| (Frame::data(message), messages)))
     })))
@@ -67,7 +102,7 @@ struct Messages {
     /// What was received and not yet taken.
     rest: Bytes,
     budget: Budget,
-    len_max: usize,
+    limit: LengthLimit,
 }
 
 impl Messages {
@@ -79,7 +114,7 @@ impl Messages {
         let prefix = self.append(Vec::new(), PREFIX_LEN).await?;
         let mut fields = prefix.as_slice();
         let (is_compressed, len) = (fields.get_u8() == 1, fields.get_u32() as usize);
-        self.check_len(len)?;
+        self.limit.check(len)?;
         let message = if is_compressed { self.unpack(len).await? } else { self.append(prefix, len).await? };
         // Its cost is known now, and the work on it begins when the budget allows.
         self.budget.charge_bytes(MESSAGE_BYTES + if is_compressed { message.len() } else { 0 });
@@ -92,7 +127,7 @@ impl Messages {
         while left > 0 {
             let packed = self.take(left).await?;
             left -= packed.len();
-            let (mut slices, len_max) = (packed.chunks(SLICE_LEN), self.len_max);
+            let (mut slices, len_max) = (packed.chunks(SLICE_LEN), self.limit.len_max);
             while slices.len() > 0 {
                 let step = || {
                     let started = Instant::now();
@@ -103,18 +138,13 @@ impl Messages {
                     Ok(())
                 };
                 self.budget.run(step).await.map_err(broken)?;
-                self.check_len(decoder.get_ref().len() - PREFIX_LEN)?;
+                self.limit.check(decoder.get_ref().len() - PREFIX_LEN)?;
             }
         }
         let mut message = decoder.finish().map_err(broken)?;
-        let len = self.check_len(message.len() - PREFIX_LEN)?;
+        let len = self.limit.check(message.len() - PREFIX_LEN)?;
         message[1..PREFIX_LEN].copy_from_slice(&len.to_be_bytes());
         Ok(message)
-    }
-
-    fn check_len(&self, len: usize) -> Result<u32, Status> {
-        let too_long = || Status::out_of_range(format!("a message is longer than {} bytes", self.len_max));
-        u32::try_from(len).ok().filter(|_| len <= self.len_max).ok_or_else(too_long)
     }
 
     /// Appends the next `len` bytes.
@@ -163,11 +193,31 @@ mod tests {
         encoder.finish().unwrap()
     }
 
+    fn limit(long_calls: &OpenCalls) -> LengthLimit {
+        LengthLimit { len_max: LEN_MAX, long_calls: long_calls.clone(), caller: "east".to_owned(), long_call: None }
+    }
+
+    #[tokio::test]
+    async fn few_open_calls_of_a_zone_have_had_a_long_message() {
+        let (calls, mut open) = (OpenCalls::at_most(LONG_CALLS_MAX), Vec::new());
+        let long = message(true, &packed(&vec![0; SHORT_LEN_MAX + 1]));
+        for (sent, is_taken) in [(&long, true), (&long, true), (&long, false), (&message(false, b"short"), true)] {
+            let sent = Body::new(http_body_util::Full::new(Bytes::copy_from_slice(sent)));
+            let mut body = unpacked(sent, Budget::default(), limit(&calls));
+            assert_eq!(body.frame().await.unwrap().is_ok(), is_taken);
+            open.push(body);
+        }
+    }
+
     /// What a service gets when `sent` arrives in frames of `len` bytes.
     async fn received(sent: &[u8], len: usize) -> Result<Vec<u8>, Code> {
         let frames: Vec<_> =
             sent.chunks(len).map(|part| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(part)))).collect();
-        let body = unpacked(Body::new(StreamBody::new(stream::iter(frames))), Budget::default(), LEN_MAX);
+        let body = unpacked(
+            Body::new(StreamBody::new(stream::iter(frames))),
+            Budget::default(),
+            limit(&OpenCalls::at_most(1)),
+        );
         body.collect().await.map(|all| all.to_bytes().into()).map_err(|status| status.code())
     }
 
