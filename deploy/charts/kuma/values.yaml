@@ -181,7 +181,8 @@ injector:
     pullPolicy: IfNotPresent
   resources:
     requests: {cpu: 50m, memory: 32Mi}
-    limits: {memory: 64Mi}
+    # Everybody in the cluster can send it reviews. Its limits for them are sized for 1Gi.
+    limits: {memory: 1Gi}
 
 dataPlane:
   image:

@@ -181,6 +181,7 @@ impl WaitingServer {
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
         let bound = TcpListener::bind(address).await;
         let listener = bound.map_err(|e| OpenError::Settings(format!("replica listener {address}: {e}")))?;
+        limits::ReceiveBuffers::Small.set(&listener).map_err(|e| start(&e))?;
         let acceptor = pki.server_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
         let gate = Gate::new("replicas", settings.limits);
         let accepted = TcpListenerStream::new(listener).filter_map(move |accepted| {

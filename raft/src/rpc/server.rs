@@ -69,7 +69,9 @@ struct Server {
 impl Listener {
     /// Binds the address; connections pass the gate.
     pub(crate) async fn bind(address: SocketAddr, gate: Gate) -> std::io::Result<Self> {
-        Ok(Self { listener: TcpListener::bind(address).await?, gate })
+        let listener = TcpListener::bind(address).await?;
+        limits::ReceiveBuffers::Large.set(&listener)?;
+        Ok(Self { listener, gate })
     }
 
     pub(crate) fn address(&self) -> std::io::Result<SocketAddr> {

@@ -100,7 +100,7 @@ where
             until_drained(served, drain, &stopping).await
         }
         HttpVersions::Http1And2(conf) => {
-            let Http2Settings { read_header_timeout, ping_interval, pong_timeout, windows, streams_max } = conf;
+            let Http2Settings { read_header_timeout, ping_interval, pong_timeout, windows, streams_max, .. } = conf;
             builder.http1().header_read_timeout(Some(read_header_timeout));
             let mut http2 = builder.http2();
             http2.timer(TokioTimer::new()).keep_alive_interval(Some(ping_interval)).keep_alive_timeout(pong_timeout);

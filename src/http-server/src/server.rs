@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use limits::ReceiveBuffers;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
@@ -13,7 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::connection::{self, Shared};
 use crate::handshake_log::HandshakeLog;
-use crate::settings::HttpServerSettings;
+use crate::settings::{HttpServerSettings, HttpVersions};
 use crate::sockets;
 
 /// Pause after a connection could not be accepted, for example because no file descriptor is left.
@@ -39,6 +40,10 @@ impl HttpServer {
     pub async fn bind(address: SocketAddr, settings: HttpServerSettings) -> io::Result<Self> {
         let listener = sockets::listen(address)?;
         let other_loopback = sockets::hold_other_loopback(listener.local_addr()?)?;
+        match settings.versions {
+            HttpVersions::Http1(_) => ReceiveBuffers::Small.set(&listener)?,
+            HttpVersions::Http1And2(http2) => http2.receive_buffers.set(&listener)?,
+        }
         // Accepted connections inherit this option.
         let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
         if let Err(error) = SockRef::from(&listener).set_tcp_keepalive(&keepalive) {
@@ -114,7 +119,7 @@ mod tests {
     use tokio::sync::Notify;
 
     use super::*;
-    use crate::{ClientTimeouts, HttpVersions, OpenConnections};
+    use crate::{ClientTimeouts, OpenConnections};
 
     async fn bound(drain_timeout: Duration) -> HttpServer {
         let timeouts = ClientTimeouts { headers: Some(Duration::from_secs(5)), ..ClientTimeouts::default() };
@@ -139,6 +144,16 @@ mod tests {
         let socket = SockRef::from(&accepted);
         assert!(socket.keepalive().unwrap());
         assert_eq!(socket.tcp_keepalive_time().unwrap(), KEEPALIVE);
+    }
+
+    #[tokio::test]
+    async fn the_kernel_does_not_enlarge_a_receive_buffer() {
+        let bound = bound(Duration::ZERO).await;
+        let mut client = TcpStream::connect(bound.address().unwrap()).await.unwrap();
+        let (mut accepted, _) = bound.listener.accept().await.unwrap();
+        let (sent, mut read) = (vec![0; 16 << 20], vec![0; 16 << 20]);
+        tokio::try_join!(client.write_all(&sent), accepted.read_exact(&mut read)).unwrap();
+        assert_eq!(SockRef::from(&accepted).recv_buffer_size().unwrap(), 128 << 10);
     }
 
     /// Stops a server while it answers a request. The answer comes when `finishes` is set.

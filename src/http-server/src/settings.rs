@@ -50,4 +50,6 @@ pub struct Http2Settings {
     pub windows: (u32, u32),
     /// Maximum number of open streams of a connection.
     pub streams_max: u32,
+    /// Those of the kernel.
+    pub receive_buffers: limits::ReceiveBuffers,
 }

@@ -25,7 +25,7 @@ const STRANGER_BYTES: usize = 64 << 20;
 pub struct GateLimits {
     /// Maximum number of open connections, including authenticated clients.
     pub connections: usize,
-    /// Maximum number of connections that have not authenticated. A process with little memory has fewer.
+    /// Maximum number of connections that have not authenticated.
     pub unauthenticated: usize,
     /// The same for one client address.
     pub unauthenticated_by_address: usize,
@@ -58,6 +58,14 @@ impl Default for GateLimits {
             stranger_byte_time: None,
             groups_ipv6: true,
         }
+    }
+}
+
+impl GateLimits {
+    /// The same with no more unauthenticated connections than fit into the memory of this process, but with room for `least`.
+    #[must_use]
+    pub fn fitted(self, least: usize) -> Self {
+        Self { unauthenticated: fitted_connections(self.unauthenticated, least, crate::process_memory()), ..self }
     }
 }
 
@@ -161,7 +169,6 @@ impl Gate {
         let (connections, messages) = (Mutex::default(), Mutex::default());
         let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
         let memory = crate::process_memory();
-        let limits = GateLimits { unauthenticated: fitted_connections(limits.unauthenticated, memory), ..limits };
         let tier = |len, byte_time| Tier {
             turns: TurnQueue::new(byte_time),
             memory: MemoryPool::new(fitted(len, memory), metrics.displaced.clone()),

@@ -37,5 +37,5 @@ pub use open_calls::{OpenCall, OpenCalls};
 pub use parsing::{INLINE_BYTES_MAX, ParsingRoom};
 pub use process::{container_memory, process_memory, raise_open_files};
 pub use shares::{Share, Shares, SharesByKey};
-pub use stream::{ClientSocket, LimitedStream};
+pub use stream::{ClientSocket, LimitedStream, ReceiveBuffers};
 pub use unsent::{counted_body, counted_until_sent};

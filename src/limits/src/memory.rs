@@ -20,9 +20,8 @@ pub(crate) fn fitted(len: usize, memory: Option<u64>) -> usize {
 
 /// How many connections of strangers one server has in such a process: one for each 2 MiB. Each can take about 450 KiB that no pool counts,
 /// and strangers can fill all servers at once.
-pub(crate) fn fitted_connections(count: usize, memory: Option<u64>) -> usize {
-    const COUNT_MIN: usize = 256;
-    in_mib(memory).map_or(count, |mib| count.min((mib / 2).max(COUNT_MIN)))
+pub(crate) fn fitted_connections(count: usize, least: usize, memory: Option<u64>) -> usize {
+    in_mib(memory).map_or(count, |mib| count.min((mib / 2).max(least)))
 }
 
 fn in_mib(memory: Option<u64>) -> Option<usize> {
@@ -168,6 +167,6 @@ mod tests {
     fn a_small_container_has_small_pools() {
         let memories = [None, Some(u64::MAX), Some(1 << 30), Some(512 << 20), Some(1 << 20)];
         assert_eq!(memories.map(|memory| fitted(256 << 20, memory) >> 20), [256, 256, 256, 128, 64]);
-        assert_eq!(memories.map(|memory| fitted_connections(4096, memory)), [4096, 4096, 512, 256, 256]);
+        assert_eq!(memories.map(|memory| fitted_connections(4096, 256, memory)), [4096, 4096, 512, 256, 256]);
     }
 }

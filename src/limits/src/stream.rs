@@ -11,7 +11,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-pub use self::socket::ClientSocket;
+pub use self::socket::{ClientSocket, ReceiveBuffers};
 use crate::gate::Client;
 use crate::turn::{NextTurn, TURN_BYTES};
 

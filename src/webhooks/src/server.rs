@@ -26,6 +26,8 @@ const LIMITS: GateLimits = GateLimits {
     stranger_byte_time: None,
     groups_ipv6: false,
 };
+/// So many connections remain with little memory.
+const CONNECTIONS_MIN: usize = 768;
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Only HTTP/1.1 is served, which API servers prefer for webhooks. With HTTP/2 a stranger could keep megabytes of read buffers
@@ -122,7 +124,7 @@ async fn listen(
         versions: HttpVersions::Http1(TIMEOUTS),
         drain_timeout: DRAIN_TIMEOUT,
         connections: OpenConnections::default(),
-        gate: Gate::new(label, LIMITS),
+        gate: Gate::new(label, LIMITS.fitted(CONNECTIONS_MIN)),
     };
     HttpServer::bind(address, settings).await.map_err(|source| BindError::Port { address, name, source })
 }

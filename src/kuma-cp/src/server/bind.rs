@@ -7,6 +7,7 @@ use actors::ControlPlane;
 use anyhow::{Result, bail};
 use api::ApiState;
 use http_server::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
+use limits::ReceiveBuffers;
 use metrics_exporter_prometheus::PrometheusHandle;
 use store::Store;
 
@@ -38,6 +39,7 @@ const PROXIES: Http2Settings = Http2Settings {
     pong_timeout: Duration::from_secs(15),
     windows: (64 * 1024, 128 * 1024),
     streams_max: 16,
+    receive_buffers: ReceiveBuffers::Small,
 };
 /// Zones are few and far away, and they send all their resources when they first connect. Until a dead connection of a
 /// zone of Kuma is noticed, its next leader is refused.
@@ -46,6 +48,7 @@ const ZONES: Http2Settings = Http2Settings {
     pong_timeout: Duration::from_secs(10),
     windows: (1024 * 1024, 1024 * 1024),
     streams_max: 64,
+    receive_buffers: ReceiveBuffers::Large,
     ..PROXIES
 };
 

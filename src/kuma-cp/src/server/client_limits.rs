@@ -10,6 +10,9 @@ use crate::settings::ClientLimits;
 /// With fewer descriptors than this, the operator is warned.
 const DESCRIPTORS_MIN: u64 = 4096;
 
+/// Little memory lowers the unauthenticated connections of a server no further than this.
+const UNAUTHENTICATED_MIN: usize = 256;
+
 /// Memory for unfinished first requests. Thousands of proxies can reconnect together, and each names all its resources.
 const FIRST_REQUEST_BYTES: usize = 256 << 20;
 
@@ -120,7 +123,7 @@ impl SharedLimits {
     }
 
     pub(crate) fn gate(&self, server: Server) -> Gate {
-        Gate::new(server.name(), self.of(server))
+        Gate::new(server.name(), self.of(server).fitted(UNAUTHENTICATED_MIN))
     }
 }
 

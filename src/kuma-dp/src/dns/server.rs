@@ -137,6 +137,7 @@ fn bind(address: SocketAddr, kind: Type) -> std::io::Result<Socket> {
         // Connections of a former process may still be closing.
         socket.set_reuse_address(true)?;
         socket.bind(&address.into())?;
+        limits::ReceiveBuffers::Small.set(&socket)?;
         socket.listen(BACKLOG)?;
     } else {
         socket.bind(&address.into())?;

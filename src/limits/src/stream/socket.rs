@@ -5,6 +5,7 @@
 use std::io;
 use std::mem::MaybeUninit;
 use std::net::Shutdown;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -17,7 +18,7 @@ use tokio::runtime::Handle;
 
 use super::Admission;
 
-/// A buffer gets a fixed size after so many bytes of a stranger. Most proxies, zones and replicas authenticate earlier, so the kernel goes
+/// The send buffer gets a fixed size after so many bytes to a stranger. Most proxies, zones and replicas authenticate earlier, so the kernel goes
 /// on tuning their buffers.
 const TUNED_BYTES: usize = 16 << 10;
 /// That size, and the one for a client that authenticates later. The kernel doubles both, see `socket(7)`.
@@ -29,12 +30,34 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// No event tells that it has. So that is checked after this time, and then at intervals that double.
 const FIRST_CHECK: Duration = Duration::from_millis(5);
 
+/// The size of the receive buffers of a server. It is fixed before a connection is accepted, because segments with gaps make the kernel
+/// enlarge a buffer although nothing can be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReceiveBuffers {
+    /// 128 KiB, for many clients that send little.
+    Small,
+    /// 416 KiB, for zones and replicas. The usual `net.core.rmem_max` allows no more.
+    Large,
+}
+
+impl ReceiveBuffers {
+    /// Sets it for all connections of a listener.
+    ///
+    /// # Errors
+    /// The error of the operating system.
+    pub fn set(self, listener: &impl AsFd) -> io::Result<()> {
+        SockRef::from(listener).set_recv_buffer_size(match self {
+            Self::Small => SMALL_BUFFER_BYTES,
+            Self::Large => 208 << 10,
+        })
+    }
+}
+
 /// An accepted TCP connection. After it is dropped, it counts in its gate until the kernel keeps nothing for it.
 #[derive(Debug)]
 pub struct ClientSocket {
     stream: TcpStream,
     admission: Arc<Admission>,
-    receive_buffer: Buffer,
     send_buffer: Buffer,
     has_written: bool,
 }
@@ -55,7 +78,7 @@ impl Buffer {
 
 impl ClientSocket {
     pub(super) fn new(stream: TcpStream, admission: Arc<Admission>) -> Self {
-        Self { stream, admission, receive_buffer: Buffer(0), send_buffer: Buffer(0), has_written: false }
+        Self { stream, admission, send_buffer: Buffer(0), has_written: false }
     }
 
     pub(super) fn tcp(&self) -> &TcpStream {
@@ -110,13 +133,7 @@ impl Drop for ClientSocket {
 
 impl AsyncRead for ClientSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Self { stream, admission, receive_buffer, .. } = &mut *self;
-        let before = buf.filled().len();
-        ready!(Pin::new(&mut *stream).poll_read(cx, buf))?;
-        if let Some(size) = receive_buffer.count(buf.filled().len() - before, admission.0.is_queued()) {
-            SockRef::from(&*stream).set_recv_buffer_size(size)?;
-        }
-        Poll::Ready(Ok(()))
+        Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
 
@@ -181,10 +198,7 @@ mod tests {
         for is_small in [true, false] {
             let mut read = ANSWER;
             tokio::try_join!(server.write_all(&ANSWER), client.read_exact(&mut read)).unwrap();
-            tokio::try_join!(client.write_all(&ANSWER), server.read_exact(&mut read)).unwrap();
-            let socket = SockRef::from(server.tcp());
-            let sizes = [socket.send_buffer_size().unwrap(), socket.recv_buffer_size().unwrap()];
-            assert_eq!(sizes.map(|size| size == 2 * SMALL_BUFFER_BYTES), [is_small; 2]);
+            assert_eq!(SockRef::from(server.tcp()).send_buffer_size().unwrap() == 2 * SMALL_BUFFER_BYTES, is_small);
             server.client().authenticated();
         }
     }
