@@ -9,15 +9,12 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use limits::Gate;
+use limits::{Gate, LimitedListener, ReceiveBuffers};
 use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
-use tokio_stream::StreamExt;
-use tokio_stream::wrappers::TcpListenerStream;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::{Grpc, UnaryService};
-use tonic::transport::Server;
 use tonic::{Response, Status};
 use tonic_prost::ProstCodec;
 
@@ -28,7 +25,7 @@ use crate::membership::join::JoinClient;
 use crate::rpc::client::{self, CallError};
 use crate::rpc::message::{Frame, Presence, Reply, Request};
 use crate::rpc::replica_stream::{ReplicaStream, handshakes, peer};
-use crate::rpc::server::STRANGER_CALLS_MAX;
+use crate::rpc::server::{STRANGER_CALLS_MAX, grpc_server};
 use crate::security::trust::Pki;
 use crate::settings::{Peers, RaftSettings};
 
@@ -181,19 +178,17 @@ impl WaitingServer {
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
         let bound = TcpListener::bind(address).await;
         let listener = bound.map_err(|e| OpenError::Settings(format!("replica listener {address}: {e}")))?;
-        limits::ReceiveBuffers::Small.set(&listener).map_err(|e| start(&e))?;
         let acceptor = pki.server_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
         let gate = Gate::new("replicas", settings.limits);
-        let accepted = TcpListenerStream::new(listener).filter_map(move |accepted| {
-            let stream = accepted.ok()?;
-            let address = stream.peer_addr().ok()?;
-            gate.admit_socket(stream, address.ip()).map(ReplicaStream)
+        let listener = LimitedListener::new(listener, gate, ReceiveBuffers::Small).map_err(|e| start(&e))?;
+        let accepted = futures::stream::unfold(listener, async |listener| {
+            Some((ReplicaStream(listener.accept().await.0), listener))
         });
         let incoming = handshakes(accepted, acceptor, settings.tls_timeout);
         let (close, closed) = oneshot::channel();
         let task = tokio::spawn(async move {
             let signal = async move { drop(closed.await) };
-            let served = Server::builder().serve_with_incoming_shutdown(service, incoming, signal).await;
+            let served = grpc_server().serve_with_incoming_shutdown(service, incoming, signal).await;
             if let Err(error) = served {
                 tracing::error!(%error, "replica listener stopped");
             }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use limits::Gate;
+use limits::{Gate, LimitedListener, ReceiveBuffers};
 use openraft::Snapshot;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -36,15 +36,12 @@ use crate::security::ca::{self, Fingerprint};
 /// How long a handshake with the former certificate may still take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 
-/// Pause after a failed accept: the process may have too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
+/// Maximum size of the headers of a call, as HTTP/2 counts it. Replicas send few. Each takes far more memory than bytes on the wire.
+const HEADER_LIST_BYTES: u32 = 2048;
 
 /// A bound listener that does not serve yet.
 #[derive(Debug)]
-pub(crate) struct Listener {
-    listener: TcpListener,
-    gate: Gate,
-}
+pub(crate) struct Listener(LimitedListener);
 
 /// Passes accepted connections to a server with the newest certificate. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -69,13 +66,11 @@ struct Server {
 impl Listener {
     /// Binds the address; connections pass the gate.
     pub(crate) async fn bind(address: SocketAddr, gate: Gate) -> std::io::Result<Self> {
-        let listener = TcpListener::bind(address).await?;
-        limits::ReceiveBuffers::Large.set(&listener)?;
-        Ok(Self { listener, gate })
+        LimitedListener::new(TcpListener::bind(address).await?, gate, ReceiveBuffers::Large).map(Self)
     }
 
     pub(crate) fn address(&self) -> std::io::Result<SocketAddr> {
-        self.listener.local_addr()
+        self.0.local_addr()
     }
 
     /// Accepts connections until `stop` becomes true or its sender is dropped.
@@ -83,17 +78,7 @@ impl Listener {
         tokio::spawn(async move {
             let accept = async {
                 loop {
-                    match self.listener.accept().await {
-                        Ok((stream, peer)) => {
-                            if let Some(stream) = self.gate.admit_socket(stream, peer.ip()) {
-                                server.admit(ReplicaStream(stream));
-                            }
-                        }
-                        Err(error) => {
-                            tracing::debug!(%error, "could not accept a connection from a replica");
-                            tokio::time::sleep(ACCEPT_PAUSE).await;
-                        }
-                    }
+                    server.admit(ReplicaStream(self.0.accept().await.0));
                 }
             };
             tokio::select! {
@@ -105,13 +90,20 @@ impl Listener {
     }
 }
 
+/// A server with the limits of the port for replicas.
+pub(crate) fn grpc_server() -> transport::Server {
+    transport::Server::builder()
+        .max_concurrent_streams(STREAMS_MAX)
+        .http2_max_header_list_size(HEADER_LIST_BYTES)
+        // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
+        .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
+}
+
 impl ReloadingServer {
     /// Serves new connections with this certificate. Existing connections shut down gracefully. Until then
     /// their calls are accepted only if every certificate authority in `trusted` is still trusted.
     pub(crate) fn open(&self, store: &RaftStore, acceptor: TlsAcceptor, trusted: Vec<Fingerprint>) {
-        let builder = transport::Server::builder().max_concurrent_streams(STREAMS_MAX);
-        // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
-        let server = builder.http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
+        let server = grpc_server();
         let timeout = store.inner().tls_timeout;
         // Without a router, so that the requests of strangers count whatever their path is.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };

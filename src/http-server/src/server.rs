@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use limits::ReceiveBuffers;
+use limits::{LimitedListener, ReceiveBuffers};
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpSocket;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -17,8 +17,6 @@ use crate::handshake_log::HandshakeLog;
 use crate::settings::{HttpServerSettings, HttpVersions};
 use crate::sockets;
 
-/// Pause after a connection could not be accepted, for example because no file descriptor is left.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// After this time without traffic, the kernel checks whether the client is still there (TCP keepalive).
 const KEEPALIVE: Duration = Duration::from_secs(15);
 /// Time between keepalive probes. After nine without an answer the connection is closed.
@@ -27,7 +25,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 /// A server whose port is bound. It does not serve yet.
 #[derive(Debug)]
 pub struct HttpServer {
-    listener: TcpListener,
+    listener: LimitedListener,
     other_loopback: Option<TcpSocket>,
     settings: HttpServerSettings,
 }
@@ -40,15 +38,16 @@ impl HttpServer {
     pub async fn bind(address: SocketAddr, settings: HttpServerSettings) -> io::Result<Self> {
         let listener = sockets::listen(address)?;
         let other_loopback = sockets::hold_other_loopback(listener.local_addr()?)?;
-        match settings.versions {
-            HttpVersions::Http1(_) => ReceiveBuffers::Small.set(&listener)?,
-            HttpVersions::Http1And2(http2) => http2.receive_buffers.set(&listener)?,
-        }
         // Accepted connections inherit this option.
         let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
         if let Err(error) = SockRef::from(&listener).set_tcp_keepalive(&keepalive) {
             tracing::warn!(server = settings.name, %error, "dead connections are noticed late");
         }
+        let buffers = match settings.versions {
+            HttpVersions::Http1(_) => ReceiveBuffers::Small,
+            HttpVersions::Http1And2(http2) => http2.receive_buffers,
+        };
+        let listener = LimitedListener::new(listener, settings.gate.clone(), buffers)?;
         Ok(Self { listener, other_loopback, settings })
     }
 
@@ -77,16 +76,7 @@ impl HttpServer {
         }
         let shared =
             Shared { router, settings, stopping: stopping.clone(), handshakes: Arc::new(HandshakeLog::default()) };
-        while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
-            let (stream, peer) = match accepted {
-                Ok((stream, peer)) => (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port())),
-                Err(error) => {
-                    tracing::warn!(server = name, %error, "could not accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                    continue;
-                }
-            };
-            let Some(stream) = shared.settings.gate.admit_socket(stream, peer.ip()) else { continue };
+        while let Some((stream, peer)) = stop.run_until_cancelled(listener.accept()).await {
             // While a request waits for its answer, nobody may read the stream and notice that it is closed.
             let closed = stream.client().clone().closed();
             // The future is large. On the heap it is not copied from task to task.
@@ -130,7 +120,7 @@ mod tests {
             versions: HttpVersions::Http1(timeouts),
             drain_timeout,
             connections: OpenConnections::default(),
-            gate: Gate::new("test", GateLimits::default()),
+            gate: Gate::new("test", GateLimits { unauthenticated: 1, ..GateLimits::default() }),
         };
         HttpServer::bind(([127, 0, 0, 1], 0).into(), settings).await.unwrap()
     }
@@ -140,8 +130,8 @@ mod tests {
         let bound = bound(Duration::ZERO).await;
         let client = TcpStream::connect(bound.address().unwrap());
         let (client, accepted) = tokio::join!(client, bound.listener.accept());
-        let (_client, (accepted, _)) = (client.unwrap(), accepted.unwrap());
-        let socket = SockRef::from(&accepted);
+        let (_client, (accepted, _)) = (client.unwrap(), accepted);
+        let socket = SockRef::from(accepted.tcp());
         assert!(socket.keepalive().unwrap());
         assert_eq!(socket.tcp_keepalive_time().unwrap(), KEEPALIVE);
     }
@@ -150,10 +140,10 @@ mod tests {
     async fn the_kernel_does_not_enlarge_a_receive_buffer() {
         let bound = bound(Duration::ZERO).await;
         let mut client = TcpStream::connect(bound.address().unwrap()).await.unwrap();
-        let (mut accepted, _) = bound.listener.accept().await.unwrap();
+        let (mut accepted, _) = bound.listener.accept().await;
         let (sent, mut read) = (vec![0; 16 << 20], vec![0; 16 << 20]);
         tokio::try_join!(client.write_all(&sent), accepted.read_exact(&mut read)).unwrap();
-        assert_eq!(SockRef::from(&accepted).recv_buffer_size().unwrap(), 128 << 10);
+        assert_eq!(SockRef::from(accepted.tcp()).recv_buffer_size().unwrap(), 128 << 10);
     }
 
     /// Stops a server while it answers a request. The answer comes when `finishes` is set.
@@ -198,8 +188,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_gives_way_while_its_request_waits() {
-        let mut bound = bound(Duration::ZERO).await;
-        bound.settings.gate = Gate::new("test", GateLimits { unauthenticated: 1, ..GateLimits::default() });
+        let bound = bound(Duration::ZERO).await;
         let address = bound.address().unwrap();
         let entered = Arc::new(Notify::new());
         let entered_in = Arc::clone(&entered);

@@ -8,17 +8,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use metrics::{Counter, Gauge, counter, gauge};
-use tokio::net::TcpStream;
+use tokio::sync::Notify;
 
 pub use self::client::{AuthenticatedStream, Client, Requester};
 use self::waiting::{Source, Waiting};
 use crate::log_limit::LogLimit;
 use crate::memory::{MemoryPool, fitted, fitted_connections};
-use crate::stream::{ClientSocket, LimitedStream};
+use crate::stream::LimitedStream;
 use crate::turn::{HeavySenders, TurnQueue};
 
 /// So many bytes of unread answers are kept for the strangers of a server.
 const STRANGER_BYTES: usize = 64 << 20;
+
+/// A displaced connection keeps its memory until its task has run. While there are so many, new connections wait.
+pub(crate) const CLOSING_MAX: usize = 64;
+/// Each waits at most so long, so that connections that do not close cannot stop a server.
+pub(crate) const CLOSING_WAIT: Duration = Duration::from_millis(20);
 
 /// The limits of a server for clients that have not authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,6 +94,8 @@ struct Inner {
     server: &'static str,
     limits: GateLimits,
     connections: Mutex<Connections>,
+    /// Tells that fewer than [`CLOSING_MAX`] connections are closing.
+    few_are_closing: Notify,
     messages: Mutex<Waiting>,
     strangers: Tier,
     /// Apart from strangers, who can have many addresses.
@@ -110,6 +117,8 @@ struct Tier {
 struct Connections {
     unauthenticated: Waiting,
     authenticated: usize,
+    /// Those that were displaced, and still exist.
+    closing: usize,
 }
 
 /// Why a connection was closed: a label in metrics.
@@ -179,6 +188,7 @@ impl Gate {
             server,
             limits,
             connections,
+            few_are_closing: Notify::new(),
             messages,
             strangers,
             users,
@@ -192,19 +202,26 @@ impl Gate {
         &self.0.limits
     }
 
-    /// Admits a new connection. Returns `None` if authenticated clients use all connections. Otherwise, if
-    /// there are too many connections that have not authenticated, the oldest of them is closed.
-    pub fn admit_socket(&self, stream: TcpStream, peer: IpAddr) -> Option<LimitedStream<ClientSocket>> {
-        Some(LimitedStream::of_socket(stream, self.client(peer)?))
+    pub(crate) fn server(&self) -> &'static str {
+        self.0.server
     }
 
-    /// The same for a stream that has no buffers in the kernel, as in tests.
+    pub(crate) async fn until_few_are_closing(&self) {
+        let few = self.0.few_are_closing.notified();
+        if lock(&self.0.connections).closing >= CLOSING_MAX {
+            tokio::time::timeout(CLOSING_WAIT, few).await.ok();
+        }
+    }
+
+    /// Admits a stream that has no buffers in the kernel, as in tests. Sockets come from a [`crate::LimitedListener`].
     pub fn admit<S>(&self, stream: S, peer: IpAddr) -> Option<LimitedStream<S>> {
         let client = self.client(peer)?;
         Some(LimitedStream::new(stream, client))
     }
 
-    fn client(&self, peer: IpAddr) -> Option<Client> {
+    /// Admits a new connection. Returns `None` if authenticated clients use all connections. Otherwise, if
+    /// there are too many connections that have not authenticated, the oldest of them is closed.
+    pub(crate) fn client(&self, peer: IpAddr) -> Option<Client> {
         let Inner { limits, metrics, .. } = &*self.0;
         let source = if limits.groups_ipv6 { Source::from(peer) } else { Source(peer.to_canonical()) };
         let mut connections = lock(&self.0.connections);
@@ -219,6 +236,7 @@ impl Gate {
             self.closed(Closed::Full, &connections);
             return None;
         }
+        connections.closing += count - connections.unauthenticated.count();
         let (ticket, end) = connections.unauthenticated.enter(source);
         metrics.accepted.increment(1);
         self.show(&connections);

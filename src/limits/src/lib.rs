@@ -1,8 +1,8 @@
 //! Limits for clients that have not authenticated: little time, small messages, and a shared number of
 //! connections.
 //!
-//! Every server has its own [`Gate`], so clients of one server cannot exhaust another. Each accepted connection
-//! passes the gate and becomes a [`LimitedStream`]. Until its client has authenticated, it can be closed:
+//! Every server has its own [`Gate`], so clients of one server cannot exhaust another. Each connection of a
+//! [`LimitedListener`] passes the gate and becomes a [`LimitedStream`]. Until its client has authenticated, it can be closed:
 //! because it took too long, or because there are too many such connections. In the second case the gate closes
 //! the oldest connection of the address that has the most, and serves the new one. So a client that only holds
 //! connections open cannot keep others out, not even others behind the same load balancer. After
@@ -37,5 +37,5 @@ pub use open_calls::{OpenCall, OpenCalls};
 pub use parsing::{INLINE_BYTES_MAX, ParsingRoom};
 pub use process::{container_memory, process_memory, raise_open_files};
 pub use shares::{Share, Shares, SharesByKey};
-pub use stream::{ClientSocket, LimitedStream, ReceiveBuffers};
+pub use stream::{ClientSocket, LimitedListener, LimitedStream, ReceiveBuffers};
 pub use unsent::{counted_body, counted_until_sent};

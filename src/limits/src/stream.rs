@@ -1,6 +1,7 @@
 //! A connection that is closed if its client does not authenticate in time, or if a newer connection takes its
 //! place.
 
+mod listener;
 mod socket;
 
 use std::io;
@@ -11,7 +12,8 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-pub use self::socket::{ClientSocket, ReceiveBuffers};
+pub use self::listener::{LimitedListener, ReceiveBuffers};
+pub use self::socket::ClientSocket;
 use crate::gate::Client;
 use crate::turn::{NextTurn, TURN_BYTES};
 
@@ -61,7 +63,7 @@ impl<S> std::fmt::Debug for LimitedStream<S> {
 }
 
 impl LimitedStream<ClientSocket> {
-    pub(crate) fn of_socket(stream: TcpStream, client: Client) -> Self {
+    fn of_socket(stream: TcpStream, client: Client) -> Self {
         let admission = Arc::new(Admission(client));
         Self::admitted(ClientSocket::new(stream, Arc::clone(&admission)), admission)
     }

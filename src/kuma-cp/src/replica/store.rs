@@ -72,7 +72,7 @@ pub(crate) async fn open(settings: &StoreSettings, site: Site, limits: &SharedLi
             let settings = raft::RaftSettings {
                 key_file: key_file.clone(),
                 listen: *listen,
-                limits: limits.of(Server::Replicas),
+                limits: limits.fitted(Server::Replicas),
                 tls_timeout: limits.tls_timeout(),
                 advertise: peers.as_ref().map(|peers| peers.own.clone()).or_else(|| advertise.clone()),
                 join,

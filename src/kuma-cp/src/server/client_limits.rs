@@ -93,7 +93,7 @@ impl SharedLimits {
         self.settings.connections(server).min(self.files * server.parts() / PARTS).max(1)
     }
 
-    pub(crate) fn of(&self, server: Server) -> GateLimits {
+    fn of(&self, server: Server) -> GateLimits {
         let settings = &self.settings;
         let of_others: u64 =
             Server::ALL.into_iter().filter(|other| *other != server).map(|s| self.unauthenticated(s)).sum();
@@ -122,8 +122,13 @@ impl SharedLimits {
         self.settings.tls_timeout
     }
 
+    /// The limits of a server, within the memory of this process.
+    pub(crate) fn fitted(&self, server: Server) -> GateLimits {
+        self.of(server).fitted(UNAUTHENTICATED_MIN)
+    }
+
     pub(crate) fn gate(&self, server: Server) -> Gate {
-        Gate::new(server.name(), self.of(server).fitted(UNAUTHENTICATED_MIN))
+        Gate::new(server.name(), self.fitted(server))
     }
 }
 

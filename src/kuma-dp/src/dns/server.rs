@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use hickory_proto::op::{Message, ResponseCode};
-use limits::{Gate, GateLimits};
+use limits::{Gate, GateLimits, LimitedListener, ReceiveBuffers};
 use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UdpSocket};
@@ -29,9 +29,6 @@ const TCP_IDLE: Duration = Duration::from_secs(10);
 /// Connections that the system accepts before the server does.
 const BACKLOG: i32 = 1024;
 
-/// Pause after a connection could not be accepted: there may be too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
 /// Where the server listens: on loopback, where queries of this machine are redirected to. Those of virtual
 /// networks come from outside, in the address family of their network.
 pub(crate) fn listen_addresses(proxy: Option<&TransparentProxy>, port: u16) -> Vec<SocketAddr> {
@@ -50,10 +47,8 @@ pub(crate) fn listen_addresses(proxy: Option<&TransparentProxy>, port: u16) -> V
 #[derive(Debug)]
 pub(crate) struct DnsServer {
     udp: Vec<Arc<UdpSocket>>,
-    tcp: Vec<TcpListener>,
+    tcp: Vec<LimitedListener>,
     resolver: Resolver,
-    /// Of connections over TCP.
-    gate: Gate,
 }
 
 /// What a query is answered from.
@@ -84,6 +79,14 @@ impl DnsServer {
         upstreams: Upstreams,
         settings: &Dns,
     ) -> Result<Self> {
+        let connections = settings.max_tcp_connections as usize;
+        let limits = GateLimits {
+            connections,
+            unauthenticated: connections,
+            authentication_timeout: None,
+            ..GateLimits::default()
+        };
+        let gate = Gate::new("dns", limits);
         let (mut udp, mut tcp) = (Vec::new(), Vec::new());
         for address in addresses {
             let advice = || format!("could not listen on {address} for DNS (--dns-proxy-port); is the port taken?");
@@ -93,18 +96,11 @@ impl DnsServer {
             let socket =
                 bind(listener.local_addr()?, Type::DGRAM).and_then(|socket| UdpSocket::from_std(socket.into()));
             udp.push(Arc::new(socket.with_context(advice)?));
-            tcp.push(listener);
+            tcp.push(LimitedListener::new(listener, gate.clone(), ReceiveBuffers::Small)?);
         }
-        let connections = settings.max_tcp_connections as usize;
-        let limits = GateLimits {
-            connections,
-            unauthenticated: connections,
-            authentication_timeout: None,
-            ..GateLimits::default()
-        };
         let forwarded = Arc::new(Semaphore::new(settings.max_forwarded_queries as usize));
         let resolver = Resolver { records, upstreams, forwarded };
-        Ok(Self { udp, tcp, resolver, gate: Gate::new("dns", limits) })
+        Ok(Self { udp, tcp, resolver })
     }
 
     /// Serves until `stop`.
@@ -117,7 +113,7 @@ impl DnsServer {
             loops.spawn(serve_udp(socket, self.resolver.clone()));
         }
         for listener in self.tcp {
-            loops.spawn(serve_tcp(listener, self.resolver.clone(), self.gate.clone()));
+            loops.spawn(serve_tcp(listener, self.resolver.clone()));
         }
         tokio::select! {
             Some(ended) = loops.join_next() => ended.context("the DNS server panicked")?,
@@ -137,7 +133,6 @@ fn bind(address: SocketAddr, kind: Type) -> std::io::Result<Socket> {
         // Connections of a former process may still be closing.
         socket.set_reuse_address(true)?;
         socket.bind(&address.into())?;
-        limits::ReceiveBuffers::Small.set(&socket)?;
         socket.listen(BACKLOG)?;
     } else {
         socket.bind(&address.into())?;
@@ -186,17 +181,9 @@ async fn send(socket: &UdpSocket, client: SocketAddr, answer: &[u8]) {
     }
 }
 
-async fn serve_tcp(listener: TcpListener, resolver: Resolver, gate: Gate) -> Result<()> {
+async fn serve_tcp(listener: LimitedListener, resolver: Resolver) -> Result<()> {
     loop {
-        let (stream, client) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::debug!(%error, "a DNS connection was not accepted");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
-        let Some(stream) = gate.admit_socket(stream, client.ip()) else { continue };
+        let (stream, client) = listener.accept().await;
         let resolver = resolver.clone();
         tokio::spawn(async move {
             // A displaced connection must not go on waiting for another resolver.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
 use super::waiting::{Source, Ticket, Waiting};
-use super::{Closed, Gate, GateLimits, Inner, Tier, Unauthenticated, lock};
+use super::{CLOSING_MAX, Closed, Gate, GateLimits, Inner, Tier, Unauthenticated, lock};
 use crate::budget::Budget;
 use crate::memory::{Kept, Reservation};
 use crate::turn::{NextTurn, Owner, Pace, REQUEST_BYTES};
@@ -300,8 +300,11 @@ impl Client {
         *lock(&self.0.buffers) = None;
         if self.0.proofs.swap(0, Ordering::AcqRel) > 0 {
             connections.authenticated -= 1;
-        } else {
-            connections.unauthenticated.leave(self.0.ticket);
+        } else if !connections.unauthenticated.leave(self.0.ticket) {
+            connections.closing -= 1;
+            if connections.closing < CLOSING_MAX {
+                self.0.gate.0.few_are_closing.notify_waiters();
+            }
         }
         self.0.gate.show(&connections);
     }

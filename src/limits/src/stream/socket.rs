@@ -5,7 +5,6 @@
 use std::io;
 use std::mem::MaybeUninit;
 use std::net::Shutdown;
-use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -30,43 +29,19 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// No event tells that it has. So that is checked after this time, and then at intervals that double.
 const FIRST_CHECK: Duration = Duration::from_millis(5);
 
-/// The size of the receive buffers of a server. It is fixed before a connection is accepted, because segments with gaps make the kernel
-/// enlarge a buffer although nothing can be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReceiveBuffers {
-    /// 128 KiB, for many clients that send little.
-    Small,
-    /// 416 KiB, for zones and replicas. The usual `net.core.rmem_max` allows no more.
-    Large,
-}
-
-impl ReceiveBuffers {
-    /// Sets it for all connections of a listener.
-    ///
-    /// # Errors
-    /// The error of the operating system.
-    pub fn set(self, listener: &impl AsFd) -> io::Result<()> {
-        SockRef::from(listener).set_recv_buffer_size(match self {
-            Self::Small => SMALL_BUFFER_BYTES,
-            Self::Large => 208 << 10,
-        })
-    }
-}
-
 /// An accepted TCP connection. After it is dropped, it counts in its gate until the kernel keeps nothing for it.
 #[derive(Debug)]
 pub struct ClientSocket {
     stream: TcpStream,
     admission: Arc<Admission>,
-    send_buffer: Buffer,
-    has_written: bool,
+    send_buffer: SendBuffer,
 }
 
-/// The bytes that have passed a buffer since its client was last trusted.
-#[derive(Debug, Default)]
-struct Buffer(usize);
+/// The bytes that have passed the send buffer since the client was last trusted.
+#[derive(Debug)]
+struct SendBuffer(usize);
 
-impl Buffer {
+impl SendBuffer {
     /// Counts bytes. Returns a size if the buffer needs another one now.
     fn count(&mut self, len: usize, is_limited: bool) -> Option<usize> {
         let was_small = self.0 > TUNED_BYTES;
@@ -78,17 +53,21 @@ impl Buffer {
 
 impl ClientSocket {
     pub(super) fn new(stream: TcpStream, admission: Arc<Admission>) -> Self {
-        Self { stream, admission, send_buffer: Buffer(0), has_written: false }
+        Self { stream, admission, send_buffer: SendBuffer(0) }
     }
 
     pub(super) fn tcp(&self) -> &TcpStream {
         &self.stream
     }
 
-    /// Sends the rest and then the end of the connection, in a task of its own.
+    /// Sends the rest and then the end of the connection, in a task of its own. A connection that must give way is reset at once.
     fn close_in_background(&self) -> io::Result<()> {
         let socket = SockRef::from(&self.stream);
         socket.shutdown(Shutdown::Both)?;
+        if self.admission.0.end().is_cancelled() {
+            discard_unsent(&socket);
+            return Ok(());
+        }
         let Some(runtime) = Handle::try_current().ok().filter(|_| !is_closed(&socket)) else { return Ok(()) };
         let (socket, admission) = (socket.try_clone()?, Arc::clone(&self.admission));
         runtime.spawn(async move {
@@ -114,7 +93,7 @@ async fn until_closed(socket: &Socket) {
 }
 
 /// Has the connection reset when the socket is dropped.
-fn discard_unsent(socket: &Socket) {
+pub(super) fn discard_unsent(socket: &Socket) {
     if let Err(error) = socket.set_linger(Some(Duration::ZERO)) {
         tracing::debug!(%error, "could not set SO_LINGER");
     }
@@ -125,7 +104,7 @@ impl Drop for ClientSocket {
         let socket = SockRef::from(&self.stream);
         // With unread data the kernel resets the connection itself, so that a client that still sends does not wait.
         let has_unread = || socket.peek(&mut [MaybeUninit::uninit()]).is_ok_and(|len| len > 0);
-        if self.has_written && !has_unread() && self.close_in_background().is_err() {
+        if !has_unread() && self.close_in_background().is_err() {
             discard_unsent(&socket);
         }
     }
@@ -147,13 +126,12 @@ impl AsyncWrite for ClientSocket {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Self { stream, admission, send_buffer, has_written, .. } = &mut *self;
+        let Self { stream, admission, send_buffer } = &mut *self;
         let Admission(client) = &**admission;
         if let Some(size) = send_buffer.count(bufs.iter().map(|buf| buf.len()).sum(), client.is_queued()) {
             SockRef::from(&*stream).set_send_buffer_size(size)?;
         }
         let len = ready!(Pin::new(stream).poll_write_vectored(cx, bufs))?;
-        *has_written = true;
         if client.is_authenticated() {
             client.count_buffered(len);
         }
@@ -189,7 +167,7 @@ mod tests {
         client.set_recv_buffer_size(8 << 10).unwrap();
         let client = client.connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, peer) = listener.accept().await.unwrap();
-        (gate.admit_socket(server, peer.ip()).unwrap(), client)
+        (LimitedStream::of_socket(server, gate.client(peer.ip()).unwrap()), client)
     }
 
     #[tokio::test]
