@@ -24,6 +24,7 @@ mod metrics;
 mod propagation;
 mod proxy_id;
 mod settings;
+mod when_woken;
 
 pub use admission::{AdmissionError, Authentication, RegistrationError, ReviewError, ReviewedAccount, TokenReviewer};
 pub use ads::AdsService;

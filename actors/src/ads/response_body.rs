@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::stream::{Once, StreamExt, once};
 use hyper::body::{Body, Frame};
 use limits::Reservation;
 use tokio::sync::mpsc;
@@ -16,6 +17,7 @@ use xds::session::DeltaResponse;
 
 use super::encode::encode;
 use crate::admission::HeaderToken;
+use crate::when_woken::WhenWoken;
 
 /// The token of a stream, when it is checked. The stream counts for it until all responses are sent. Otherwise a proxy could end
 /// stream after stream, and leave their responses unread.
@@ -47,7 +49,7 @@ pub(crate) struct OutgoingBody {
     pieces: VecDeque<Bytes>,
     reservation: Option<Reservation>,
     /// Cancelled when this side closes the connection.
-    closing: Pin<Box<WaitForCancellationFutureOwned>>,
+    closing: WhenWoken<Once<WaitForCancellationFutureOwned>>,
     ended: bool,
     counted: CountedToken,
 }
@@ -59,7 +61,7 @@ impl OutgoingBody {
         control_plane: Arc<str>,
         closing: CancellationToken,
     ) -> Self {
-        let closing = Box::pin(closing.cancelled_owned());
+        let closing = WhenWoken::new(once(closing.cancelled_owned()));
         Self {
             responses,
             control_plane,
@@ -104,7 +106,7 @@ impl Body for OutgoingBody {
             if self.ended {
                 return Poll::Ready(None);
             }
-            if self.closing.as_mut().poll(cx).is_ready() {
+            if self.closing.poll_next_unpin(cx).is_ready() {
                 let status = Status::unavailable("another replica of the control plane has fewer proxies");
                 return Poll::Ready(Some(Ok(self.end(&status))));
             }

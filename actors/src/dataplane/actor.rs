@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::prelude::*;
-use futures::StreamExt;
+use futures::stream::{StreamExt, once};
 use limits::Budget;
 use model::Timestamp;
 use store::Revision;
@@ -29,7 +29,7 @@ use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
-use crate::admission::{AdmissionError, Admitted, ConnectionSlot, Grants, OwnDataplane, TokenHash, check_node};
+use crate::admission::{Admitted, ConnectionSlot, Grants, OwnDataplane, StreamToken, TokenHash, check_node};
 use crate::ads::StreamCounts;
 use crate::ads::request::{WireRequest, delta_request};
 use crate::ads::request_reader::RequestReader;
@@ -38,6 +38,7 @@ use crate::context::SharedContext;
 use crate::identities::{AdminCertificate, CertificateState};
 use crate::insights::StreamInsight;
 use crate::mesh::publisher::PublishedView;
+use crate::when_woken::WhenWoken;
 
 /// How long listeners and further clusters wait for warming clusters. Clusters that only need endpoints and secrets
 /// are ready much sooner. Health checks and DNS can take many seconds.
@@ -50,11 +51,8 @@ const REQUEST_COST: Duration = Duration::from_millis(5);
 /// The newest view that affects this proxy.
 struct Offered(Option<Arc<PublishedView>>);
 
-/// The control plane is shutting down.
-struct Draining;
-
-/// The proxy's token no longer counts.
-struct TokenEnded(AdmissionError);
+/// The stream must end for this reason.
+struct Ended(Status);
 
 pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,
@@ -117,15 +115,11 @@ impl DataplaneActor {
         let actor_shared = Arc::clone(shared);
         shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
             // First, so that a token that was revoked just now gets nothing.
-            let (of_token, token) = (Arc::clone(&actor_shared), admitted.token.clone());
-            ctx.add_stream(futures::stream::once(async move { TokenEnded(token.end(&of_token).await) }));
-            let offers = WatchStream::new(admitted.slot.offers.clone()).map(Offered);
-            let drained = actor_shared.draining.clone().cancelled_owned();
+            ctx.add_stream(WhenWoken::new(once(ended(Arc::clone(&actor_shared), admitted.token.clone()))));
             let budget = actor_shared.budget(&admitted.slot.id);
             let requests = counted.memory.clone().throttled(requests, budget.clone());
-            ctx.add_stream(futures::stream::once(futures::future::ready(Ok(first))).chain(polled_when_woken(requests)));
-            ctx.add_stream(offers);
-            ctx.add_stream(polled_when_woken(futures::stream::once(drained)).map(|()| Draining));
+            ctx.add_stream(WhenWoken::new(once(futures::future::ready(Ok(first))).chain(requests)));
+            ctx.add_stream(WhenWoken::new(WatchStream::new(admitted.slot.offers.clone()).map(Offered)));
             metrics::gauge!(crate::metrics::STREAMS_ACTIVE).increment(1.0);
             actor_shared.insights.connected(StreamInsight::open(&actor_shared.settings, &admitted, Timestamp::now()));
             let token_hash = admitted.token.hash();
@@ -384,9 +378,10 @@ impl DataplaneActor {
     }
 }
 
-/// An actor polls all its streams for each event. That is costly for those which take locks that other threads use.
-fn polled_when_woken<S: Stream>(stream: S) -> impl Stream<Item = S::Item> {
-    futures::stream::select_all([Box::pin(stream)])
+/// Waits until the token no longer counts, or the control plane shuts down.
+async fn ended(shared: Arc<SharedContext>, token: StreamToken) -> Ended {
+    let error = shared.draining.run_until_cancelled(token.end(&shared)).await;
+    Ended(error.map_or_else(|| Status::unavailable("the control plane is shutting down"), Status::from))
 }
 
 impl Actor for DataplaneActor {
@@ -441,17 +436,9 @@ impl StreamHandler<Offered> for DataplaneActor {
     fn finished(&mut self, _: &mut Self::Context) {}
 }
 
-impl StreamHandler<Draining> for DataplaneActor {
-    fn handle(&mut self, _: Draining, ctx: &mut Self::Context) {
-        self.end(Status::unavailable("the control plane is shutting down"), ctx);
-    }
-
-    fn finished(&mut self, _: &mut Self::Context) {}
-}
-
-impl StreamHandler<TokenEnded> for DataplaneActor {
-    fn handle(&mut self, TokenEnded(error): TokenEnded, ctx: &mut Self::Context) {
-        self.end(error.into(), ctx);
+impl StreamHandler<Ended> for DataplaneActor {
+    fn handle(&mut self, Ended(status): Ended, ctx: &mut Self::Context) {
+        self.end(status, ctx);
     }
 
     fn finished(&mut self, _: &mut Self::Context) {}

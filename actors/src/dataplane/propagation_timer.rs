@@ -16,7 +16,7 @@ const VIEWS_LEN_MAX: usize = 16;
 #[derive(Debug)]
 struct View {
     revision: u64,
-    kind: &'static str,
+    propagation: metrics::Histogram,
     committed_at: Timestamp,
     made_at: Instant,
 }
@@ -40,8 +40,8 @@ impl PropagationTimer {
         HOP_WAKE.record(started.saturating_duration_since(published.folded_at).as_secs_f64());
         HOP_GENERATE.record(made_at.saturating_duration_since(started).as_secs_f64());
         if self.views.len() < VIEWS_LEN_MAX {
-            let (revision, kind, committed_at) = (published.revision.0, published.kind, published.committed_at);
-            self.views.push_back(View { revision, kind, committed_at, made_at });
+            let (revision, committed_at) = (published.revision.0, published.committed_at);
+            self.views.push_back(View { revision, propagation: published.propagation.clone(), committed_at, made_at });
         }
     }
 
@@ -52,7 +52,7 @@ impl PropagationTimer {
         while let Some(view) = self.views.pop_front_if(|view| view.revision <= revision) {
             HOP_ACK.record(view.made_at.elapsed().as_secs_f64());
             let total = Timestamp::now().duration_since(view.committed_at).as_secs_f64().max(0.0);
-            metrics::histogram!(crate::metrics::PROPAGATION, "kind" => view.kind).record(total);
+            view.propagation.record(total);
             latency.record(Duration::from_secs_f64(total));
         }
         before - self.views.len()

@@ -107,7 +107,7 @@ mod tests {
             committed_at: Timestamp::UNIX_EPOCH,
             identity_epoch: 0,
             folded_at: Instant::now(),
-            kind: "Mesh",
+            propagation: metrics::Histogram::noop(),
         };
         let last = (7, former);
         let difference = |published: &PublishedView| with_former(&config, Some(&last), published, "web");

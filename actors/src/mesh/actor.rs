@@ -107,7 +107,7 @@ impl MeshActor {
             committed_at: folded.committed_at,
             identity_epoch: self.identity_epoch,
             folded_at: Instant::now(),
-            kind: folded.kind,
+            propagation: metrics::histogram!(crate::metrics::PROPAGATION, "kind" => folded.kind),
         });
         let touched = self.publisher.publish(&published, &folded.changes);
         metrics::histogram!(crate::metrics::PROPAGATION_HOP, "hop" => "commit").record(folded.commit_s);

@@ -35,8 +35,8 @@ pub(crate) struct PublishedView {
     /// Increases whenever the certificates that proxies need may have changed.
     pub(crate) identity_epoch: u64,
     pub(crate) folded_at: Instant,
-    /// Kind of the changed resource; `Mesh` when the whole mesh was read again.
-    pub(crate) kind: &'static str,
+    /// The time from commit to ACK, for the kind of the changed resource; `Mesh` when the whole mesh was read again.
+    pub(crate) propagation: metrics::Histogram,
 }
 
 impl PublishedView {

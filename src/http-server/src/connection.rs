@@ -18,6 +18,7 @@ use limits::{Client, ClientSocket, LimitedStream};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tower::ServiceExt;
 
 use crate::connection_drain::ConnectionDrain;
@@ -127,15 +128,13 @@ async fn until_drained<C: GracefulConnection>(
     stopping: &CancellationToken,
 ) -> Result<(), C::Error> {
     let mut connection = pin!(connection);
-    let drained = async {
-        tokio::select! {
-            () = drain.closed() => {}
-            () = stopping.cancelled() => {}
-        }
-    };
+    // A task is cheaper to poll than two tokens, which take locks.
+    let (drain, stopping) = (drain.clone(), stopping.clone());
+    let drained =
+        AbortOnDropHandle::new(tokio::spawn(async move { stopping.run_until_cancelled(drain.closed()).await }));
     tokio::select! {
         ended = connection.as_mut() => return ended,
-        () = drained => connection.as_mut().graceful_shutdown(),
+        _ = drained => connection.as_mut().graceful_shutdown(),
     }
     connection.await
 }

@@ -10,7 +10,7 @@ use limits::{LimitedListener, ReceiveBuffers};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpSocket;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use crate::connection::{self, Shared};
 use crate::handshake_log::HandshakeLog;
@@ -81,10 +81,12 @@ impl HttpServer {
             let closed = stream.client().clone().closed();
             // The future is large. On the heap it is not copied from task to task.
             let connection = Box::pin(connection::serve(stream, peer, shared.clone()));
+            // In a task of its own, so that the two rare events below are not polled for each message.
+            let connection = AbortOnDropHandle::new(tokio::spawn(connection));
             let abort = abort.child_token();
             tasks.spawn(async move {
                 tokio::select! {
-                    () = connection => {}
+                    _ = connection => {}
                     () = closed => {}
                     () = abort.cancelled() => {}
                 }

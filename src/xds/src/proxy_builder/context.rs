@@ -7,7 +7,7 @@ use model::kinds::dataplane::{Dataplane, IpFamilyMode, ListenerType, Transparent
 use model::{Kind, Resource, registry};
 use policy::Rules;
 
-use super::{ProxyInputs, reachable_destinations};
+use super::{ProxyCache, ProxyInputs, reachable_destinations};
 use crate::bootstrap::{self, Feature, ProxyMetadata, RedirectPort, TransparentProxyConfig};
 use crate::envoy::tls::TlsParameters;
 use crate::generators::dataplane::{inbounds, zone_listeners};
@@ -50,14 +50,14 @@ impl<'a> ProxyContext<'a> {
         view: &'a MeshView,
         inputs: &'a ProxyInputs,
         entry: &'a Arc<DataplaneEntry>,
-        rules: Arc<BTreeMap<Kind, Rules>>,
-        known_outbounds: Option<Outbounds>,
+        cache: &ProxyCache,
     ) -> Self {
+        let rules = cache.rules(view, inputs, entry);
         let networking = entry.spec.networking.as_ref();
         let redirection = redirection_of(&entry.spec, &inputs.metadata);
         let is_transparent = redirection.enabled(entry.spec.address());
         let binds_outbounds = inputs.metadata.has(Feature::BindOutbounds);
-        let identity = inputs.identity.as_ref().map(|identity| identity.tls());
+        let identity = cache.tls_identity(inputs);
         let inbounds = inbounds(&entry.spec);
         // A policy that cannot be read is reported when it is applied.
         let upstream_tls = rules
@@ -72,7 +72,8 @@ impl<'a> ProxyContext<'a> {
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
         let gateway = networking.and_then(|n| n.gateway.as_ref());
         let mut proxy = Self {
-            outbounds: known_outbounds
+            outbounds: cache
+                .outbounds(view, inputs, entry)
                 .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds)),
             view,
             inputs,

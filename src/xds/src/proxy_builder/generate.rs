@@ -23,8 +23,7 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
     if let Some(config) = cache.follow(view, inputs, entry) {
         return Some(config);
     }
-    let rules = cache.rules(view, inputs, entry);
-    let proxy = ProxyContext::derive(view, inputs, entry, Arc::clone(&rules), cache.outbounds(view, inputs, entry));
+    let proxy = ProxyContext::derive(view, inputs, entry, cache);
     let said = cache.rules_hashes(&proxy);
     if proxy.is_edited_as_whole() {
         // What fits into the proxy is estimated without these policies, from the outbounds that it shares with others.

@@ -99,6 +99,14 @@ impl ProxyCache {
         self.last.as_ref().filter(is_same).map(|last| last.called.clone())
     }
 
+    /// How TLS contexts refer to the identity of the proxy.
+    pub(super) fn tls_identity(&self, inputs: &ProxyInputs) -> Option<TlsIdentity> {
+        match &self.last {
+            Some(last) if is_same(last.inputs.identity.as_ref(), inputs.identity.as_ref()) => last.identity.clone(),
+            Some(_) | None => inputs.identity.as_ref().map(|identity| identity.tls()),
+        }
+    }
+
     /// The outbounds of the last configuration.
     pub(super) fn outbound_part(&self) -> Option<&Arc<OutboundPart>> {
         self.last.as_ref().map(|last| &last.outbounds)

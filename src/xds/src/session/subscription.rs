@@ -1,6 +1,6 @@
 //! The resources of one type that a proxy subscribed to.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The name that stands for all resources.
@@ -13,7 +13,7 @@ pub(super) struct Subscription {
     /// to later are kept separately.
     wildcard: bool,
     /// Individual names, whether such resources exist or not.
-    names: BTreeSet<Arc<str>>,
+    names: HashSet<Arc<str>>,
     /// The length of all these.
     name_bytes: usize,
 }
@@ -36,6 +36,7 @@ impl Subscription {
                 self.wildcard = false;
             } else if self.names.remove(name) {
                 self.name_bytes -= name.len();
+                self.names.shrink_to(2 * self.names.len());
             }
         }
     }
@@ -55,8 +56,8 @@ impl Subscription {
         self.name_bytes
     }
 
-    /// The individual names.
-    pub(super) fn names(&self) -> &BTreeSet<Arc<str>> {
+    /// The individual names, in no order.
+    pub(super) fn names(&self) -> &HashSet<Arc<str>> {
         &self.names
     }
 }

@@ -209,7 +209,9 @@ impl TypeState {
 
     /// The names that the proxy subscribed to individually.
     pub(super) fn asked_for(&self) -> Vec<Arc<str>> {
-        self.subscription.names().iter().cloned().collect()
+        let mut names: Vec<_> = self.subscription.names().iter().cloned().collect();
+        names.sort_unstable();
+        names
     }
 
     /// The names of resources that the proxy lacks or has in an old version, and of those that it must remove.

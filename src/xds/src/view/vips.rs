@@ -75,11 +75,12 @@ impl Vips {
         Self { all, addresses, beyond_limit, limited: OnceLock::new(), with_own }
     }
 
-    /// The outbounds for the proxies of a namespace.
-    fn for_namespace(&self, view: &MeshView, own: &Namespace) -> &Outbounds {
+    /// The outbounds for a proxy. Only its namespace matters.
+    fn for_proxy(&self, view: &MeshView, entry: &DataplaneEntry) -> &Outbounds {
         if self.beyond_limit.is_empty() {
             return &self.all;
         }
+        let own = &view.namespace_of_proxy(entry);
         self.with_own.get(own).unwrap_or(&self.limited).get_or_init(|| {
             let others = self.beyond_limit.iter().filter(|(namespace, _)| *namespace != own).map(|(_, beyond)| beyond);
             let left_out: BTreeSet<_> = others.clone().flat_map(|beyond| &beyond.services).collect();
@@ -172,7 +173,7 @@ impl MeshView {
     /// The outbounds of a proxy that can call every destination, without those at its own addresses.
     pub(crate) fn vip_outbounds_without(&self, entry: &DataplaneEntry, own: &BTreeSet<&str>) -> Outbounds {
         let vips = self.vips.get_or_init(|| Vips::of(self));
-        let outbounds = vips.for_namespace(self, &self.namespace_of_proxy(entry));
+        let outbounds = vips.for_proxy(self, entry);
         if !own.iter().any(|address| vips.addresses.contains(*address)) {
             return outbounds.clone();
         }

@@ -1,0 +1,76 @@
+//! Polls a stream only after it was woken.
+//!
+//! A task polls all that it waits for at each event. For timers, channels and cancellation tokens that means locks and cache misses, with
+//! each message of each proxy. `FuturesUnordered` avoids that too, but costs about as much itself.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+
+use futures::Stream;
+use futures::task::AtomicWaker;
+
+/// Yields what the inner stream yields.
+pub(crate) struct WhenWoken<S> {
+    inner: Pin<Box<S>>,
+    signal: Arc<Signal>,
+    /// Whether the last poll of the inner stream has promised to wake it.
+    is_pending: bool,
+}
+
+#[derive(Default)]
+struct Signal {
+    is_woken: AtomicBool,
+    task: AtomicWaker,
+}
+
+impl Wake for Signal {
+    fn wake(self: Arc<Self>) {
+        self.is_woken.store(true, Ordering::Release);
+        self.task.wake();
+    }
+}
+
+impl<S> WhenWoken<S> {
+    pub(crate) fn new(inner: S) -> Self {
+        Self { inner: Box::pin(inner), signal: Arc::default(), is_pending: false }
+    }
+}
+
+impl<S: Stream> Stream for WhenWoken<S> {
+    type Item = S::Item;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<S::Item>> {
+        // First, so that no wake-up is lost after the check.
+        self.signal.task.register(cx.waker());
+        if !self.signal.is_woken.swap(false, Ordering::Acquire) && self.is_pending {
+            return Poll::Pending;
+        }
+        let waker = Waker::from(Arc::clone(&self.signal));
+        let polled = self.inner.as_mut().poll_next(&mut Context::from_waker(&waker));
+        self.is_pending = polled.is_pending();
+        polled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::{FutureExt, StreamExt};
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_stream_is_polled_for_its_own_events_and_wakes_its_last_task() {
+        let ((sender, mut receiver), mut polls) = (mpsc::unbounded_channel(), 0);
+        let mut stream = WhenWoken::new(futures::stream::poll_fn(|cx| {
+            polls += 1;
+            receiver.poll_recv(cx)
+        }));
+        assert!((0..10).all(|_| stream.next().now_or_never().is_none()));
+        tokio::spawn(async move { [1, 2].map(|item| sender.send(item)) });
+        assert_eq!(stream.collect::<Vec<_>>().await, [1, 2]);
+        assert_eq!(polls, 4);
+    }
+}
