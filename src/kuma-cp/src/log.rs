@@ -1,7 +1,7 @@
 //! Starts the log, with levels that can be changed while it runs.
 
 use anyhow::{Context, Result, anyhow};
-use logging::{ConsoleLine, Limits};
+use logging::{ConsoleLine, LibraryLimit, Limits};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
@@ -28,7 +28,7 @@ pub(crate) fn start(flags: &LogFlags) -> Result<LogLevels> {
     let base = Targets::new().with_default(level).with_targets(levels);
     let (filter, handle) = reload::Layer::new(base.clone());
     let lines = tracing_subscriber::fmt::layer().with_writer(writer).event_format(ConsoleLine);
-    let subscriber = tracing_subscriber::registry().with(filter).with(lines);
+    let subscriber = tracing_subscriber::registry().with(filter).with(lines).with(LibraryLimit::default());
     subscriber.try_init().context("logging was started twice")?;
     Ok(LogLevels::new(handle, base))
 }

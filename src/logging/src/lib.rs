@@ -1,5 +1,6 @@
 //! The log of `kuma-cp` and `kuma-dp`: Kuma's console format, on standard error or in rotating files.
 
+mod library_limit;
 mod line;
 mod rotate;
 
@@ -9,6 +10,7 @@ use std::sync::Mutex;
 use anyhow::{Context, Result};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
+pub use library_limit::LibraryLimit;
 pub use line::ConsoleLine;
 pub use rotate::{Limits, RotatingFile};
 
