@@ -75,8 +75,15 @@ impl PresentedToken {
 
     /// Why the token would not be accepted again in this state, if it had not expired.
     pub(crate) fn fault(&self, settings: &ActorSettings, state: &State, mesh: &str) -> Option<TokenError> {
-        // A key that cannot be read was stored by mistake. That must not end all streams of a mesh.
-        self.claims(settings, state, mesh).err().filter(|fault| !matches!(fault, TokenError::Key(_)))
+        let is_revoked =
+            || KeyRing::dataplane(mesh).has_revoked(&token_id(&self.text), &|key| secret_data(state.get(key)?));
+        match self.claims(settings, state, mesh).err()? {
+            // Without a key the lists were not looked at.
+            TokenError::Key(_) | TokenError::KeyNotFound(_) if is_revoked() => Some(TokenError::Revoked),
+            // A key that cannot be read was stored by mistake. That must not end all streams of a mesh.
+            TokenError::Key(_) => None,
+            fault => Some(fault),
+        }
     }
 
     /// Its claims as a dataplane token of this mesh; `None` when proxies need no dataplane token.

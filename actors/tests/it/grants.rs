@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actors::ActorSettings;
 use actors::controllers::{self, ControllerSettings};
-use identity::token::DataplaneClaims;
+use identity::token::{DataplaneClaims, KeyRing};
 use model::kinds::mesh_service::MeshService;
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE};
 use model::{Key, Labels};
@@ -355,14 +355,22 @@ async fn one_setting_brings_back_kumas_trust_in_proxies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revoked_token_ends_its_streams() {
-    let (world, issue) = world_with_tokens(settings()).await;
-    world.dataplane("web").await;
-    let token = issue(claims(|_| ()));
-    let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[], &[&token]).await;
-    proxy.begin().await;
-    proxy.next_clusters().await;
-    revoke(&world, &token).await;
-    assert!(proxy.end().await.message().contains("token is revoked"));
+    for is_key_damaged in [false, true] {
+        let (world, issue) = world_with_tokens(settings()).await;
+        world.dataplane("web").await;
+        let token = issue(claims(|_| ()));
+        let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[], &[&token]).await;
+        proxy.begin().await;
+        proxy.next_clusters().await;
+        if is_key_damaged {
+            let key = KeyRing::dataplane("default").secret("1");
+            assert!(world.store.snapshot().get(&key).is_some());
+            let spec = key.kind.codec.admit(identity::token::secret_spec(b"not a key")).unwrap();
+            world.store.commit(Txn::new().put(key, Labels::new(), spec)).await.unwrap();
+        }
+        revoke(&world, &token).await;
+        assert!(proxy.end().await.message().contains("token is revoked"));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,6 @@
 //! Validates tokens with configured public keys and stored secrets.
 
 use model::{Key, Timestamp};
-use serde_json::{Map, Value};
 
 use super::claims::{self, Claims};
 use super::jwt::{JwtError, Unverified};
@@ -102,7 +101,7 @@ impl Validator<'_> {
         })?;
         let malformed = |e: String| unacceptable(JwtError::Malformed(format!("could not JSON decode claim: {e}")));
         let read = C::read(&claims).map_err(malformed)?;
-        if self.is_revoked(&claims, secret).map_err(malformed)? {
+        if self.ring.has_revoked(&claims::text(&claims, "jti").map_err(malformed)?, secret) {
             return Err(TokenError::Revoked);
         }
         Ok(read)
@@ -136,14 +135,12 @@ impl Validator<'_> {
             (None, None) => Err(self.ring.not_found(key_id).into()),
         }
     }
+}
 
-    fn is_revoked(
-        &self,
-        claims: &Map<String, Value>,
-        secret: &dyn Fn(&Key) -> Option<Vec<u8>>,
-    ) -> Result<bool, String> {
-        let id = claims::text(claims, "jti")?;
-        let mut lists = self.ring.revocations().into_iter().filter_map(|key| secret(&key));
-        Ok(lists.any(|list| revoked_ids(&list).any(|revoked| revoked == id.as_bytes())))
+impl KeyRing {
+    /// Whether the token with this id (`jti`) is in a list of revoked tokens. `secret` returns the data of a stored secret.
+    pub fn has_revoked(&self, id: &str, secret: &dyn Fn(&Key) -> Option<Vec<u8>>) -> bool {
+        let mut lists = self.revocations().into_iter().filter_map(|key| secret(&key));
+        lists.any(|list| revoked_ids(&list).any(|revoked| revoked == id.as_bytes()))
     }
 }
