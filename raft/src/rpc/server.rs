@@ -92,18 +92,15 @@ impl Listener {
 
 /// A server with the limits of the port for replicas.
 pub(crate) fn grpc_server() -> transport::Server {
-    transport::Server::builder()
-        .max_concurrent_streams(STREAMS_MAX)
-        .http2_max_header_list_size(HEADER_LIST_BYTES)
-        // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
-        .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
+    transport::Server::builder().max_concurrent_streams(STREAMS_MAX).http2_max_header_list_size(HEADER_LIST_BYTES)
 }
 
 impl ReloadingServer {
     /// Serves new connections with this certificate. Existing connections shut down gracefully. Until then
     /// their calls are accepted only if every certificate authority in `trusted` is still trusted.
     pub(crate) fn open(&self, store: &RaftStore, acceptor: TlsAcceptor, trusted: Vec<Fingerprint>) {
-        let server = grpc_server();
+        // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
+        let server = grpc_server().http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
         let timeout = store.inner().tls_timeout;
         // Without a router, so that the requests of strangers count whatever their path is.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };

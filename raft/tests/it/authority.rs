@@ -326,6 +326,15 @@ async fn a_long_certificate_chain_is_refused_by_a_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_headers_are_refused_by_a_replica() {
+    let group = Group::of(1).await;
+    let (pki, store) = (agreed(&group), &group.replicas[0].0);
+    let mut connection = Thief::with(&pki, store.status().id).connect(store.address(), &pki).await.unwrap();
+    assert!(connection.is_believed_with_header(1024).await);
+    assert!(!connection.is_believed_with_header(2048).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_single_replica_can_rotate_its_ca() {
     let group = Group::of(1).await;
     let before = agreed(&group);

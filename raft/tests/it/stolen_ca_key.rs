@@ -65,11 +65,17 @@ impl Connection {
     /// Whether the replica accepts the caller as a member. It then complains about the request and not
     /// about the caller.
     pub(crate) async fn is_believed(&mut self) -> bool {
+        self.is_believed_with_header(0).await
+    }
+
+    /// The same, for a call with another header of so many bytes.
+    pub(crate) async fn is_believed_with_header(&mut self, bytes: usize) -> bool {
         let mut client = Grpc::new(self.channel.clone());
         if client.ready().await.is_err() {
             return false;
         }
-        let question = tonic::Request::new(Frame { body: b"what is no question".to_vec() });
+        let mut question = tonic::Request::new(Frame { body: b"what is no question".to_vec() });
+        question.metadata_mut().insert("padding", "x".repeat(bytes).parse().unwrap());
         let path = PathAndQuery::from_static("/kuma.raft.v1.Replica/Call");
         let answer = client.unary::<_, Frame, _>(question, path, ProstCodec::default()).await;
         let status = answer.expect_err("it is no question");
