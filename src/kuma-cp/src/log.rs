@@ -1,11 +1,9 @@
 //! Starts the log, with levels that can be changed while it runs.
 
-use anyhow::{Context, Result, anyhow};
-use logging::{ConsoleLine, LibraryLimit, Limits};
+use anyhow::{Result, anyhow};
+use logging::Limits;
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
-use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::cli::LogFlags;
 use crate::log_levels::{self, LogLevels};
@@ -27,8 +25,6 @@ pub(crate) fn start(flags: &LogFlags) -> Result<LogLevels> {
     let levels = [("openraft", openraft), ("sled", sled), ("rustls", rustls)];
     let base = Targets::new().with_default(level).with_targets(levels);
     let (filter, handle) = reload::Layer::new(base.clone());
-    let lines = tracing_subscriber::fmt::layer().with_writer(writer).event_format(ConsoleLine);
-    let subscriber = tracing_subscriber::registry().with(filter).with(lines).with(LibraryLimit::default());
-    subscriber.try_init().context("logging was started twice")?;
+    logging::start(filter, writer)?;
     Ok(LogLevels::new(handle, base))
 }

@@ -1,9 +1,8 @@
 //! Starts the log.
 
-use anyhow::{Context, Result, bail};
-use logging::{ConsoleLine, LibraryLimit, Limits};
+use anyhow::{Result, bail};
+use logging::Limits;
 use tracing_subscriber::filter::LevelFilter;
-use tracing_subscriber::layer::SubscriberExt;
 
 use crate::settings::flags::LogFlags;
 
@@ -20,7 +19,5 @@ pub(crate) fn start(flags: &LogFlags) -> Result<()> {
     };
     let limits = Limits::of_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
     let writer = logging::writer("kuma-dp", &flags.log_output_path, limits)?;
-    let subscriber = tracing_subscriber::fmt().with_max_level(level).with_writer(writer).event_format(ConsoleLine);
-    tracing::subscriber::set_global_default(subscriber.finish().with(LibraryLimit::default()))
-        .context("logging was started twice")
+    logging::start(level, writer)
 }

@@ -9,12 +9,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
-use logging::{ConsoleLine, LibraryLimit, Limits};
+use logging::Limits;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::filter::LevelFilter;
-use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 use webhooks::{Webhook, WebhookServer, Webhooks};
 
 use crate::settings::InjectorConfig;
@@ -68,8 +66,7 @@ fn main() -> ExitCode {
 
 fn start(flags: &RunFlags) -> Result<()> {
     let writer = logging::writer("kuma-injector", "", Limits::of_flags(100, 1, 1))?;
-    let lines = tracing_subscriber::fmt().with_max_level(flags.log_level).with_writer(writer).event_format(ConsoleLine);
-    lines.finish().with(LibraryLimit::default()).init();
+    logging::start(flags.log_level, writer)?;
     let config = InjectorConfig::load(flags.config_file.as_deref())?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("could not start")?;
     runtime.block_on(run(config))

@@ -9,10 +9,23 @@ use std::sync::Mutex;
 
 use anyhow::{Context, Result};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{Layer, Registry};
 
-pub use library_limit::LibraryLimit;
+use library_limit::LibraryLimit;
 pub use line::ConsoleLine;
 pub use rotate::{Limits, RotatingFile};
+
+/// Starts the log of a server: what `filter` lets pass is written to `writer`, but only few lines of each library that clients can reach.
+///
+/// # Errors
+/// If it was started before.
+pub fn start(filter: impl Layer<Registry> + Send + Sync, writer: BoxMakeWriter) -> Result<()> {
+    let lines = tracing_subscriber::fmt::layer().with_writer(writer).event_format(ConsoleLine);
+    let subscriber = tracing_subscriber::registry().with(filter).with(lines).with(LibraryLimit::new());
+    subscriber.try_init().context("logging was started twice")
+}
 
 /// Opens the log: the file at `path`, or standard error if `path` is empty. The name of the file is printed on
 /// standard output, as in Kuma.

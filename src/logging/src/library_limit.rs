@@ -1,61 +1,57 @@
 //! Limits the lines of libraries that read from the network. `h2`, for one, warns of each unexpected frame, so a stranger could fill a disk.
 
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
-
+use limits::LogLimit;
 use tracing::{Event, Level, Subscriber};
+use tracing_log::NormalizeEvent;
 use tracing_subscriber::layer::{Context, Layer};
 
-/// The crates whose lines are limited. All that use the crate `log`, such as rustls, have that name here.
-const LIBRARIES: [&str; 8] = ["axum", "h2", "hickory_proto", "hyper", "hyper_util", "log", "tonic", "tower"];
-/// Each may write so many lines in this time.
-const LINES_MAX: usize = 120;
-const PERIOD: Duration = Duration::from_secs(60);
+/// The crates that have a limit of their own. All others that use the crate `log` share the one of that name.
+const LIBRARIES: [&str; 9] = ["axum", "h2", "hickory_proto", "hyper", "hyper_util", "log", "rustls", "tonic", "tower"];
 
 /// A layer that drops further lines. Those of the level `debug` have no limit.
-#[derive(Debug, Default)]
-pub struct LibraryLimit([Mutex<Written>; LIBRARIES.len()]);
-
-#[derive(Debug, Default)]
-struct Written {
-    since: Option<Instant>,
-    lines: usize,
-}
+pub(crate) struct LibraryLimit([LogLimit; LIBRARIES.len()]);
 
 impl LibraryLimit {
-    fn allows(&self, target: &str, now: Instant) -> bool {
+    pub(crate) fn new() -> Self {
+        Self(LIBRARIES.map(|_| LogLimit::for_refusals()))
+    }
+
+    fn of(&self, target: &str) -> Option<&LogLimit> {
         let name = target.split_once("::").map_or(target, |(name, _)| name);
-        let Some((_, written)) = LIBRARIES.iter().zip(&self.0).find(|(library, _)| **library == name) else {
-            return true;
-        };
-        let mut written = written.lock().unwrap_or_else(PoisonError::into_inner);
-        if written.since.is_none_or(|since| now >= since + PERIOD) {
-            *written = Written { since: Some(now), lines: 0 };
-        }
-        written.lines += 1;
-        written.lines <= LINES_MAX
+        self.0.get(LIBRARIES.iter().position(|library| *library == name)?)
     }
 }
 
 impl<S: Subscriber> Layer<S> for LibraryLimit {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        *event.metadata().level() >= Level::DEBUG || self.allows(event.metadata().target(), Instant::now())
+        if *event.metadata().level() >= Level::DEBUG {
+            return true;
+        }
+        let own = event.normalized_metadata().and_then(|metadata| self.of(metadata.target()));
+        own.or_else(|| self.of(event.metadata().target())).is_none_or(LogLimit::allows)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use tracing_log::log;
+    use tracing_subscriber::filter::LevelFilter;
+    use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
     #[test]
     fn libraries_that_read_from_the_network_write_few_lines() {
-        let (limit, start) = (LibraryLimit::default(), Instant::now());
-        for now in [start, start + PERIOD] {
-            for (target, lines) in
-                [("h2::proto::ping_pong", LINES_MAX), ("h2", 0), ("log", LINES_MAX), ("logging", 500)]
-            {
-                assert_eq!((0..500).filter(|_| limit.allows(target, now)).count(), lines, "{target}");
-            }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        crate::start(LevelFilter::DEBUG, BoxMakeWriter::new(file.reopen().unwrap())).unwrap();
+        for _ in 0..500 {
+            tracing::warn!(target: "h2::proto::ping_pong", "ping");
+            tracing::warn!(target: "h2::proto::streams", "reset");
+            tracing::debug!(target: "h2", "frame");
+            log::warn!(target: "rustls::server", "alert");
+            log::warn!(target: "sled", "disk");
+            tracing::warn!("ours");
         }
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        let count = |message| text.lines().filter(|line| line.ends_with(message)).count();
+        assert_eq!(["ping", "reset", "frame", "alert", "disk", "ours"].map(count), [60, 60, 500, 120, 120, 500]);
     }
 }
