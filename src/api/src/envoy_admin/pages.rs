@@ -50,8 +50,6 @@ pub(crate) async fn ask(call: Call) -> Answer {
     let mut response = Response::new(Bytes::from_owner(answer).into());
     let media = HeaderValue::from_static(if is_json { "application/json" } else { "text/plain" });
     response.headers_mut().insert(header::CONTENT_TYPE, media);
-    // The proxy has written the text. A browser must not run it as a script.
-    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     Ok(response)
 }
 

@@ -8,7 +8,7 @@ use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use http::Method;
+use http::{HeaderValue, Method, header};
 use identity::User;
 use limits::{Client, Requester};
 
@@ -48,13 +48,15 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
 async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: Request, next: Next) -> Response {
     let compression = Compression::of(&request);
     let (started, method, inflight) = (Instant::now(), method_label(request.method()), Inflight::begin());
-    let response = if auth::has_several_hosts(request.headers()) {
+    let mut response = if auth::has_several_hosts(request.headers()) {
         Refusal::SeveralHosts.into()
     } else if let Some(page) = gui::page(&api.settings, request.uri().path()) {
         page
     } else {
         cors.answer(request, |request| kuma_paths::route(request, next)).await
     };
+    // Proxies, zones and users have written parts of many answers. A browser must not run them as scripts.
+    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     measure(method, started, &response);
     drop(inflight);
     compression.apply(response).await

@@ -22,6 +22,7 @@ async fn unknown_paths_and_methods_are_refused_in_plain_text() {
         assert_eq!((answer.status, &*answer.text), (status, text), "{request}");
         assert_eq!(answer.headers.get("allow").map(|v| v.to_str().unwrap()), allow, "{request}");
         assert_eq!(answer.headers["content-type"], "text/plain");
+        assert_eq!(answer.headers["x-content-type-options"], "nosniff");
     }
 }
 

@@ -36,8 +36,10 @@ impl Subscription {
                 self.wildcard = false;
             } else if self.names.remove(name) {
                 self.name_bytes -= name.len();
-                self.names.shrink_to(2 * self.names.len());
             }
+        }
+        if !unsubscribe.is_empty() {
+            self.names.shrink_to(2 * self.names.len());
         }
     }
 
