@@ -1,7 +1,7 @@
 //! The log of `kuma-cp` and `kuma-dp`: Kuma's console format, on standard error or in rotating files.
 
-mod library_limit;
 mod line;
+mod rate;
 mod rotate;
 
 use std::path::Path;
@@ -13,17 +13,17 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
-use library_limit::LibraryLimit;
 pub use line::ConsoleLine;
+use rate::LimitedLines;
 pub use rotate::{Limits, RotatingFile};
 
-/// Starts the log of a server: what `filter` lets pass is written to `writer`, but only few lines of each library that clients can reach.
+/// Starts the log of a server: what `filter` lets pass is written to `writer`, at a limited rate for each statement.
 ///
 /// # Errors
 /// If it was started before.
 pub fn start(filter: impl Layer<Registry> + Send + Sync, writer: BoxMakeWriter) -> Result<()> {
-    let lines = tracing_subscriber::fmt::layer().with_writer(writer).event_format(ConsoleLine);
-    let subscriber = tracing_subscriber::registry().with(filter).with(lines).with(LibraryLimit::new());
+    let lines = tracing_subscriber::fmt::layer().with_writer(writer).event_format(LimitedLines::default());
+    let subscriber = tracing_subscriber::registry().with(filter).with(lines);
     subscriber.try_init().context("logging was started twice")
 }
 

@@ -28,8 +28,26 @@ where
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
-        let mut fields = Fields::default();
+        Fields::of(event).write_line(event, &mut out)
+    }
+}
+
+/// The message and the other fields of an event, with long texts cut.
+#[derive(Default)]
+pub(crate) struct Fields {
+    message: String,
+    pub(crate) rest: BTreeMap<&'static str, Value>,
+}
+
+impl Fields {
+    pub(crate) fn of(event: &Event<'_>) -> Self {
+        let mut fields = Self::default();
         event.record(&mut fields);
+        fields
+    }
+
+    /// Writes them with the level and the logger of their event.
+    pub(crate) fn write_line(&self, event: &Event<'_>, out: &mut impl fmt::Write) -> fmt::Result {
         // Libraries that use the crate `log` have their own logger in fields of the event.
         let of_library = event.normalized_metadata();
         let metadata = of_library.as_ref().unwrap_or_else(|| event.metadata());
@@ -41,12 +59,22 @@ where
         };
         let logger = metadata.target().replace("::", ".").replace('_', "-");
         let time = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S.%3fZ");
-        write!(out, "{time}\t{level}\t{logger}\t{}", Escaped(&fields.message))?;
-        if !fields.rest.is_empty() {
-            let json = serde_json::to_string(&fields.rest).map_err(|_| fmt::Error)?;
+        write!(out, "{time}\t{level}\t{logger}\t{}", Escaped(&self.message))?;
+        if !self.rest.is_empty() {
+            let json = serde_json::to_string(&self.rest).map_err(|_| fmt::Error)?;
             write!(out, "\t{}", Escaped(&json))?;
         }
         writeln!(out)
+    }
+
+    fn put(&mut self, field: &Field, value: Value) {
+        match (field.name(), value) {
+            ("message", Value::String(text)) => self.message = text,
+            ("log.target" | "log.module_path" | "log.file" | "log.line", _) => {}
+            (name, value) => {
+                self.rest.insert(name, value);
+            }
+        }
     }
 }
 
@@ -60,24 +88,6 @@ impl fmt::Display for Escaped<'_> {
             control if control.is_control() => write!(f, "\\u{:04x}", u32::from(control)),
             other => f.write_char(other),
         })
-    }
-}
-
-#[derive(Default)]
-struct Fields {
-    message: String,
-    rest: BTreeMap<&'static str, Value>,
-}
-
-impl Fields {
-    fn put(&mut self, field: &Field, value: Value) {
-        match (field.name(), value) {
-            ("message", Value::String(text)) => self.message = text,
-            ("log.target" | "log.module_path" | "log.file" | "log.line", _) => {}
-            (name, value) => {
-                self.rest.insert(name, value);
-            }
-        }
     }
 }
 
