@@ -1,6 +1,7 @@
 //! What the API needs from the running control plane. Tests and tools serve the API from a store without one.
 
-use std::collections::BTreeSet;
+mod reports;
+
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -134,54 +135,7 @@ impl RunningControlPlane for actors::ControlPlane {
     }
 
     fn faults(&self) -> Vec<ProxyFault> {
-        self.proxies().iter().flat_map(faults_of).collect()
-    }
-}
-
-fn faults_of(proxy: &actors::ConnectedProxy) -> Vec<ProxyFault> {
-    let fault = |origins, envoy_resource, message: &str| ProxyFault {
-        zone: String::new(),
-        mesh: proxy.id.mesh.to_string(),
-        dataplane: proxy.id.name.to_string(),
-        origins,
-        envoy_resource,
-        message: message.to_owned(),
-    };
-    let not_applied = proxy.faults.iter().map(|found| fault(vec![FaultOrigin::from(&found.key)], None, &found.message));
-    let refused = proxy.rejections.iter().map(|refused| {
-        let origins = refused.causes.iter().map(FaultOrigin::from).collect();
-        fault(origins, Some(refused.rejection.name.to_string()), &refused.rejection.message)
-    });
-    not_applied.chain(refused).collect()
-}
-
-impl From<actors::Propagation> for PropagationStatus {
-    fn from(seen: actors::Propagation) -> Self {
-        let pending = seen.pending.into_iter().map(|proxy| PendingProxyStatus {
-            zone: String::new(),
-            mesh: proxy.mesh.to_string(),
-            name: proxy.name.to_string(),
-            for_ms: u64::try_from(proxy.age.as_millis()).unwrap_or(u64::MAX),
-        });
-        let rejected = seen.rejected.into_iter().map(|proxy| {
-            let rejections = proxy.rejections.iter().map(|refused| &refused.rejection);
-            let said = rejections.map(|refused| format!("{}: {}", refused.name, refused.message));
-            let causes: BTreeSet<_> = proxy.rejections.iter().flat_map(|refused| refused.causes.iter()).collect();
-            RejectingProxyStatus {
-                zone: String::new(),
-                origins: causes.into_iter().map(FaultOrigin::from).collect(),
-                mesh: proxy.mesh.to_string(),
-                name: proxy.name.to_string(),
-                message: said.collect::<Vec<_>>().join("; "),
-            }
-        });
-        Self {
-            folded: seen.folded,
-            concerned: seen.concerned,
-            acknowledged: seen.acked,
-            pending: pending.collect(),
-            rejected: rejected.collect(),
-        }
+        reports::faults(&self.proxies())
     }
 }
 

@@ -74,6 +74,7 @@ fn start(flags: &RunFlags) -> Result<()> {
 
 async fn run(config: InjectorConfig) -> Result<()> {
     let metrics = diagnostics::install_metrics()?;
+    tokio::spawn(diagnostics::keep_histograms(metrics.clone()));
     let api = kubernetes_api::connect(None).await?;
     let mut webhooks = config.webhooks;
     webhooks.read_cluster_version(&api).await.context("could not ask the API server for its version")?;

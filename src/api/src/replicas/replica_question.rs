@@ -12,6 +12,7 @@ use crate::replicas::propagation_query::PropagationQuery;
 use crate::replicas::replica_admin::ReplicaReply;
 use crate::response::silent::not_understood;
 use crate::settings::ApiState;
+use crate::zones::list_memory::ask_here;
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
 
 /// A question to the other replicas.
@@ -75,7 +76,7 @@ async fn answer(api: &ApiState, question: ReplicaQuestion) -> Result<Value, serd
         }
         (ReplicaQuestion::Named(NamedQuestion::Faults), Some(running), _) => serde_json::to_value(running.faults()),
         (ReplicaQuestion::Named(NamedQuestion::Zone { zone, question }), _, Some(zones)) => {
-            serde_json::to_value(zones.ask(&zone, question).await)
+            serde_json::to_value(ask_here(&**zones, &zone, question).await)
         }
         (ReplicaQuestion::Named(NamedQuestion::Zone { .. }), _, None) => serde_json::to_value(ZoneReply::NotConnected),
         (ReplicaQuestion::Named(NamedQuestion::Zones), _, Some(zones)) => serde_json::to_value(zones.vitals()),

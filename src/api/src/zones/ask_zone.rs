@@ -7,6 +7,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use limits::SharesByKey;
 use model::kinds::zone_insight::ZoneInsight;
+use serde::de::DeserializeOwned;
 use store::State;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
@@ -14,11 +15,8 @@ use tokio::time::timeout;
 use crate::envoy_admin::direct_admin::answer::Memory;
 use crate::replicas::replica_question::{NamedQuestion, ReplicaQuestion};
 use crate::settings::ApiState;
+use crate::zones::list_memory::{self, ListMemory, ask_here};
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
-
-/// Longest list of faults or of proxies, in bytes, as text and parsed. Unlike pages and configurations, lists are read here.
-const LIST_LEN_MAX: usize = 16 << 20;
-const LIST_PARSED_MAX: usize = 64 << 20;
 
 /// For pages and configurations. A zone has the share of one proxy.
 static MEMORY: LazyLock<Memory> = LazyLock::new(Memory::default);
@@ -35,21 +33,14 @@ pub(crate) enum NoAnswer {
 }
 
 /// Asks a zone for a list. `None` if the question is about a revision that has nothing for the zone.
-pub(crate) async fn ask(
+pub(crate) async fn ask<T: DeserializeOwned>(
     api: &ApiState,
     zone: &str,
     question: ZoneQuestion,
     patience: Duration,
-) -> Result<Option<String>, NoAnswer> {
-    match ask_wherever_it_is(api, zone, question, patience).await? {
-        Some(list) if list.len() > LIST_LEN_MAX => {
-            Err(NoAnswer::Refused(format!("its answer has more than {LIST_LEN_MAX} bytes")))
-        }
-        Some(list) if limits::parsed_json_len(list.as_bytes()) > LIST_PARSED_MAX => {
-            Err(NoAnswer::Refused("its answer has too many fields and items".to_owned()))
-        }
-        answer => Ok(answer),
-    }
+) -> Result<Option<(T, ListMemory)>, NoAnswer> {
+    let list = ask_wherever_it_is(api, zone, question, patience).await?;
+    list.map(|list| list_memory::parse(zone, &list).map_err(NoAnswer::Refused)).transpose()
 }
 
 /// Asks a zone for a page or a configuration. Its memory counts until the permits are dropped.
@@ -73,14 +64,13 @@ async fn ask_wherever_it_is(
 ) -> Result<Option<String>, NoAnswer> {
     let late = || ZoneReply::Refused(format!("no answer within {patience:?}"));
     let here = match &api.zones {
-        Some(zones) => timeout(patience, zones.ask(zone, question.clone())).await.unwrap_or_else(|_| late()),
+        Some(zones) => timeout(patience, ask_here(&**zones, zone, question.clone())).await.unwrap_or_else(|_| late()),
         None => ZoneReply::NotConnected,
     };
     if let Some(answer) = outcome(here) {
         return answer;
     }
-    let is_page = matches!(question, ZoneQuestion::Admin { .. } | ZoneQuestion::Config { .. });
-    let turn = timeout(patience, turn_to_forward(zone, is_page.into())).await;
+    let turn = timeout(patience, turn_to_forward(zone, question.is_page().into())).await;
     let _turn = turn.map_err(|_| NoAnswer::Refused("too many pages are asked for at the same time".to_owned()))?;
     let forwarded = ReplicaQuestion::Named(NamedQuestion::Zone { zone: zone.to_owned(), question });
     let mut replies: FuturesUnordered<_> = forwarded.ask::<ZoneReply>(api, patience).into_iter().collect();

@@ -2,6 +2,7 @@
 
 pub(crate) mod admin;
 pub(crate) mod ask_zone;
+pub(crate) mod list_memory;
 pub(crate) mod propagation;
 pub mod zone_answers;
 pub mod zone_question;

@@ -50,6 +50,13 @@ pub enum ZoneQuestion {
     },
 }
 
+impl ZoneQuestion {
+    /// Whether its answer is passed on without being parsed.
+    pub(crate) fn is_page(&self) -> bool {
+        matches!(self, Self::Admin { .. } | Self::Config { .. })
+    }
+}
+
 /// What came of a question to a zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
