@@ -1,6 +1,8 @@
 //! The configuration of a proxy as JSON, also with shadow policies applied. It is only for inspection and
 //! contains no keys or certificates.
 
+mod document;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,39 +13,34 @@ use policy::Shadow;
 use serde_json::{Map, Value};
 
 use crate::bootstrap::ProxyMetadata;
-use crate::json::{self, DiffOp, JsonError};
+use crate::json::{self, JsonError};
 use crate::proxy_builder::{IdentitySource, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
 use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::view::{DataplaneEntry, MeshView};
+
+pub use document::ConfigDocument;
 
 /// The configuration of a proxy: by type URL and by name.
 pub type ConfigJson = Map<String, Value>;
 
 /// The configuration of a proxy with this `metadata`; `None` when its Dataplane does not exist.
-///
-/// # Errors
-/// When a MeshProxyPatch contains a message that is not part of Envoy's API.
-pub fn config_json(
+pub fn config(
     view: &MeshView,
     dataplane: &str,
     metadata: &Arc<ProxyMetadata>,
     shadow: Shadow,
-) -> Result<Option<ConfigJson>, JsonError> {
-    let Some(entry) = view.dataplane(dataplane) else { return Ok(None) };
+) -> Option<Arc<ProxyConfig>> {
+    let entry = view.dataplane(dataplane)?;
     let inputs = ProxyInputs {
         identity: named_identity(view, entry).map(Arc::new),
         shadow,
         ..ProxyInputs::new(dataplane, Arc::clone(metadata))
     };
-    generate(view, &inputs, &mut ProxyCache::default()).map(|config| to_json(&config)).transpose()
+    generate(view, &inputs, &mut ProxyCache::default())
 }
 
-/// The JSON Patch operations between two configurations.
-pub fn difference(from: &ConfigJson, to: &ConfigJson) -> Vec<DiffOp> {
-    json::diff(&Value::Object(from.clone()), &Value::Object(to.clone()))
-}
-
-/// A configuration by type URL and name. Types without resources are left out.
+/// A configuration by type URL and name. Types without resources are left out. It needs a hundred times the memory of the
+/// configuration, so servers use [`ConfigDocument`].
 ///
 /// # Errors
 /// When it contains a packed message that is not part of Envoy's API.

@@ -12,7 +12,7 @@ use prost::{Message, Name};
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::Value;
 
-pub use diff::{DiffOp, OpKind, diff};
+pub use diff::{DiffOp, OpKind, diff, diff_at};
 
 pub(crate) static DESCRIPTORS: &[u8] = include_bytes!("../descriptors/envoy.bin");
 

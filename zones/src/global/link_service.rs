@@ -66,7 +66,7 @@ impl ZoneLink for LinkService {
         let (slot, questions) =
             context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
         let credential = context.of_link(credential, &client);
-        slot.status.send_modify(|status| status.version.clone_from(&hello.version));
+        slot.status.send_modify(|status| status.version = limits::short_reason(&hello.version));
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
             Status::unavailable(error)

@@ -7,10 +7,10 @@ use model::go::boolean;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::{Key, registry};
 use policy::Shadow;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use store::State;
 use xds::bootstrap::ProxyMetadata;
-use xds::inspect;
+use xds::inspect::{self, ConfigDocument};
 
 use super::dataplane_view::DataplaneView;
 use crate::request::call::Call;
@@ -60,24 +60,16 @@ pub(crate) fn here(api: &ApiState, state: &State, key: &Key, options: ConfigOpti
         .map_err(|e| failed(&e))?;
     let metadata = Arc::new(metadata);
     let secrets = view.mesh.redactor();
-    let configured = |shadow| {
-        let config = inspect::config_json(&view.mesh, &key.name, &metadata, shadow);
-        let config = config.map_err(|e| failed(&e))?;
-        let mut config = config.ok_or_else(|| Problem::not_found(NOT_FOUND))?;
-        config.values_mut().for_each(|resource| {
-            secrets.mask(resource);
-            mask(resource);
-        });
-        Ok::<_, Problem>(config)
-    };
+    let configured =
+        |shadow| inspect::config(&view.mesh, &key.name, &metadata, shadow).ok_or_else(|| Problem::not_found(NOT_FOUND));
     let shown = configured(if options.shadow { Shadow::Included } else { Shadow::Excluded })?;
-    let mut body = Map::new();
-    if options.diff {
-        let diff = inspect::difference(&configured(Shadow::Excluded)?, &shown);
-        body.insert("diff".to_owned(), serde_json::to_value(diff).map_err(|e| failed(&e))?);
-    }
-    body.insert("xds".to_owned(), Value::Object(shown));
-    serde_json::to_string(&body).map_err(|e| failed(&e))
+    let without_shadow = (options.diff && options.shadow).then(|| configured(Shadow::Excluded)).transpose()?;
+    let former = options.diff.then(|| without_shadow.as_deref().unwrap_or(&shown));
+    let mask = &|resource: &mut Value| {
+        secrets.mask(resource);
+        mask(resource);
+    };
+    json::bounded_text(&ConfigDocument { shown: &shown, former, mask })
 }
 
 /// Fields of Envoy that hold a secret. Values of Secrets are already masked everywhere; these may be written in

@@ -11,6 +11,7 @@ use model::{Key, Kind, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use crate::control_plane::{ProxyFault, RunningControlPlane};
 use crate::replicas::replica_admin::ReplicaReply;
@@ -29,6 +30,8 @@ use crate::zones::zone_question::ZoneQuestion;
 const REPLICA_TELL_MAX: Duration = Duration::from_secs(1);
 /// How long a zone may take to answer.
 const ZONE_TELL_MAX: Duration = Duration::from_secs(3);
+/// How long a read waits for others. It goes on when its client has gone.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// All faults that are known.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -59,7 +62,9 @@ pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
 
 async fn answer(call: Call, concerns: impl Fn(&Call, &ProxyFault) -> bool) -> Answer {
     let is_admin = call.api.settings.access.admin_resources.admits(&call.user);
-    let _turn = if is_admin { None } else { Some(turn(&call.user.name).await) };
+    let turn = if is_admin { None } else { Some(timeout(TURN_WAIT_MAX, turn(&call.user.name)).await) };
+    let _turn =
+        turn.transpose().map_err(|_| Problem::unavailable("too many reads of faults at the same time, try again"))?;
     let (mut list, _memory) = match (&call.api.running, &call.api.zones) {
         (Some(running), _) => (of_all_replicas(&call.api, &**running).await, Vec::new()),
         (None, Some(_)) => of_zones(&call.api, zones(&call, &*call.state().await?)).await,

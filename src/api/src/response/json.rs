@@ -11,10 +11,15 @@ use crate::response::errors::Problem;
 /// texts: without a limit, some kilobytes of brackets would become gigabytes.
 const GROWTH_MAX: usize = 4;
 const INDENTED_LEN_MIN: usize = 64 * 1024;
+/// Longer texts are not indented.
+const COMPACT_LEN_MAX: usize = 8 << 20;
 
 /// Indents compact JSON by one space per level and adds a newline. Text and order of fields stay. The input
 /// must be valid JSON without white space between tokens. It stays compact if it would become too long.
 pub(crate) fn indent(compact: &str) -> String {
+    if compact.len() > COMPACT_LEN_MAX {
+        return [compact, "\n"].concat();
+    }
     let len_max = INDENTED_LEN_MIN.max(compact.len().saturating_mul(GROWTH_MAX));
     let mut out = String::with_capacity(compact.len() * 2);
     let mut depth = 0_usize;
@@ -111,6 +116,14 @@ where
 /// # Errors
 /// When it is too long.
 pub(crate) fn bounded_response(value: &impl Serialize) -> Result<Response, Problem> {
+    Ok(document(&bounded_text(value)?))
+}
+
+/// The compact text of such an answer.
+///
+/// # Errors
+/// When it is too long, or the value cannot be written.
+pub(crate) fn bounded_text(value: &impl Serialize) -> Result<String, Problem> {
     const LEN_MAX: usize = 32 << 20;
     struct Bounded(Vec<u8>);
     impl std::io::Write for Bounded {
@@ -127,7 +140,7 @@ pub(crate) fn bounded_response(value: &impl Serialize) -> Result<Response, Probl
     }
     let mut text = Bounded(Vec::new());
     serde_json::to_writer(&mut text, value).map_err(|why| Problem::refused("Could not write the answer", why))?;
-    Ok(document(&String::from_utf8_lossy(&text.0)))
+    String::from_utf8(text.0).map_err(|error| Problem::internal("Could not write the answer", error))
 }
 
 #[cfg(test)]

@@ -36,10 +36,21 @@ const COMPARISONS_MAX: usize = 250_000;
 /// The operations that turn `from` into `to`, in the order in which they must be applied. If they would need too much memory, the
 /// whole document is replaced.
 pub fn diff(from: &Value, to: &Value) -> Vec<DiffOp> {
+    diff_at(&[], Some(from), Some(to))
+}
+
+/// As [`diff`], for the part of two documents that stands below these keys. `None` if a document has no such part.
+pub fn diff_at(keys: &[&str], from: Option<&Value>, to: Option<&Value>) -> Vec<DiffOp> {
+    let path: String = keys.iter().flat_map(|key| ["/".to_owned(), escaped(key)]).collect();
+    let (from, to) = match (from, to) {
+        (Some(from), Some(to)) => (from, to),
+        (Some(from), None) => return vec![op(OpKind::Test, &path, from), op(OpKind::Remove, &path, from)],
+        (None, to) => return to.iter().map(|to| op(OpKind::Add, &path, to)).collect(),
+    };
     let mut ops = Ops { list: Vec::new(), room: PATH_BYTES_MAX };
-    match compare("", from, to, &mut ops) {
+    match compare(&path, from, to, &mut ops) {
         Some(()) => ops.list,
-        None => vec![op(OpKind::Test, "", from), op(OpKind::Add, "", to)],
+        None => vec![op(OpKind::Test, &path, from), op(OpKind::Add, &path, to)],
     }
 }
 
