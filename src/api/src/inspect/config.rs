@@ -12,6 +12,7 @@ use store::State;
 use xds::bootstrap::ProxyMetadata;
 use xds::inspect::{self, ConfigDocument};
 
+use super::config_thread::{self, Reader};
 use super::dataplane_view::DataplaneView;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -37,7 +38,11 @@ pub(crate) async fn config(call: Call) -> Answer {
     call.mesh(&state)?;
     let key = Key::new(registry::DATAPLANE, call.param("mesh"), call.param("name"));
     let api = &call.api;
-    let config = if is_global { in_zone(api, &state, &key, options).await? } else { here(api, &state, &key, options)? };
+    let config = if is_global {
+        in_zone(api, &state, &key, options).await?
+    } else {
+        here(api, Reader::User(call.user.name.clone()), key, options).await?
+    };
     Ok(json::document(&config))
 }
 
@@ -50,7 +55,17 @@ async fn in_zone(api: &ApiState, state: &State, key: &Key, options: ConfigOption
 }
 
 /// The configuration of a proxy of this zone, as JSON.
-pub(crate) fn here(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
+pub(crate) async fn here(
+    api: &Arc<ApiState>,
+    reader: Reader,
+    key: Key,
+    options: ConfigOptions,
+) -> Result<String, Problem> {
+    let api = Arc::clone(api);
+    config_thread::run(reader, move || generate(&api, &api.store.snapshot(), &key, options)).await?
+}
+
+fn generate(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
     let view = DataplaneView::find(api, state, key, NOT_FOUND)?;
     let insight = state.get(&Key { kind: registry::DATAPLANE_INSIGHT, ..key.clone() });
     let insight = insight.ok_or_else(|| Problem::not_found("Failed to fetch dataplane insight"))?;

@@ -1,5 +1,6 @@
 //! Answers of a zone to its global control plane.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -9,6 +10,7 @@ use store::{Revision, State};
 use crate::control_plane::{AdminRequest, FaultOrigin};
 use crate::envoy_admin::pages;
 use crate::inspect::config::{self, ConfigOptions};
+use crate::inspect::config_thread::Reader;
 use crate::inspect::faults;
 use crate::replicas::propagation::of_all_replicas;
 use crate::replicas::propagation_query::WAIT_MAX;
@@ -31,9 +33,15 @@ pub async fn admin(api: &ApiState, mesh: &str, dataplane: &str, request: AdminRe
 ///
 /// # Errors
 /// The reason, for the user who asked.
-pub fn config(api: &ApiState, mesh: &str, dataplane: &str, shadow: bool, diff: bool) -> Result<Vec<u8>, String> {
+pub async fn config(
+    api: &Arc<ApiState>,
+    mesh: &str,
+    dataplane: &str,
+    shadow: bool,
+    diff: bool,
+) -> Result<Vec<u8>, String> {
     let key = Key::new(registry::DATAPLANE, mesh, dataplane);
-    let config = config::here(api, &api.store.snapshot(), &key, ConfigOptions { shadow, diff });
+    let config = config::here(api, Reader::GlobalControlPlane, key, ConfigOptions { shadow, diff }).await;
     config.map(String::into_bytes).map_err(|problem| format!("{}: {}", problem.title, problem.detail))
 }
 

@@ -43,7 +43,7 @@ impl ZoneAnswers for ApiAnswers {
     fn config(&self, question: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         let api = Arc::clone(&self.api);
         let ConfigQuestion { mesh, dataplane, shadow, diff } = question;
-        async move { zone_answers::config(&api, &mesh, &dataplane, shadow, diff) }.boxed()
+        async move { zone_answers::config(&api, &mesh, &dataplane, shadow, diff).await }.boxed()
     }
 
     fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>> {
