@@ -249,3 +249,12 @@ fn rejections_of_many_services_do_not_end_the_exclusion_for_an_inbound() {
         assert_eq!((excluded(&exclusions), exclusions.len()), (vec!["log"], remembered));
     }
 }
+
+#[test]
+fn a_search_leaves_few_views_behind() {
+    let names: Vec<_> = (0..32).map(|number| format!("t{number}")).collect();
+    let (world, _) = world(&names.iter().map(|name| timeout(name, "3s")).collect::<Vec<_>>());
+    let without = |name: &String| world.view.without(&[Key::new(registry::MESH_TIMEOUT, MESH, name)].into());
+    let tried: Vec<_> = names.iter().map(|name| Arc::downgrade(&without(name))).collect();
+    assert!((1..=10).contains(&tried.iter().filter(|view| view.strong_count() > 0).count()));
+}

@@ -104,8 +104,6 @@ impl<K: Ord, V, const SLACK: usize> OnceCells<V, SLACK, K> {
 
 /// The slack for values that can have megabytes.
 const SLACK_OF_LARGE: usize = 8;
-/// No proxy holds a reduced view, and one search for the policies that are to blame asks for dozens.
-const SLACK_OF_VIEWS: usize = 64;
 
 /// The cache of one view, and the part that it shares with other views.
 #[derive(Clone, Default)]
@@ -114,8 +112,8 @@ pub(crate) struct MeshCache {
     classes: Arc<OnceCells<OutboundPart, SLACK_OF_LARGE>>,
     inbounds: Arc<OnceCells<InboundTemplates, SLACK_LEN>>,
     names: Arc<OnceCells<EncodedPart, SLACK_OF_LARGE>>,
-    /// The same view without some resources.
-    reduced: Arc<OnceCells<MeshView, SLACK_OF_VIEWS, BTreeSet<Key>>>,
+    /// The same view without some resources. Each has its own rules and outbounds, and a proxy chooses them by what it rejects.
+    reduced: Arc<OnceCells<MeshView, SLACK_OF_LARGE, BTreeSet<Key>>>,
     /// Changes whenever a destination or a policy changes.
     epoch: u64,
 }
