@@ -10,18 +10,13 @@ use model::Kri;
 use model::kinds::duration::GoDuration;
 use model::kinds::mesh_identity::{MeshIdentity, ProviderType};
 use policy::Shadow;
-use serde_json::{Map, Value};
 
 use crate::bootstrap::ProxyMetadata;
-use crate::json::{self, JsonError};
 use crate::proxy_builder::{IdentitySource, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
 use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::view::{DataplaneEntry, MeshView};
 
 pub use document::ConfigDocument;
-
-/// The configuration of a proxy: by type URL and by name.
-pub type ConfigJson = Map<String, Value>;
 
 /// The configuration of a proxy with this `metadata`; `None` when its Dataplane does not exist.
 pub fn config(
@@ -39,13 +34,16 @@ pub fn config(
     generate(view, &inputs, &mut ProxyCache::default())
 }
 
-/// A configuration by type URL and name. Types without resources are left out. It needs a hundred times the memory of the
-/// configuration, so servers use [`ConfigDocument`].
-///
-/// # Errors
-/// When it contains a packed message that is not part of Envoy's API.
-pub fn to_json(config: &ProxyConfig) -> Result<ConfigJson, JsonError> {
-    let mut types = ConfigJson::new();
+/// A configuration by type URL and name, as one tree. Types without resources are left out.
+#[cfg(test)]
+pub(crate) fn to_json(
+    config: &ProxyConfig,
+) -> Result<serde_json::Map<String, serde_json::Value>, crate::json::JsonError> {
+    use serde_json::{Map, Value};
+
+    use crate::json::{self, JsonError};
+
+    let mut types = Map::new();
     for ty in ResourceType::ALL.into_iter().filter(|ty| !config.of(*ty).is_empty()) {
         let full_name = full_name(ty);
         let shown = config

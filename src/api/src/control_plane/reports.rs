@@ -36,7 +36,8 @@ fn faults_of(proxy: &ConnectedProxy) -> impl Iterator<Item = ProxyFault> {
         proxy.faults.iter().map(move |found| fault(vec![FaultOrigin::from(&found.key)], None, &found.message));
     let refused = proxy.rejections.iter().map(move |refused| {
         let origins = refused.causes.iter().take(ORIGINS_MAX).map(FaultOrigin::from).collect();
-        fault(origins, Some(refused.rejection.name.to_string()), &refused.rejection.message)
+        let message = format!("{}{}", refused.rejection.message, and_more_causes(refused.causes.len()));
+        fault(origins, Some(refused.rejection.name.to_string()), &message)
     });
     // Rejections come first, because one can keep a permission from taking effect.
     refused.chain(not_applied)
@@ -59,6 +60,10 @@ fn shortened(faults: impl Iterator<Item = ProxyFault>, count: usize, bytes_max: 
 
 fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more of this proxy)") }
+}
+
+fn and_more_causes(all: usize) -> String {
+    if all > ORIGINS_MAX { format!(" (and {} more causes)", all - ORIGINS_MAX) } else { String::new() }
 }
 
 impl From<actors::Propagation> for PropagationStatus {

@@ -1,5 +1,6 @@
 //! `_config`: the configuration that a proxy should run, and the effect of shadow policies.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use identity::Action;
@@ -84,7 +85,9 @@ fn generate(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) ->
         secrets.mask(resource);
         mask(resource);
     };
-    json::bounded_text(&ConfigDocument { shown: &shown, former, mask })
+    let malformed = &OnceCell::new();
+    let text = json::bounded_text(&ConfigDocument { shown: &shown, former, mask, malformed });
+    malformed.get().map_or(text, |error| Err(failed(error)))
 }
 
 /// Fields of Envoy that hold a secret. Values of Secrets are already masked everywhere; these may be written in

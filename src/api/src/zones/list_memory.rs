@@ -30,11 +30,13 @@ pub(crate) struct ListMemory {
 pub(crate) async fn ask_here(zones: &dyn ZoneConnections, zone: &str, question: ZoneQuestion) -> ZoneReply {
     let is_list = !question.is_page();
     match zones.ask(zone, question).await {
-        ZoneReply::Answer(list) if is_list && list.len() > LIST_LEN_MAX => {
-            ZoneReply::Refused(format!("its answer has more than {LIST_LEN_MAX} bytes"))
-        }
+        ZoneReply::Answer(list) if is_list && list.len() > LIST_LEN_MAX => ZoneReply::Refused(too_long()),
         reply => reply,
     }
+}
+
+fn too_long() -> String {
+    format!("its answer has more than {LIST_LEN_MAX} bytes")
 }
 
 /// Parses the answer of a zone.
@@ -42,6 +44,10 @@ pub(crate) async fn ask_here(zones: &dyn ZoneConnections, zone: &str, question: 
 /// # Errors
 /// The reason, for the user who asked.
 pub(super) fn parse<T: DeserializeOwned>(zone: &str, list: &str) -> Result<(T, ListMemory), String> {
+    // Replicas of older versions forward longer ones.
+    if list.len() > LIST_LEN_MAX {
+        return Err(too_long());
+    }
     let parsed_len = limits::parsed_json_len(list.as_bytes());
     if parsed_len > ZONE_BYTES {
         return Err("its answer has too many fields and items".to_owned());
@@ -74,6 +80,7 @@ mod tests {
         assert!(parse("north", "[0]").is_ok());
         drop(first);
         assert!(parse("east", &long).is_ok());
+        assert_eq!(parse("east", &" ".repeat(LIST_LEN_MAX + 1)).err(), Some(too_long()));
         let reason = parse("east", &format!("\"{}\"", "x".repeat(10_000))).err().unwrap();
         assert!(reason.contains("not understood") && reason.len() < 1000, "{reason}");
     }

@@ -1,5 +1,6 @@
 //! Writes a configuration as JSON, one resource at a time. As a tree of JSON values a whole one can need gigabytes.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -8,7 +9,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::full_name;
-use crate::json;
+use crate::json::{self, JsonError};
 use crate::proxy_config::{EncodedResource, ProxyConfig};
 
 /// The most messages and texts that are converted at a time. Each needs up to a kilobyte.
@@ -25,6 +26,8 @@ pub struct ConfigDocument<'a> {
     pub former: Option<&'a ProxyConfig>,
     /// Hides the secrets in a resource, before it is shown or compared.
     pub mask: &'a dyn Fn(&mut Value),
+    /// Gets the reason if a resource is malformed. It is not masked, so it is not in the error of the serializer.
+    pub malformed: &'a OnceCell<JsonError>,
 }
 
 type ByName<'a> = BTreeMap<&'a str, &'a EncodedResource>;
@@ -43,7 +46,10 @@ impl ConfigDocument<'_> {
         let left = room.checked_sub(nested_values(&resource.body) + resource.body.len() / BYTES_OF_VALUE);
         *room =
             left.ok_or_else(|| E::custom(format_args!("{} is too large to be shown or compared", resource.name)))?;
-        let mut json = json::bytes_to_json(full_name(resource.ty), &resource.body).map_err(E::custom)?;
+        let mut json = json::bytes_to_json(full_name(resource.ty), &resource.body).map_err(|error| {
+            self.malformed.get_or_init(|| error);
+            E::custom("a resource is malformed")
+        })?;
         (self.mask)(&mut json);
         Ok(json)
     }
@@ -170,7 +176,7 @@ mod tests {
     }
 
     fn written(shown: &ProxyConfig, former: Option<&ProxyConfig>) -> serde_json::Result<Value> {
-        serde_json::to_value(ConfigDocument { shown, former, mask: &|_| () })
+        serde_json::to_value(ConfigDocument { shown, former, mask: &|_| (), malformed: &OnceCell::new() })
     }
 
     proptest! {
@@ -194,9 +200,28 @@ mod tests {
     }
 
     #[test]
+    fn why_a_resource_is_malformed_is_not_in_the_error() {
+        let (ty, hash, malformed) = (ResourceType::Listener, ContentHash(1), &OnceCell::new());
+        let resource =
+            Arc::new(EncodedResource { ty, name: "a".into(), hash, body: vec![0xff].into(), envoy_bytes: 0 });
+        let shown = &ProxyConfig::new(
+            [(ty, [VersionedResource { resource, version: hash }].into_iter().collect())],
+            Vec::new(),
+        );
+        let error =
+            serde_json::to_string(&ConfigDocument { shown, former: None, mask: &|_| (), malformed }).unwrap_err();
+        assert!(!error.to_string().contains(&malformed.get().unwrap().to_string()));
+    }
+
+    #[test]
     fn a_difference_shows_nothing_that_is_masked() {
         let [former, shown] = [1, 2].map(|chains| config([("both".to_owned(), chains), (chains.to_string(), 1)]));
-        let document = ConfigDocument { shown: &shown, former: Some(&former), mask: &|json| *json = Value::Null };
+        let document = ConfigDocument {
+            shown: &shown,
+            former: Some(&former),
+            mask: &|json| *json = Value::Null,
+            malformed: &OnceCell::new(),
+        };
         assert!(!serde_json::to_string(&document).unwrap().contains("filterChains"));
     }
 }
