@@ -36,7 +36,7 @@ pub struct Referrer<'a> {
 }
 
 /// Why a reference has no destination.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Unresolved {
     /// Nothing has its labels. That is usual while a service is not deployed.
     #[error("it matches no service")]

@@ -15,7 +15,7 @@ use crate::target_ref::rank;
 use model::kri::{Kri, display_name};
 
 /// The control plane on which a resource was created, in order of precedence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PolicyOrigin {
     /// The global control plane.
     Global,
@@ -36,7 +36,7 @@ impl PolicyOrigin {
 }
 
 /// Who a policy belongs to, in order of precedence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PolicyRole {
     /// The mesh operator. This is the default.
     System,
@@ -170,6 +170,18 @@ impl Policy {
     /// The part of the sort key after it. The smaller name wins. Identifier and key make the order total.
     fn tail(&self) -> (Reverse<&str>, &Kri, &Key) {
         (Reverse(self.display_name()), &self.kri, &self.resource.key)
+    }
+
+    /// For the keys of caches: its names, its author, and what decides its precedence.
+    pub fn cache_key(&self) -> impl std::hash::Hash {
+        (self.head(), self.tail(), self.author(), self.is_of_producer())
+    }
+
+    /// The same for an item of `to`, with its conf.
+    pub fn cache_key_of_item(&self, index: usize) -> impl std::hash::Hash {
+        let item = self.spec.to.get(index);
+        let item = item.map(|item| (rank(&item.target_ref.kind), item.target_ref.section(), item.conf.to_string()));
+        (self.cache_key(), index, item)
     }
 
     /// Compares by precedence; the lower one is less.

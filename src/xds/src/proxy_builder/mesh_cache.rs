@@ -56,7 +56,6 @@ type ResourceKey = (ResourceType, Arc<str>, ContentHash);
 #[derive(Default)]
 struct AcrossViews {
     counters: [AtomicU64; 10],
-    epoch: AtomicU64,
     resources: Mutex<WeakCache<ResourceKey, EncodedResource>>,
     layers: Mutex<WeakCache<InputsHash, LayerData>>,
     outbounds: Mutex<StrongCache<OutboundResources>>,
@@ -114,13 +113,13 @@ pub(crate) struct MeshCache {
     names: Arc<OnceCells<EncodedPart, SLACK_OF_LARGE>>,
     /// The same view without some resources. Each has its own rules and outbounds, and a proxy chooses them by what it rejects.
     reduced: Arc<OnceCells<MeshView, SLACK_OF_LARGE, BTreeSet<Key>>>,
-    /// Changes whenever a destination or a policy changes.
-    epoch: u64,
+    /// Hashes of the backends that routes lead to. They are kept until a destination changes.
+    backends: Arc<Mutex<BTreeMap<InputsHash, InputsHash>>>,
 }
 
 impl fmt::Debug for MeshCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MeshCache").field("epoch", &self.epoch).field("counters", &self.counters()).finish()
+        f.debug_struct("MeshCache").field("counters", &self.counters()).finish()
     }
 }
 
@@ -129,17 +128,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl MeshCache {
-    /// The cache of the next view. `has_new_epoch`: a destination or a policy has changed.
-    pub(crate) fn next(&self, has_new_epoch: bool) -> Self {
-        let epoch =
-            if has_new_epoch { self.across_views.epoch.fetch_add(1, Ordering::Relaxed) + 1 } else { self.epoch };
+    /// The cache of the next view. For `has_new_destinations`, endpoints do not count.
+    pub(crate) fn next(&self, has_new_destinations: bool) -> Self {
         Self {
             across_views: Arc::clone(&self.across_views),
             classes: Arc::default(),
             inbounds: Arc::default(),
             names: Arc::default(),
             reduced: Arc::default(),
-            epoch,
+            backends: if has_new_destinations { Arc::default() } else { Arc::clone(&self.backends) },
         }
     }
 
@@ -148,9 +145,18 @@ impl MeshCache {
         self.reduced.get_or_make(without.clone(), make)
     }
 
-    /// Changes whenever a destination or a policy changes.
-    pub(super) fn epoch(&self) -> u64 {
-        self.epoch
+    /// The hash of the backends of the routes with these inputs.
+    pub(super) fn backends(&self, key: InputsHash, make: impl FnOnce() -> InputsHash) -> InputsHash {
+        const LEN_MAX: usize = 1 << 16;
+        if let Some(known) = lock(&self.backends).get(&key) {
+            return *known;
+        }
+        let made = make();
+        let mut backends = lock(&self.backends);
+        if backends.len() == LEN_MAX {
+            backends.clear();
+        }
+        *backends.entry(key).or_insert(made)
     }
 
     pub(super) fn count(&self, count: Count) {

@@ -4,8 +4,8 @@
 
 pub(super) mod checked_endpoints;
 pub(super) mod envoy_memory;
+mod route_inputs;
 
-use std::cell::OnceCell;
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
@@ -16,6 +16,7 @@ use policy::{ResourceRules, Rules};
 use prost::Message;
 
 use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
+use self::route_inputs::RouteInputs;
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
@@ -176,16 +177,15 @@ impl ProxyContext<'_> {
         limits: &ProxyLimits,
         used: &mut Vec<Arc<OutboundResources>>,
     ) -> (Vec<Arc<OutboundResources>>, LeftOut) {
-        let (of_routes, mut memory, mut made) = (OnceCell::new(), MemoryEstimate::new(self.view, limits), Vec::new());
+        let (routes, mut memory, mut made) =
+            (RouteInputs::new(self), MemoryEstimate::new(self.view, limits), Vec::new());
         for outbound in self.outbounds.list.iter() {
             if memory.skips(&outbound.destination) {
                 continue;
             }
             let Some(port) = self.view.port(&outbound.destination) else { continue };
             let rules = self.rules_digest(&outbound.destination);
-            let routed = self.is_routed(&outbound.destination);
-            let epoch = routed.then(|| (self.view.cache.epoch(), *of_routes.get_or_init(|| self.routes_digest())));
-            let key = digest((outbound, port.client_hash, traits, rules, epoch));
+            let key = digest((outbound, port.client_hash, traits, rules, routes.of(&outbound.destination, rules)));
             let cached = |key| self.view.cache.outbound(key, || self.make_outbound_resources(outbound));
             let mut resources = cached(key);
             // Only now the backends are known. This proxy may have other rules for them than the one that came first.
@@ -245,14 +245,6 @@ impl ProxyContext<'_> {
         }))
     }
 
-    /// Whether a route redirects traffic for the destination.
-    fn is_routed(&self, destination: &Kri) -> bool {
-        [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE]
-            .iter()
-            .filter_map(|kind| self.rules.get(kind))
-            .any(|rules| rules.to.compute(destination).is_some())
-    }
-
     fn rules_digest(&self, destination: &Kri) -> InputsHash {
         let whole = destination.with_section("");
         let mesh = Kri::mesh(self.view.mesh());
@@ -260,16 +252,6 @@ impl ProxyContext<'_> {
             let digests = self.view.policies().digests(&rules.to);
             let said = [destination, &whole, &mesh].map(|kri| digests.get(kri).copied());
             said.iter().any(Option::is_some).then_some((rules.kind, said))
-        });
-        digest(said.collect::<Vec<_>>())
-    }
-
-    /// A digest of everything that policies say of HTTP routes.
-    fn routes_digest(&self) -> InputsHash {
-        let said = self.rules.values().filter(|rules| !rules.to.is_empty()).map(|rules| {
-            let digests = self.view.policies().digests(&rules.to);
-            let of_routes = digests.iter().filter(|(kri, _)| kri.kind == registry::MESH_HTTP_ROUTE);
-            (rules.kind, of_routes.map(|(kri, digest)| (kri.clone(), *digest)).collect::<Vec<_>>())
         });
         digest(said.collect::<Vec<_>>())
     }

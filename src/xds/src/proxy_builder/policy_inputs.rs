@@ -87,6 +87,11 @@ impl ProxyContext<'_> {
     }
 }
 
-fn proxy_conf(rules: &Rules) -> (Kind, Option<String>) {
-    (rules.kind, rules.proxy.as_ref().map(|proxy| proxy.conf.value().to_string()))
+/// Faults have the name of the last policy.
+fn proxy_conf(rules: &Rules) -> impl Hash {
+    let proxy = rules.proxy.as_ref();
+    (
+        rules.kind,
+        proxy.map(|proxy| (proxy.conf.value().to_string(), proxy.origin.last().map(|last| &last.resource.key))),
+    )
 }

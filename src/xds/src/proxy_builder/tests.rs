@@ -7,6 +7,7 @@ mod memory;
 mod namespaces;
 mod outbounds;
 mod policies;
+mod routes;
 mod zones;
 
 use serde_json::{Value, json};

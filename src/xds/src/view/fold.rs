@@ -40,8 +40,8 @@ struct Fold<'a> {
     changed: BTreeMap<Key, Vec<Arc<Destination>>>,
     /// They are applied together at the end, because each change sorts all policies of its kind.
     policies: BTreeMap<Kind, PolicyChanges>,
-    /// Whether a destination or a policy changed, apart from endpoints.
-    has_new_epoch: bool,
+    /// Whether a destination changed, apart from endpoints.
+    has_new_destinations: bool,
     /// Whether the zone egresses may have changed.
     are_egresses_stale: bool,
 }
@@ -55,7 +55,7 @@ impl<'a> Fold<'a> {
             stale: BTreeSet::new(),
             changed: BTreeMap::new(),
             policies: BTreeMap::new(),
-            has_new_epoch: false,
+            has_new_destinations: false,
             are_egresses_stale: false,
         }
     }
@@ -137,7 +137,7 @@ impl<'a> Fold<'a> {
             self.view.destinations.put(Arc::clone(destination));
         }
         self.view.vips = Arc::default();
-        self.has_new_epoch = true;
+        self.has_new_destinations = true;
         self.stale.insert(key.clone());
         for destination in [gone, read].into_iter().flatten() {
             self.stale.extend(self.view.destinations.with_member(&destination.kri).cloned());
@@ -304,8 +304,8 @@ impl<'a> Fold<'a> {
             }
         }
         self.refresh_endpoints();
-        self.has_new_epoch |= !Arc::ptr_eq(&self.before.policies, &self.view.policies);
-        self.view.cache = self.before.cache.next(self.has_new_epoch);
+        self.has_new_destinations |= !self.before.policies.has_same_destinations(&self.view.policies);
+        self.view.cache = self.before.cache.next(self.has_new_destinations);
         self.touch_callers();
         self.touch_policies(&policies);
         (self.view, self.touched)
@@ -341,7 +341,8 @@ impl<'a> Fold<'a> {
         }
         let clients_see =
             |resolved: &DestinationEndpoints| resolved.ports.iter().map(|port| port.client_hash).collect::<Vec<_>>();
-        self.has_new_epoch |= self.view.destination_endpoints.get(key).map(clients_see) != Some(clients_see(&resolved));
+        self.has_new_destinations |=
+            self.view.destination_endpoints.get(key).map(clients_see) != Some(clients_see(&resolved));
         let resolved = share(self.view.destination_endpoints.get(key), resolved);
         self.view.destination_endpoints.insert(key.clone(), resolved);
         self.changed.entry(key.clone()).or_default().push(destination);

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use imbl::OrdMap;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
 use policy::backend::of_route;
-use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRule, ResourceRules};
+use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRules, RuleOrigin};
 
 use super::label_index::SelectorIndex;
-use crate::proxy_config::digest::{InputsHash, InputsHasher};
+use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 
 /// Policies that send traffic to other destinations than their target.
 const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
@@ -18,7 +18,7 @@ const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
 /// Changed policies of one kind; `None` for a deleted one.
 pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;
 
-/// Hashes of confs, by the target of the rule.
+/// Hashes of rules, by their target.
 type DigestsByKri = Arc<BTreeMap<Kri, InputsHash>>;
 
 /// Rules with their hash.
@@ -131,13 +131,12 @@ impl Policies {
         Some(book.get_or_init(|| MeshRules::new(Arc::clone(set), Arc::clone(&self.destinations))))
     }
 
-    /// Hashes of the conf of each rule, by its target. Computed once per set of rules.
+    /// The hash of each rule, by its target. Computed once per set of rules.
     pub(crate) fn digests(&self, rules: &Arc<ResourceRules>) -> DigestsByKri {
         let mut digests = self.digests.to.lock().unwrap_or_else(PoisonError::into_inner);
-        let (_, made) = digests.entry(Arc::as_ptr(rules) as usize).or_insert_with(|| {
-            let made = rules.iter().map(|(kri, rule)| (kri.clone(), rule_digest(rule))).collect();
-            (Arc::clone(rules), Arc::new(made))
-        });
+        let (_, made) = digests
+            .entry(Arc::as_ptr(rules) as usize)
+            .or_insert_with(|| (Arc::clone(rules), Arc::new(rule_digests(rules))));
         Arc::clone(made)
     }
 
@@ -148,7 +147,7 @@ impl Policies {
             let mut hasher = InputsHasher::default();
             for rule in &rules.rules {
                 let matched = serde_json::to_string(&rule.matched).unwrap_or_default();
-                let origin = &rule.origin.policy.resource.key;
+                let origin = rule.origin.policy.cache_key();
                 (matched, rule.conf.value().to_string(), origin, rule.origin.rule_index).hash(&mut hasher);
             }
             (Arc::clone(rules), hasher.digest())
@@ -177,15 +176,19 @@ impl Policies {
     }
 }
 
-/// Routes with the same text differ by their policies: these give them names, and the namespace of their backends.
-fn rule_digest(rule: &ResourceRule) -> InputsHash {
-    let mut hasher = InputsHasher::default();
-    rule.conf.value().to_string().hash(&mut hasher);
-    let origins = rule.origin.iter().chain(rule.origin_by_matches.values());
-    for origin in origins.filter(|origin| ROUTES.contains(&origin.policy.kri.kind)) {
-        (&origin.policy.kri, origin.policy.producer(), origin.rule_index).hash(&mut hasher);
-    }
-    hasher.digest()
+/// The hash of each rule is that of its items. The merged conf is not enough: items are merged again for routes, those of producers
+/// have limits, and routes and faults have the names of their policies.
+fn rule_digests(rules: &ResourceRules) -> BTreeMap<Kri, InputsHash> {
+    let mut known = BTreeMap::new();
+    let mut of_item = |RuleOrigin { policy, rule_index }: &RuleOrigin| {
+        *known
+            .entry((Arc::as_ptr(policy), *rule_index))
+            .or_insert_with(|| digest(policy.cache_key_of_item(*rule_index)))
+    };
+    rules
+        .iter()
+        .map(|(kri, rule)| (kri.clone(), digest(rule.origin.iter().map(&mut of_item).collect::<Vec<_>>())))
+        .collect()
 }
 
 /// The labels of all backends of a route.

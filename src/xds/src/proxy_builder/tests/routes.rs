@@ -1,0 +1,110 @@
+//! Outbounds are cached by their inputs: routes, backends, and the items of policies with their authors.
+
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::*;
+use crate::test_mesh::in_namespace;
+
+fn named(kind: &str, name: &str) -> Value {
+    json!({"kind": kind, "labels": {model::labels::DISPLAY_NAME: name}})
+}
+
+fn policy(kind: &str, name: &str, target: &Value, conf: &Value) -> Value {
+    json!({"type": kind, "name": name, "spec": {"to": [{"targetRef": target, "default": conf}]}})
+}
+
+fn route(name: &str, called: &str, conf: &Value) -> Value {
+    let rule = json!({"matches": [{}], "default": conf});
+    json!({"type": "MeshHTTPRoute", "name": name, "spec": {"to": [{"targetRef": named("MeshService", called), "rules": [rule]}]}})
+}
+
+fn to(backend: &str) -> Value {
+    json!({"backendRefs": [named("MeshService", backend)]})
+}
+
+fn by((role, namespace): (&str, &str), mut policy: Value) -> Value {
+    policy["labels"]["kuma.io/policy-role"] = json!(role);
+    if namespace.is_empty() { policy } else { in_namespace(namespace, policy) }
+}
+
+#[test]
+fn a_change_generates_only_the_routed_outbounds_that_depend_on_it() {
+    let mut world =
+        World::new(&[mesh(), vec![route("a", "backend", &to("canary")), route("b", "db", &to("db"))]].concat());
+    for (change, outbounds) in [
+        (route("b", "db", &json!({})), 1),
+        (policy("MeshTimeout", "t", &named("MeshHTTPRoute", "b"), &json!({"http": {"requestTimeout": "3s"}})), 1),
+        (service("other", "other", "241.0.0.3"), 1),
+        (service("canary", "canary", "241.0.0.4"), 2),
+    ] {
+        assert_eq!(cost(&mut world, |world| world.put(&change)).1.generated_outbounds, outbounds, "{change}");
+    }
+}
+
+#[test]
+fn a_producer_gets_no_outbound_that_was_cached_without_his_limits() {
+    let mesh = [
+        ("shop", service("api", "api", "241.0.0.1")),
+        ("shop", dataplane("own", "10.0.0.1")),
+        ("other", dataplane("web", "10.0.0.2")),
+    ];
+    let mut world = World::new(&mesh.map(|(namespace, document)| in_namespace(namespace, document)));
+    let conf = json!({"loadBalancer": {"type": "RingHash", "ringHash": {"maxRingSize": 20_000}},
+        "localityAwareness": {"localZone": {"affinityTags": [{"key": "app"}]}}});
+    let configs = ["consumer", "producer"].map(|role| {
+        world.put(&by((role, "shop"), policy("MeshLoadBalancingStrategy", "p", &named("MeshService", "api"), &conf)));
+        for client in ["own", "web"] {
+            assert!(world.config(client) == world.config_anew(client), "{role} {client}");
+        }
+        world.config("own")
+    });
+    assert!(configs[0] != configs[1]);
+}
+
+const SERVICES: &[&str] = &["api", "cache"];
+
+fn any_service() -> impl Strategy<Value = Value> {
+    (select(SERVICES), select(&["shop", "other"][..]), select(&["http", "grpc", "tcp"][..])).prop_map(
+        |(name, namespace, protocol)| {
+            let mut service = service(name, name, &format!("241.0.{}.{}", name.len(), namespace.len()));
+            service["name"] = json!(format!("{name}.{namespace}"));
+            service["spec"]["ports"][0]["appProtocol"] = json!(protocol);
+            in_namespace(namespace, service)
+        },
+    )
+}
+
+fn any_policy() -> impl Strategy<Value = Value> {
+    let authors = select(&[("system", ""), ("producer", "shop"), ("consumer", "shop"), ("consumer", "other")][..]);
+    (0..7, authors, select(&["a", "b"][..]), select(SERVICES), select(SERVICES)).prop_map(|(shape, author, name, called, backend)| {
+        let timeout = json!({"http": {"requestTimeout": format!("{}s", backend.len())}});
+        let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": named("MeshService", backend)}});
+        let target = named("MeshService", called);
+        let policy = match shape {
+            0 | 1 => route(name, called, &to(backend)),
+            2 => route(name, called, &json!({"filters": [mirror]})),
+            3 => json!({"type": "MeshTCPRoute", "name": name, "spec": {"to": [{"targetRef": target, "rules": [{"default": to(backend)}]}]}}),
+            4 => policy("MeshTimeout", name, &named("MeshHTTPRoute", "a"), &timeout),
+            5 => policy("MeshTimeout", name, &target, &timeout),
+            _ => policy("MeshTimeout", name, &target, &json!({"connectionTimeout": "7s"})),
+        };
+        by(author, policy)
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn cached_outbounds_equal_new_ones(steps in prop::collection::vec((prop_oneof![1 => any_service(), 2 => any_policy()], 0..5), 40)) {
+        let clients = ["shop", "other"];
+        let mut world = World::new(&clients.map(|client| in_namespace(client, dataplane(client, "10.0.0.1"))));
+        for (document, keeps) in steps {
+            if keeps == 0 { world.delete(&document) } else { world.put(&document) };
+            for client in clients {
+                prop_assert!(world.config(client) == world.config_anew(client), "{client} after {document}");
+            }
+        }
+    }
+}
