@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use limits::{Budget, Budgets, OpenCalls};
+use limits::{Budget, Budgets, OpenCalls, ThreadPool};
 use model::Labels;
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::RecentWorkloads;
+use crate::admission::{RecentWorkloads, TokenOwner};
 use crate::arbiters::Arbiters;
 use crate::dns_resolver::LookupShares;
 use crate::health::Watchers;
@@ -60,9 +60,9 @@ pub(crate) struct SharedContext {
     pub(crate) all_written: CancellationToken,
     /// Notified when the propagation of a revision may have changed.
     pub(crate) moved: Arc<Notify>,
-    /// Limits the diagnosis of NACKs to one at a time. When all proxies reject the same resource, the
+    /// Two threads search the causes of NACKs, and one owner gets only one. When all proxies reject the same resource, the
     /// control plane still has CPU time to send the fix.
-    pub(crate) nack_diagnoses: Arc<Semaphore>,
+    pub(crate) nack_diagnoses: ThreadPool<TokenOwner>,
     /// Limits the first configurations of newly connected proxies to two per actor thread, so that a
     /// change never waits for many of them.
     pub(crate) first_configurations: Arc<Semaphore>,
@@ -96,7 +96,7 @@ impl SharedContext {
             last_write: CancellationToken::new(),
             all_written: CancellationToken::new(),
             moved: Arc::default(),
-            nack_diagnoses: Arc::new(Semaphore::new(1)),
+            nack_diagnoses: ThreadPool::new("nack-diagnosis", 2),
             first_configurations,
             token_secrets: watch::Sender::new(0),
             differences: AtomicU64::new(0),

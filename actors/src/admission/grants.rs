@@ -19,6 +19,7 @@ use store::State;
 
 use super::error::AdmissionError;
 use super::service_account::ReviewedAccount;
+use super::stream_token::{TokenHash, TokenOwner};
 use crate::identities::mesh_ca;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
@@ -115,6 +116,14 @@ impl Grants {
     pub(crate) fn of(proof: Proof, settings: &ActorSettings, claimant: Claimant<'_>) -> Self {
         let admitted = Arc::new((claimant.labels.clone(), claimant.has_inbounds()));
         Self { proof, as_kuma: settings.trust_inline_dataplanes, admitted }
+    }
+
+    /// Who has this credential.
+    pub(crate) fn owner(&self, token: TokenHash) -> TokenOwner {
+        match &self.proof {
+            Proof::Account(account, _) => TokenOwner::Namespace(account.namespace.clone()),
+            Proof::Token(_) | Proof::Unneeded => TokenOwner::Holder(token),
+        }
     }
 
     /// Those of a proxy that needs no credential.

@@ -25,7 +25,7 @@ pub(crate) use own_dataplane::{OwnDataplane, is_same_but_for_health};
 pub(crate) use presented_token::PresentedToken;
 pub(crate) use recent_workloads::RecentWorkloads;
 pub use service_account::{ReviewError, ReviewedAccount, TokenReviewer};
-pub(crate) use stream_token::{StreamToken, TokenHash};
+pub(crate) use stream_token::{StreamToken, TokenHash, TokenOwner};
 pub(crate) use token_secrets::follow as follow_token_secrets;
 
 #[cfg(test)]

@@ -341,24 +341,24 @@ impl DataplaneActor {
         if self.waits_for_start(ctx) {
             return;
         }
-        if self.is_searching() && self.budget.is_used_up() {
+        if self.has_exclusions() && self.budget.is_used_up() {
             return self.offer_later(ctx);
         }
         self.offer_now(ctx);
     }
 
-    /// Whether each new configuration needs a search for the policies to leave out.
-    fn is_searching(&self) -> bool {
+    /// Whether each new configuration is generated twice: with all policies, and without some.
+    fn has_exclusions(&self) -> bool {
         self.offered.is_some() && !self.exclusions.is_empty()
     }
 
     fn offer_now(&mut self, ctx: &mut Context<Self>) {
-        let (is_first, is_searching, started) =
-            (self.offered.is_none(), self.is_searching(), tokio::time::Instant::now());
+        let (is_first, has_exclusions, started) =
+            (self.offered.is_none(), self.has_exclusions(), tokio::time::Instant::now());
         self.generate();
         self.offer_after_draining(started, ctx);
-        // Other configurations are caused by others. But a proxy can make up rejections, whose causes are searched in each view.
-        if is_first || is_searching {
+        // Other configurations are caused by others. But a proxy can make up rejections, and so get a view of its own.
+        if is_first || has_exclusions {
             self.budget.charge_work(started);
         }
         // The new configuration may have dropped a rejected resource.

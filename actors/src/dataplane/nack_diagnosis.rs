@@ -1,7 +1,6 @@
-//! Finds the resource that caused a NACK. It runs outside the actors. Proxies share no results: one can make up a rejection, and
+//! Finds the resource that caused a NACK, and the policies to leave out. It runs outside the actors. Proxies share no results: one can make up a rejection, and
 //! choose what is blamed for it by its Dataplane and its timing.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use limits::Budget;
@@ -9,48 +8,68 @@ use model::Key;
 use tokio::time::Instant;
 use xds::nack_cause::{RejectedName, causes, causes_of_address, former_causes, older_cause};
 use xds::session::Rejection;
-use xds::{MeshView, ProxyInputs};
+use xds::{ExcludedPolicies, MeshView, ProxyInputs};
 
+use crate::admission::TokenOwner;
 use crate::context::SharedContext;
 
-/// A NACK to diagnose.
+/// The inputs of a search.
 pub(super) struct NackDiagnosis {
-    pub(super) rejection: Rejection,
+    /// `None` if all causes are known, and only the policies to leave out are searched.
+    pub(super) rejection: Option<Rejection>,
     /// Stored resources whose change may have caused it; `None` when unknown.
     pub(super) changed: Option<Vec<Key>>,
-    /// The policies that the proxy ran without before.
-    pub(super) former: BTreeSet<Key>,
-    /// The view from which the rejected resource was generated.
+    pub(super) exclusions: ExcludedPolicies,
+    /// The view with all policies.
     pub(super) view: Arc<MeshView>,
     pub(super) inputs: ProxyInputs,
 }
 
+/// The result of a search.
+pub(super) struct Diagnosed {
+    /// The rejection and its causes, which are empty when none is found.
+    pub(super) blamed: Option<(Rejection, Arc<[Key]>)>,
+    pub(super) exclusions: ExcludedPolicies,
+}
+
 impl NackDiagnosis {
-    /// The causes; empty when none is found. The search is charged to `budget`.
-    pub(super) async fn run(self, shared: &SharedContext, budget: Budget) -> Arc<[Key]> {
-        let Ok(permit) = Arc::clone(&shared.nack_diagnoses).acquire_owned().await else { return Arc::default() };
-        // The search goes on if the proxy disconnects, so it keeps the permit and pays by itself.
+    /// Waits for a thread and searches, which is charged to `budget`. `None` after a panic.
+    pub(super) async fn run(self, shared: &SharedContext, owner: &TokenOwner, budget: Budget) -> Option<Diagnosed> {
+        // The search goes on if the proxy disconnects, so it pays by itself.
         let search = move || {
             let started = Instant::now();
             let found = self.search();
             budget.charge_work(started);
-            drop(permit);
             found
         };
-        tokio::task::spawn_blocking(search).await.unwrap_or_default().into()
+        shared.nack_diagnoses.turn(owner).await.run(search).await.ok()
     }
 
-    fn search(self) -> Vec<Key> {
-        if self.rejection.is_about_address() {
-            return causes_of_address(&self.view, &self.inputs, &self.rejection.name);
+    fn search(mut self) -> Diagnosed {
+        let blamed = self.rejection.take().map(|rejection| {
+            let causes = self.causes(&rejection).into();
+            self.exclusions.refused(&rejection, &causes);
+            (rejection, causes)
+        });
+        self.exclusions.search(&self.view, &self.inputs);
+        Diagnosed { blamed, exclusions: self.exclusions }
+    }
+
+    fn causes(&self, rejection: &Rejection) -> Vec<Key> {
+        let (excluded, former) = (self.exclusions.excluded(), self.exclusions.former());
+        let view = if excluded.is_empty() { Arc::clone(&self.view) } else { self.view.without(excluded) };
+        if rejection.is_about_address() {
+            return causes_of_address(&view, &self.inputs, &rejection.name);
         }
-        let refused = RejectedName { ty: self.rejection.ty, name: &self.rejection.name };
-        let again = former_causes(&self.view, &self.inputs, refused, &self.former);
+        let refused = RejectedName { ty: rejection.ty, name: &rejection.name };
+        let again = former_causes(&view, &self.inputs, refused, former);
         if !again.is_empty() {
             return again;
         }
-        let mut found = causes(&self.view, &self.inputs, refused, self.changed.as_deref());
-        found.extend(older_cause(&self.view, &self.inputs, refused, &found, &self.former));
+        let changed: Vec<_> = self.changed.iter().flatten().filter(|key| !excluded.contains(key)).cloned().collect();
+        // If all changed policies are excluded already, the cause is older: then all policies are searched.
+        let mut found = causes(&view, &self.inputs, refused, (!changed.is_empty()).then_some(&changed));
+        found.extend(older_cause(&view, &self.inputs, refused, &found, former));
         found
     }
 }

@@ -10,7 +10,7 @@ use crate::gate::lock;
 
 /// The size of the bucket.
 const BURST: Duration = Duration::from_secs(15);
-/// The highest cost of measured work. It is far below [`BURST`], so one slow step on a busy machine delays nobody.
+/// The highest cost of a step that takes less than a third of this. It is far below [`BURST`], so one slow step on a busy machine delays nobody.
 const COST_MAX: Duration = Duration::from_secs(5);
 /// The longest time until the bucket is full again. It belongs to a name, whose next owner must not wait for hours.
 const DEBT_MAX: Duration = Duration::from_secs(200);
@@ -38,9 +38,10 @@ impl Budget {
         *full_at = ((*full_at).max(now) + cost).min(now + DEBT_MAX);
     }
 
-    /// Counts work that has kept a thread busy since `started`.
+    /// Counts work that has kept a thread busy since `started`. With the longest steps, a client gets a third of a thread.
     pub fn charge_work(&self, started: Instant) {
-        self.charge(COST_MAX.min(started.elapsed() * THREAD_PARTS));
+        let busy = started.elapsed();
+        self.charge(COST_MAX.min(busy * THREAD_PARTS).max(busy * 3));
     }
 
     /// The same for work that can take seconds. All of it counts.
@@ -163,10 +164,24 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_long_work_counts_in_full() {
         let (budget, started) = (Budget::default(), Instant::now());
-        tokio::time::advance(Duration::from_secs(2)).await;
+        tokio::time::advance(Duration::from_secs(1)).await;
         budget.charge_work(started);
         assert_eq!(budget.missing(), COST_MAX);
         budget.charge_long_work(started);
-        assert_eq!(budget.missing(), COST_MAX + Duration::from_secs(20));
+        assert_eq!(budget.missing(), COST_MAX + Duration::from_secs(10));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_step_is_so_long_that_it_is_never_slowed_down() {
+        for step in [1, 6, 30].map(Duration::from_secs) {
+            let (budget, first) = (Budget::default(), Instant::now());
+            for _ in 0..20 {
+                budget.available().await;
+                let started = Instant::now();
+                tokio::time::advance(step).await;
+                budget.charge_work(started);
+            }
+            assert!(first.elapsed() > 50 * step, "{step:?}");
+        }
     }
 }

@@ -5,6 +5,9 @@
 //! the configuration without the policy that caused the rejection. This ends when the policy, or another input of the
 //! rejected resource, changes.
 //!
+//! The search for the policies to leave out generates many configurations. So it is a step of its own,
+//! [`ExcludedPolicies::search`], and no change waits for it: until it ends, the proxy runs without the same policies as before.
+//!
 //! Exclusions only affect the proxy that rejected the resource. Policies that control access are never excluded: see
 //! [`may_be_left_out`].
 
@@ -18,6 +21,7 @@ use model::{Key, Kind, Resource, registry};
 
 use crate::names::controls_access;
 use crate::proxy_config::ProxyConfig;
+use crate::proxy_config::digest::{InputsHash, digest};
 use crate::session::Rejection;
 use crate::view::MeshView;
 use crate::{ProxyCache, ProxyInputs, generate};
@@ -41,6 +45,10 @@ pub struct ExcludedPolicies {
     may_try: bool,
     /// Whether the proxy is offered all policies at the moment.
     is_trying: bool,
+    /// What `excluded` was searched for; `None` after a new rejection.
+    searched_for: Option<InputsHash>,
+    /// Whether a search must be started.
+    needs_search: bool,
 }
 
 /// A rejected version of a resource.
@@ -100,7 +108,7 @@ impl ExcludedPolicies {
             let of_others = self.refusals.iter().position(|known| !controls_access(&known.rejection.name));
             self.refusals.remove(of_others.unwrap_or_default());
         }
-        self.may_try = true;
+        (self.may_try, self.searched_for, self.needs_search) = (true, None, true);
         self.refusals.push(BlamedRejection { rejection: rejection.clone(), causes: Arc::clone(causes) });
         true
     }
@@ -108,13 +116,14 @@ impl ExcludedPolicies {
     /// The exclusions for a new stream of the proxy. It may be another process, in which the policies work.
     #[must_use]
     pub fn on_new_stream(&self) -> Self {
-        Self { refusals: self.refusals.clone(), may_try: true, ..Self::default() }
+        let (refusals, excluded) = (self.refusals.clone(), self.excluded.clone());
+        Self { refusals, excluded, searched_for: self.searched_for, may_try: true, ..Self::default() }
     }
 
     /// The proxy runs its configuration. Returns `true` when it must be offered all policies once more: the cause of
     /// a rejection can be temporary, such as an address that was still in use.
     pub fn try_again(&mut self) -> bool {
-        self.is_trying = !self.excluded.is_empty() && std::mem::take(&mut self.may_try);
+        self.is_trying = !self.reasons.is_empty() && std::mem::take(&mut self.may_try);
         self.is_trying
     }
 
@@ -127,7 +136,7 @@ impl ExcludedPolicies {
         was_trying
     }
 
-    /// The configuration of the proxy: as [`generate`], but without the policies that caused rejections.
+    /// The configuration of the proxy: as [`generate`], but without the policies that caused rejections. It generates at most two.
     pub fn generate(
         &mut self,
         view: &MeshView,
@@ -147,7 +156,8 @@ impl ExcludedPolicies {
         if self.is_trying {
             return generate(view, inputs, cache);
         }
-        self.excluded = search::excluded(&self.refusals, view, inputs, &whole);
+        // A policy may control access since it was changed.
+        self.excluded.retain(|key| view.resource(key).is_some_and(|policy| may_be_left_out(policy)));
         let is_reason = |refusal: &&BlamedRejection| {
             refusal.is_in(&whole) && refusal.causes.iter().any(|cause| self.excluded.contains(cause))
         };
@@ -156,10 +166,66 @@ impl ExcludedPolicies {
             let is_cause = |key: &&Key| !key.kind.is_policy || self.excluded.contains(key);
             reason.causes = reason.causes.iter().filter(is_cause).cloned().collect();
         }
+        let reduced = self.generate_reduced(view, inputs, cache)?;
+        self.needs_search = self.searched_for != Some(self.search_inputs(view, &whole, &reduced));
+        Some(reduced)
+    }
+
+    fn generate_reduced(
+        &self,
+        view: &MeshView,
+        inputs: &ProxyInputs,
+        cache: &mut ProxyCache,
+    ) -> Option<Arc<ProxyConfig>> {
         if self.excluded.is_empty() {
             return generate(view, inputs, cache);
         }
         generate(&view.without(&self.excluded), inputs, cache)
+    }
+
+    /// The result of a search holds while the excluded policies are unchanged, and both configurations have the same rejected versions.
+    fn search_inputs(&self, view: &MeshView, whole: &ProxyConfig, reduced: &ProxyConfig) -> InputsHash {
+        let refused = self.refusals.iter().map(|refusal| (refusal.is_in(whole), refusal.is_in(reduced)));
+        let versions = self.excluded.iter().map(|key| view.resource(key).map(|policy| policy.meta.version));
+        digest((refused.collect::<Vec<_>>(), versions.collect::<Vec<_>>()))
+    }
+
+    /// Whether other policies may have to be left out, and no search for them was started.
+    pub fn needs_search(&self) -> bool {
+        self.needs_search
+    }
+
+    /// A copy for [`Self::search`] on another thread.
+    #[must_use]
+    pub fn start_search(&mut self) -> Self {
+        self.needs_search = false;
+        self.clone()
+    }
+
+    /// Finds the policies to leave out, unless the last result still holds. It can take seconds.
+    pub fn search(&mut self, view: &MeshView, inputs: &ProxyInputs) {
+        let Some(whole) = generate(view, inputs, &mut ProxyCache::default()) else { return };
+        let current = |own: &Self| {
+            let reduced = own.generate_reduced(view, inputs, &mut ProxyCache::default())?;
+            Some(own.search_inputs(view, &whole, &reduced))
+        };
+        if !self.is_empty() && (self.searched_for.is_none() || self.searched_for != current(self)) {
+            self.excluded = search::excluded(&self.refusals, view, inputs, &whole);
+            self.searched_for = current(self);
+        }
+    }
+
+    /// Takes the result from the copy, unless it is for other rejections. Returns `true` when the proxy needs another configuration.
+    pub fn end_search(&mut self, searched: Self) -> bool {
+        if self.refusals != searched.refusals {
+            self.needs_search = !self.is_empty();
+            return false;
+        }
+        let is_new = (self.searched_for, &self.excluded) != (searched.searched_for, &searched.excluded);
+        (self.searched_for, self.excluded) = (searched.searched_for, searched.excluded);
+        // The next configuration shows whether the view has changed meanwhile.
+        self.needs_search &= !is_new;
+        is_new
     }
 }
 

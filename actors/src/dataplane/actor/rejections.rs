@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use model::Key;
 use tracing::{info, warn};
 use xds::session::Rejection;
 
 use super::DataplaneActor;
-use crate::dataplane::nack_diagnosis::NackDiagnosis;
+use crate::dataplane::nack_diagnosis::{Diagnosed, NackDiagnosis};
 use crate::dataplane::nacks::Queue;
 
 /// What a search takes from the budget for searches, besides its time.
@@ -27,46 +26,57 @@ impl DataplaneActor {
 
     fn search_next(&mut self, queue: Queue, ctx: &mut Context<Self>) {
         let Some(published) = self.newest.as_ref().filter(|_| !self.is_diagnosing[queue as usize]) else { return };
-        let Some(rejection) = self.rejections.next_unsearched(queue) else { return };
-        let (type_url, name, message) = (rejection.ty.type_url(), &rejection.name, &rejection.message);
-        warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
-        let excluded = self.exclusions.excluded();
-        let changed = self.slot.publisher().changed(&self.slot, &rejection).map(|mut changed| {
-            changed.retain(|key| !excluded.contains(key));
-            changed
-        });
+        let rejection = self.rejections.next_unsearched(queue);
+        if let Some(Rejection { ty, name, message, .. }) = &rejection {
+            let type_url = ty.type_url();
+            warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
+        } else if !self.exclusions.needs_search() || queue != self.queue_for_exclusions() {
+            return;
+        }
         let diagnosis = NackDiagnosis {
-            // If all changed policies are excluded already, the cause is older: then all policies are searched.
-            changed: changed.filter(|changed| !changed.is_empty()),
-            former: self.exclusions.former().clone(),
+            changed: rejection.as_ref().and_then(|rejection| self.slot.publisher().changed(&self.slot, rejection)),
+            rejection,
+            exclusions: self.exclusions.start_search(),
             inputs: self.inputs.clone(),
-            rejection: rejection.clone(),
-            view: if excluded.is_empty() { Arc::clone(&published.view) } else { published.view.without(excluded) },
+            view: Arc::clone(&published.view),
         };
+        let owner = self.grants.owner(self.token_hash);
         // Others can cause rejections. So searches have their own budgets, and the requests of the proxy do not wait for them.
         let (shared, budget) =
             (Arc::clone(&self.shared), self.shared.budget_of(&format!("rejections in {queue:?} of {}", self.slot.id)));
         let finding = async move {
             budget.spend(DIAGNOSIS_COST).await;
-            diagnosis.run(&shared, budget).await
+            diagnosis.run(&shared, &owner, budget).await
         };
         self.is_diagnosing[queue as usize] = true;
-        ctx.spawn(finding.into_actor(self).map(move |causes, actor, ctx| actor.found(&rejection, &causes, ctx)));
+        ctx.spawn(finding.into_actor(self).map(move |diagnosed, actor, ctx| {
+            if let Some(diagnosed) = diagnosed {
+                actor.found(diagnosed, ctx);
+            }
+            actor.is_diagnosing[queue as usize] = false;
+            actor.diagnose_rejections(ctx);
+            actor.report();
+        }));
     }
 
-    /// The causes of a rejection were found. The proxy gets its configuration without these policies.
-    fn found(&mut self, rejection: &Rejection, causes: &Arc<[Key]>, ctx: &mut Context<Self>) {
-        let is_refused = self.rejections.blame(rejection, Arc::clone(causes));
-        if is_refused && self.exclusions.refused(rejection, causes) {
+    /// The queue in which the policies to leave out are searched again. It is the urgent one only if a permission may depend on it.
+    fn queue_for_exclusions(&self) -> Queue {
+        let mut queues = self.session.rejections().map(|rejection| Queue::of(&rejection.name));
+        queues.find(|queue| *queue == Queue::Access).unwrap_or(Queue::Other)
+    }
+
+    /// A search has ended. The proxy gets its configuration without the policies that were found.
+    fn found(&mut self, Diagnosed { blamed, exclusions }: Diagnosed, ctx: &mut Context<Self>) {
+        let is_new = blamed.is_some_and(|(rejection, causes)| {
+            self.rejections.blame(&rejection, Arc::clone(&causes)) && self.exclusions.refused(&rejection, &causes)
+        });
+        if self.exclusions.end_search(exclusions) || is_new {
             self.offer_newest(ctx);
             self.slot.publisher().exclude(&self.slot.id.name, self.token_hash, &self.exclusions);
             if !self.exclusions.excluded().is_empty() {
                 info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
             }
         }
-        self.is_diagnosing[Queue::of(&rejection.name) as usize] = false;
-        self.diagnose_rejections(ctx);
-        self.report();
     }
 
     /// Once the proxy runs its configuration, it is offered all policies once more: the cause may have been

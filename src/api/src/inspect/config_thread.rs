@@ -1,11 +1,9 @@
-//! The one thread that generates configurations for inspection. Each can need hundreds of megabytes, and the allocator keeps
-//! that for every thread that has ever needed it.
+//! The one thread that generates configurations for inspection. Each can need hundreds of megabytes.
 
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use limits::SharesByKey;
-use tokio::runtime::{Builder, Runtime};
+use limits::ThreadPool;
 use tokio::time::timeout;
 
 use crate::response::errors::Problem;
@@ -15,14 +13,7 @@ const TITLE: &str = "Could not generate the configuration";
 /// How long a request waits for earlier ones of the same reader.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Only its pool for blocking work is used.
-static POOL: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
-    Builder::new_current_thread()
-        .max_blocking_threads(1)
-        .thread_keep_alive(Duration::from_hours(24))
-        .thread_name("inspect")
-        .build()
-});
+static POOL: LazyLock<ThreadPool<Reader>> = LazyLock::new(|| ThreadPool::new("inspect", 1));
 
 /// Who asks. Readers take turns.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,14 +31,10 @@ pub(super) async fn run<T: Send + 'static>(
     reader: Reader,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Problem> {
-    static TURNS: SharesByKey<Reader, 1> = SharesByKey::new();
-    let turn = timeout(WAIT_MAX, TURNS.of(&reader).acquire_owned()).await;
+    let turn = timeout(WAIT_MAX, POOL.turn(&reader)).await;
     let turn =
         turn.map_err(|_| Problem::unavailable("too many configurations are asked for at the same time, try again"))?;
-    let pool = POOL.as_ref().map_err(|error| Problem::internal(TITLE, error))?;
-    // The work goes on if the client disconnects, so it holds the turn.
-    let done = pool.spawn_blocking(move || (work(), turn)).await;
-    done.map(|(output, _turn)| output).map_err(|error| Problem::internal(TITLE, error))
+    turn.run(work).await.map_err(|error| Problem::internal(TITLE, error))
 }
 
 #[cfg(test)]

@@ -41,7 +41,20 @@ fn refusal(config: &ProxyConfig) -> Rejection {
     Rejection { ty: ResourceType::Cluster, name: CLUSTER.into(), version, message: "no".into(), spans }
 }
 
+/// The configuration when all searches have ended.
 fn made(exclusions: &mut ExcludedPolicies, world: &World, inputs: &ProxyInputs) -> Arc<ProxyConfig> {
+    made_at_once(exclusions, world, inputs);
+    if exclusions.needs_search() {
+        let mut copy = exclusions.start_search();
+        copy.search(&world.view, inputs);
+        exclusions.end_search(copy);
+    }
+    let config = made_at_once(exclusions, world, inputs);
+    assert!(!exclusions.needs_search());
+    config
+}
+
+fn made_at_once(exclusions: &mut ExcludedPolicies, world: &World, inputs: &ProxyInputs) -> Arc<ProxyConfig> {
     exclusions.generate(&world.view, inputs, &mut ProxyCache::default()).expect("a configuration")
 }
 
@@ -257,4 +270,53 @@ fn a_search_leaves_few_views_behind() {
     let without = |name: &String| world.view.without(&[Key::new(registry::MESH_TIMEOUT, MESH, name)].into());
     let tried: Vec<_> = names.iter().map(|name| Arc::downgrade(&without(name))).collect();
     assert!((1..=10).contains(&tried.iter().filter(|view| view.strong_count() > 0).count()));
+}
+
+#[test]
+fn no_change_and_no_new_stream_waits_for_a_search() {
+    let names: Vec<_> = (0..20).map(|n| format!("t{n}")).collect();
+    let (mut world, inputs) = world(&names.iter().map(|name| timeout(name, "3s")).collect::<Vec<_>>());
+    let mut exclusions = ExcludedPolicies::default();
+    let whole = made(&mut exclusions, &world, &inputs);
+    exclusions
+        .refused(&refusal(&whole), &names.iter().map(|name| Key::new(registry::MESH_TIMEOUT, MESH, name)).collect());
+    made(&mut exclusions, &world, &inputs);
+    for (change, needs_search) in [(service("db", "db", "241.0.0.2"), false), (timeout("t9", "4s"), true)] {
+        world.put_version(&change, 9);
+        for mut exclusions in [exclusions.clone(), exclusions.on_new_stream()] {
+            let before = world.view.counters().matched;
+            assert_ne!(refusal(&made_at_once(&mut exclusions, &world, &inputs)), refusal(&whole));
+            assert_eq!((world.view.counters().matched - before, exclusions.needs_search()), (2, needs_search));
+        }
+    }
+}
+
+#[test]
+fn the_result_of_a_search_for_other_rejections_is_not_used() {
+    let (world, inputs) = world(&[timeout("bad", "3s")]);
+    let mut exclusions = ExcludedPolicies::default();
+    let whole = made(&mut exclusions, &world, &inputs);
+    let mut outdated = exclusions.start_search();
+    exclusions.refused(&refusal(&whole), &causes(registry::MESH_TIMEOUT, "bad"));
+    made(&mut exclusions, &world, &inputs);
+    outdated.search(&world.view, &inputs);
+    assert!(!exclusions.end_search(outdated));
+    assert_eq!(excluded(&exclusions), ["bad"]);
+}
+
+#[test]
+fn a_policy_that_begins_to_control_access_is_back_before_any_search() {
+    let patch = |added: &str| {
+        let slow = json!({"operation": "Patch", "match": {"name": CLUSTER}, "value": "connectTimeout: 9s"});
+        let added = json!({"operation": "Add", "value": format!("name: {added}")});
+        json!({"type": "MeshProxyPatch", "name": "p", "spec": {"default": {"appendModifications": [{"cluster": slow}, {"cluster": added}]}}})
+    };
+    let (mut world, inputs) = world(&[patch("logs")]);
+    let mut exclusions = ExcludedPolicies::default();
+    let whole = made(&mut exclusions, &world, &inputs);
+    exclusions.refused(&refusal(&whole), &causes(registry::MESH_PROXY_PATCH, "p"));
+    assert_ne!(made(&mut exclusions, &world, &inputs), whole);
+    world.put(&patch("auth"));
+    assert!(made_at_once(&mut exclusions, &world, &inputs).get(ResourceType::Cluster, "auth").is_some());
+    assert!(!exclusions.is_empty());
 }
