@@ -6,28 +6,49 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use store::State;
+
+use super::raft_types::SnapshotMeta;
+
+/// The content of a snapshot.
+#[derive(Clone, Debug)]
+pub(crate) struct Contents {
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) state: State,
+}
+
 /// An open snapshot file. It stays readable after a newer snapshot has replaced it.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotFile {
     path: PathBuf,
     file: Arc<File>,
+    decoded: Option<Contents>,
 }
 
 impl SnapshotFile {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { path: path.to_owned(), file: Arc::new(File::open(path)?) })
+        Ok(Self { path: path.to_owned(), file: Arc::new(File::open(path)?), decoded: None })
     }
 
     /// Creates a file; fails if it exists.
     pub(crate) fn create(path: PathBuf) -> io::Result<Self> {
         let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-        Ok(Self { path, file: Arc::new(file) })
+        Ok(Self { path, file: Arc::new(file), decoded: None })
     }
 
     /// Renames the file. Clones of the former value can still read it.
     pub(crate) fn rename(self, path: PathBuf) -> io::Result<Self> {
         std::fs::rename(&self.path, &path)?;
-        Ok(Self { path, file: self.file })
+        Ok(Self { path, file: self.file, decoded: None })
+    }
+
+    /// Keeps the content of a received file until it is renamed, so that it is decoded only once.
+    pub(crate) fn with_decoded(self, contents: Contents) -> Self {
+        Self { decoded: Some(contents), ..self }
+    }
+
+    pub(crate) fn decoded(&self) -> Option<&Contents> {
+        self.decoded.as_ref()
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -27,11 +27,12 @@ use crate::RaftStore;
 use crate::format::codec;
 use crate::format::raft_types::{ReplicaId, vote, vote_record};
 use crate::format::secret_encryption::Keyring;
-use crate::format::snapshot_file::SnapshotFile;
+use crate::format::snapshot_file::{Contents, SnapshotFile};
 use crate::rpc::client::{CALL, INSTALL, MESSAGE_BYTES_MAX, REMOVED, target};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
 use crate::rpc::replica_stream::{ReplicaStream, handshakes, peer};
 use crate::security::ca::{self, Fingerprint};
+use crate::storage::fs::run_blocking;
 
 /// How long a handshake with the former certificate may still take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
@@ -329,10 +330,13 @@ async fn receive(
     let unavailable = |e: &dyn std::fmt::Display| Status::unavailable(e.to_string());
     let file = *store.raft().begin_receiving_snapshot().await.map_err(|e| unavailable(&e))?;
     let received = fill(&file, &mut frames, store.keys()).await;
-    if let Err(status) = received.and_then(|()| service.check_trust()) {
-        file.discard();
-        return Err(status);
-    }
+    let file = match received.and_then(|contents| service.check_trust().map(|()| contents)) {
+        Ok(contents) => file.with_decoded(contents),
+        Err(status) => {
+            file.discard();
+            return Err(status);
+        }
+    };
     let snapshot = Snapshot { meta: head.meta(), snapshot: Box::new(file) };
     let response = store.raft().install_full_snapshot(vote(head.vote), snapshot).await.map_err(|e| unavailable(&e))?;
     Ok(vote_record(&response.vote))
@@ -340,14 +344,16 @@ async fn receive(
 
 /// Receives the chunks and checks the complete file. A damaged snapshot must not reach the state machine,
 /// because it would stop this replica.
-async fn fill(file: &SnapshotFile, frames: &mut Streaming<Frame>, keys: Arc<Keyring>) -> Result<(), Status> {
+async fn fill(file: &SnapshotFile, frames: &mut Streaming<Frame>, keys: Arc<Keyring>) -> Result<Contents, Status> {
     let mut offset = 0;
     while let Some(frame) = frames.next().await {
-        let chunk = frame?.body;
-        file.write_chunk(offset, &chunk).map_err(|e| Status::unavailable(e.to_string()))?;
+        let (file, chunk, at) = (file.clone(), frame?.body, offset);
         offset += chunk.len() as u64;
+        // One sync of the whole file would delay the syncs of logs on this disk.
+        let write = move || file.write_chunk(at, &chunk).and_then(|()| file.file().sync_data());
+        run_blocking(write).await.map_err(|e| Status::unavailable(e.to_string()))?;
     }
     let received = file.clone();
-    let checked = tokio::task::spawn_blocking(move || crate::storage::snapshot::read(&received, &keys).map(drop)).await;
+    let checked = tokio::task::spawn_blocking(move || crate::storage::snapshot::read(&received, &keys)).await;
     checked.map_err(|e| Status::unavailable(e.to_string()))?.map_err(|e| Status::data_loss(e.to_string()))
 }

@@ -16,7 +16,7 @@ use crate::format::codec::{self, CodecError};
 use crate::format::raft_types::{SnapshotMeta, log_id, log_id_record, membership, membership_record};
 use crate::format::record::{LogIdRecord, MembershipRecord, ResourceRecord};
 use crate::format::secret_encryption::Keyring;
-use crate::format::snapshot_file::SnapshotFile;
+use crate::format::snapshot_file::{Contents, SnapshotFile};
 use crate::storage::fs::{invalid, sync_dir};
 use crate::storage::throttled_writer::{ThrottledDisk, ThrottledWriter};
 
@@ -34,13 +34,6 @@ struct Header {
     id: String,
     revision: u64,
     resources: u64,
-}
-
-/// The content of a snapshot.
-#[derive(Clone, Debug)]
-pub(crate) struct Contents {
-    pub(crate) meta: SnapshotMeta,
-    pub(crate) state: State,
 }
 
 /// The directory of snapshots.
@@ -240,7 +233,7 @@ fn parse(bytes: &[u8], keys: &Keyring, threads: usize) -> Result<Contents, Codec
 /// # Errors
 /// See [`read_on`].
 pub(crate) fn read(file: &SnapshotFile, keys: &Keyring) -> io::Result<Contents> {
-    read_on(file, keys, 1)
+    file.decoded().cloned().map_or_else(|| read_on(file, keys, 1), Ok)
 }
 
 /// Decodes the resources. This is most of the work of a restart.
@@ -312,6 +305,15 @@ mod tests {
         same(&read(&snapshots.newest().unwrap().unwrap(), &keys).unwrap(), &written);
         let bytes = file.read_chunk(0, usize::MAX).unwrap();
         assert!(!bytes.windows(8).any(|w| w == b"aHVzaA=="));
+    }
+
+    #[test]
+    fn a_received_snapshot_is_decoded_once_and_its_content_is_not_kept() {
+        let (dir, keys, written) = (tempfile::tempdir().unwrap(), Keyring::generate(), contents(2));
+        let snapshots = SnapshotDir::open(dir.path().to_owned()).unwrap();
+        let empty = snapshots.receive().unwrap().with_decoded(written.clone());
+        same(&read(&empty, &keys).unwrap(), &written);
+        assert!(read(&snapshots.keep(empty, &written.meta).unwrap(), &keys).is_err());
     }
 
     #[test]
