@@ -76,10 +76,9 @@ impl ControlPlane {
         health::take_from_service(&self.shared, headers, id).await
     }
 
-    /// The newest view of a mesh and its revision; `None` before the first view.
+    /// The newest view of a mesh, and the last revision at which it is known to be current; `None` before the first view.
     pub fn view(&self, mesh: &str) -> Option<(Arc<MeshView>, Revision)> {
-        let published = self.shared.existing_publisher(mesh)?.newest()?;
-        Some((Arc::clone(&published.view), published.revision))
+        self.shared.existing_publisher(mesh)?.current_view()
     }
 
     /// The proxies connected to this process, by mesh and name.

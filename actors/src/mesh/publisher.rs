@@ -89,6 +89,13 @@ impl MeshPublisher {
         self.newest.borrow().clone()
     }
 
+    /// The newest view, and the last revision at which it is known to be current.
+    pub(crate) fn current_view(&self) -> Option<(Arc<MeshView>, Revision)> {
+        // In this order, the view is never older than the revision.
+        let revision = self.subscribers().folded();
+        Some((Arc::clone(&self.newest()?.view), revision))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.subscribers().iter().next().is_none()
     }

@@ -179,6 +179,11 @@ impl<T> Subscribers<T> {
         count
     }
 
+    /// The last revision that was published or passed.
+    pub(crate) fn folded(&self) -> Revision {
+        self.folded
+    }
+
     /// Records a revision that does not affect the mesh.
     pub(crate) fn pass(&mut self, revision: Revision) {
         self.folded = self.folded.max(revision);

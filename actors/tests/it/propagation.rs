@@ -110,3 +110,11 @@ async fn refusal_is_reported_with_its_words_and_healed_by_the_next_version() {
         })
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_view_stays_current_after_writes_that_do_not_affect_it() {
+    let world = World::new().await;
+    world.until(|control_plane| control_plane.view("default").is_some()).await;
+    let revision = world.put(model::registry::MESH, "other", serde_json::json!({})).await;
+    world.until(|control_plane| control_plane.view("default").is_some_and(|(_, current)| current >= revision)).await;
+}

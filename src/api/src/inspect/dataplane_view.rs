@@ -31,7 +31,7 @@ impl DataplaneView {
         if state.get(key).is_none() {
             return Err(Problem::not_found(not_found));
         }
-        let view = view(api, state, &key.mesh);
+        let view = view(api, state, key);
         let entry = view.dataplane(&key.name).cloned();
         let entry = entry.ok_or_else(|| Problem::internal(not_found, "the dataplane cannot be read"))?;
         Ok(Self { mesh: view, entry })
@@ -60,11 +60,12 @@ impl DataplaneView {
     }
 }
 
-/// The view of a mesh: the one that proxies are served from if it matches this state, otherwise a new one.
-fn view(api: &ApiState, state: &State, mesh: &str) -> Arc<MeshView> {
+/// The view of a mesh: the one that proxies are served from if it matches this state, otherwise a new one. The first lacks a
+/// dataplane whose host name is not resolved.
+fn view(api: &ApiState, state: &State, Key { mesh, name, .. }: &Key) -> Arc<MeshView> {
     let running = api.running.as_ref().and_then(|running| running.view(mesh));
     match running {
-        Some((view, revision)) if revision >= state.revision() => view,
+        Some((view, revision)) if revision >= state.revision() && view.dataplane(name).is_some() => view,
         _ => {
             let of_mesh = state.iter().filter(|resource| MeshView::holds(mesh, &resource.key));
             Arc::new(MeshView::build(mesh, of_mesh, &api.view_settings))
