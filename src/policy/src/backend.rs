@@ -1,5 +1,6 @@
 //! Finds the destination of a backend reference.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
@@ -8,6 +9,7 @@ use model::{Kind, Kri, Labels, registry};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::destinations::candidates::{Candidates, Scope};
 use crate::destinations::{PolicyTarget, PolicyTargets};
 use crate::target_ref::{section_of, service_kind};
 
@@ -56,30 +58,24 @@ impl Referrer<'_> {
     /// # Errors
     /// When there is none.
     pub fn choose(&self, kind: Kind, labels: &Labels, all: &PolicyTargets) -> Result<Arc<PolicyTarget>, Unresolved> {
-        let matching = all.select(kind, labels);
-        let none = if matching.is_empty() { Unresolved::NoMatch } else { Unresolved::OnlyElsewhere };
         let is_scoped = !self.anywhere && kind == registry::MESH_SERVICE;
-        let allowed = matching.into_iter().filter(|found| !is_scoped || self.may_mean(found, labels));
-        let order = |found: &Arc<PolicyTarget>| {
-            let is_in_other_namespace = is_scoped && *found.kri.namespace != *self.namespace;
-            (!found.is_local(), is_in_other_namespace, found.resource.meta.creation_time, found.kri.clone())
-        };
-        allowed.min_by_key(order).ok_or(none)
+        let find = || candidates(all.select(kind, labels), labels, is_scoped);
+        let is_indexed = labels.contains_key(DISPLAY_NAME) && labels.contains_key(NAMESPACE);
+        let candidates = if is_indexed { find() } else { all.candidates.get_or_find(kind, is_scoped, labels, find) };
+        let none = if candidates.is_empty() { Unresolved::NoMatch } else { Unresolved::OnlyElsewhere };
+        let allowed = self.scopes().filter_map(|scope| {
+            let index = candidates.binary_search_by_key(&scope, |((zone, namespace), _)| (zone, namespace));
+            Some(&candidates[index.ok()?].1)
+        });
+        let is_in_other_namespace = |found: &PolicyTarget| is_scoped && *found.kri.namespace != *self.namespace;
+        allowed.min_by_key(|found| (!found.is_local(), is_in_other_namespace(found), age(found))).cloned().ok_or(none)
     }
 
-    /// A service without zone or namespace was written by the operator.
-    fn may_mean(&self, service: &PolicyTarget, labels: &Labels) -> bool {
-        let Kri { zone, namespace, .. } = &service.kri;
+    /// The zones and namespaces of the services that it may mean, see [`Scope`].
+    fn scopes(&self) -> impl Iterator<Item = (&str, &str)> {
         let called = self.called.filter(|called| called.kind == registry::MESH_SERVICE);
-        let is_zone_meant = labels.contains_key(ZONE)
-            || zone.is_empty()
-            || service.is_local()
-            || called.is_some_and(|called| called.zone == *zone);
-        let is_namespace_meant = labels.contains_key(NAMESPACE)
-            || namespace.is_empty()
-            || **namespace == *self.namespace
-            || called.is_some_and(|called| called.namespace == *namespace);
-        is_zone_meant && is_namespace_meant
+        let (zone, namespace) = called.map_or(("", ""), |called| (&called.zone, &called.namespace));
+        ["", zone].into_iter().flat_map(move |zone| ["", self.namespace, namespace].map(|namespace| (zone, namespace)))
     }
 
     /// The destination of a route's backend. In a namespace, a name without a namespace refers to the same one.
@@ -97,6 +93,25 @@ impl Referrer<'_> {
         let kri = destination.kri.with_section(&section_of(backend));
         Ok(ResolvedBackend { kri, destination, weight: backend.weight })
     }
+}
+
+/// Of the destinations that match `labels`, those that some referrer would choose.
+fn candidates(mut matching: Vec<Arc<PolicyTarget>>, labels: &Labels, is_scoped: bool) -> Candidates {
+    matching.sort_by(|a, b| (!a.is_local(), age(a)).cmp(&(!b.is_local(), age(b))));
+    let mut first = BTreeMap::<Scope, _>::new();
+    for found in matching {
+        // A service without zone or namespace was written by the operator.
+        let unless =
+            |is_meant: bool, own: &Arc<str>| if is_meant || !is_scoped { Arc::default() } else { Arc::clone(own) };
+        let zone = unless(labels.contains_key(ZONE) || found.is_local(), &found.kri.zone);
+        first.entry((zone, unless(labels.contains_key(NAMESPACE), &found.kri.namespace))).or_insert(found);
+    }
+    first.into_iter().collect()
+}
+
+/// The oldest is the least.
+fn age(destination: &PolicyTarget) -> impl Ord {
+    (destination.resource.meta.creation_time, &destination.kri)
 }
 
 /// The backends and mirrors in the conf of one item of a MeshHTTPRoute or MeshTCPRoute.

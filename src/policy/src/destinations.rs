@@ -1,5 +1,7 @@
 //! The destinations of policies and backends: all kinds of services, and HTTP routes, found by labels.
 
+pub(crate) mod candidates;
+
 use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
@@ -7,6 +9,7 @@ use model::labels::{NAMESPACE, ORIGIN, ORIGIN_ZONE};
 use model::{Key, Kind, Labels, Resource, registry};
 use serde::Deserialize;
 
+use self::candidates::CandidateCache;
 use crate::target_ref::includes;
 use model::kri::{Kri, display_name};
 
@@ -111,6 +114,7 @@ pub struct PolicyTargets {
     by_key: OrdMap<Key, Arc<PolicyTarget>>,
     by_kri: OrdMap<Kri, Arc<PolicyTarget>>,
     by_name: OrdMap<Name, Vector<Arc<PolicyTarget>>>,
+    pub(crate) candidates: Arc<CandidateCache>,
 }
 
 impl PolicyTargets {
@@ -150,6 +154,7 @@ impl PolicyTargets {
             self.mesh = None;
             return;
         }
+        self.candidates = Arc::default();
         let Some(gone) = self.by_key.remove(key) else { return };
         if self.by_kri.get(&gone.kri).is_some_and(|other| other.resource.key == *key) {
             self.by_kri.remove(&gone.kri);
