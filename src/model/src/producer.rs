@@ -15,7 +15,7 @@ use crate::descriptor::Kind;
 use crate::envoy::format::{operator_beyond_call, operator_with_any_bytes};
 use crate::envoy::size::{COUNTED, expanded_len};
 use crate::labels::NAMESPACE;
-use crate::registry::{MESH_ACCESS_LOG, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE};
+use crate::registry::{MESH_ACCESS_LOG, MESH_HEALTH_CHECK};
 use crate::resource::{Resource, Spec};
 use crate::violation::Violations;
 
@@ -36,12 +36,10 @@ const FRAMING_HEADERS: [&str; 3] = ["content-length", "transfer-encoding", "upgr
 /// What would have to be different for clients in other namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Confinement {
-    /// It logs calls to files or addresses that its author chooses.
-    #[error("calls can be logged only to backends of type OpenTelemetry")]
+    /// Clients would write to files or addresses that its author chooses. Loggers also differ for each proxy, so no two clients
+    /// could share their outbounds.
+    #[error("only the operator can have them log their calls")]
     Logs,
-    /// Clients would need a Lua VM for each port, and loggers for each item of the route.
-    #[error("only the operator can have them log single routes")]
-    LogsOfRoutes,
     /// It leads or mirrors calls elsewhere. They would have the identity of the client, and a path and headers that the
     /// author chooses.
     #[error("all backends must be MeshServices of this namespace")]
@@ -86,14 +84,14 @@ pub fn confinement(kind: Kind, spec: &Spec, namespace: &str) -> Option<Confineme
     if kind == MESH_HEALTH_CHECK {
         return Some(Confinement::HealthChecks);
     }
+    if kind == MESH_ACCESS_LOG {
+        return Some(Confinement::Logs);
+    }
     let spec = value(spec)?;
     if expanded_len(&spec) > LEN_MAX {
         return Some(Confinement::Large);
     }
     spec["to"].as_array()?.iter().find_map(|item| {
-        if kind == MESH_ACCESS_LOG && item["targetRef"]["kind"] == MESH_HTTP_ROUTE.name {
-            return Some(Confinement::LogsOfRoutes);
-        }
         let mut confs = item["rules"].as_array().into_iter().flatten().chain([item]).map(|rule| &rule["default"]);
         confs.find_map(|conf| fields::check(kind, conf, namespace).or_else(|| costly_call(conf)))
     })
@@ -226,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_gives_its_clients_few_loggers() {
+    fn a_producer_gives_its_clients_no_loggers() {
         let collector = json!({"kind": "MeshOpenTelemetryBackend", "labels": {DISPLAY_NAME: "all"}});
         let backend = json!({"type": "OpenTelemetry", "openTelemetry": {"backendRef": collector}});
         let spec = |target: &str, backends| {
@@ -235,9 +233,9 @@ mod tests {
             MESH_ACCESS_LOG.codec.admit(json!({"to": to})).unwrap()
         };
         let confined = |target, backends| confinement(MESH_ACCESS_LOG, &spec(target, backends), "shop");
-        assert_eq!(confined("MeshService", 2), None);
-        assert_eq!(confined("MeshService", 3), Some(Confinement::Above("the length of backends".to_owned(), 2)));
-        assert_eq!(confined("MeshHTTPRoute", 1), Some(Confinement::LogsOfRoutes));
+        for (target, backends) in [("MeshService", 0), ("MeshService", 1), ("MeshHTTPRoute", 1)] {
+            assert_eq!(confined(target, backends), Some(Confinement::Logs));
+        }
         let document =
             crate::Document { mesh: "m", name: "a", labels: &crate::Labels::new(), spec: &spec("MeshService", 17) };
         assert!((MESH_ACCESS_LOG.codec.validate)(&document).to_string().contains("must have at most 16 items"));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use self::Limit::{Absent, Any, AtMost, Collector, Interval, Items, NoExpression, OwnBackend, Text};
+use self::Limit::{Any, AtMost, Interval, Items, NoExpression, OwnBackend, Text};
 use super::Confinement;
 use crate::descriptor::Kind;
 use crate::kinds::duration::GoDuration;
@@ -21,7 +21,6 @@ pub(super) const INTERVAL_MIN: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy)]
 enum Limit {
     Any,
-    Absent,
     AtMost(u64),
     /// A text of at most so many bytes.
     Text(u64),
@@ -29,34 +28,22 @@ enum Limit {
     Interval,
     /// A list of at most this length. The fields of its items have their own rows.
     Items(u64),
-    /// A list of at most so many backends for logs that belong to the operator. Their fields have their own rows.
-    Collector(u64),
     /// A type of match other than `RegularExpression`.
     NoExpression,
-    /// A service of the producer, or a collector.
+    /// A service of the producer.
     OwnBackend,
 }
 
 /// Fields below `default`: the beginning of their paths, the ends, and their limit. Paths have no indexes.
 type Row = (&'static str, &'static [&'static str], Limit);
 
-const KINDS: [(Kind, &[Row]); 7] = [
-    (registry::MESH_ACCESS_LOG, ACCESS_LOG),
+const KINDS: [(Kind, &[Row]); 6] = [
     (registry::MESH_CIRCUIT_BREAKER, CIRCUIT_BREAKER),
     (registry::MESH_HTTP_ROUTE, HTTP_ROUTE),
     (registry::MESH_LOAD_BALANCING_STRATEGY, LOAD_BALANCING),
     (registry::MESH_RETRY, RETRY),
     (registry::MESH_TCP_ROUTE, &[("", &["backendRefs"], OwnBackend)]),
     (registry::MESH_TIMEOUT, TIMEOUT),
-];
-
-const ACCESS_LOG: &[Row] = &[
-    ("", &["backends"], Collector(2)),
-    ("backends.", &["type"], Any),
-    ("backends.", &["file", "tcp"], Absent),
-    // Envoy can crash if it refuses one of these, and an older Envoy knows fewer operators.
-    ("backends.openTelemetry.", &["attributes", "body"], Absent),
-    ("backends.openTelemetry.", &["backendRef"], OwnBackend),
 ];
 
 const CIRCUIT_BREAKER: &[Row] = &[
@@ -166,7 +153,6 @@ fn check_field(rows: &[Row], path: String, given: &Value, namespace: &str) -> Op
     let items = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice);
     match limit_of(rows, &path) {
         Some(Any) => None,
-        Some(Absent) => Some(Confinement::Set(path)),
         Some(AtMost(most)) => given.as_u64().is_none_or(|given| given > most).then_some(Confinement::Above(path, most)),
         Some(Text(most)) => {
             let is_long = given.as_str().is_none_or(|text| text.len() as u64 > most);
@@ -178,11 +164,10 @@ fn check_field(rows: &[Row], path: String, given: &Value, namespace: &str) -> Op
         }
         Some(NoExpression) => (given == "RegularExpression").then_some(Confinement::Expression(path)),
         Some(OwnBackend) => items.iter().any(|item| is_foreign(item, namespace)).then_some(Confinement::Backends),
-        Some(Collector(_)) if items.iter().any(|item| item["type"] != "OpenTelemetry") => Some(Confinement::Logs),
-        Some(Items(most) | Collector(most)) if items.len() as u64 > most => {
+        Some(Items(most)) if items.len() as u64 > most => {
             Some(Confinement::Above(format!("the length of {path}"), most))
         }
-        Some(Items(_) | Collector(_)) | None => check_parts(rows, &path, given, namespace),
+        Some(Items(_)) | None => check_parts(rows, &path, given, namespace),
     }
 }
 
@@ -190,7 +175,7 @@ fn is_foreign(backend: &Value, namespace: &str) -> bool {
     let label = |key| backend["labels"][key].as_str().filter(|value| !value.is_empty());
     // A name without a namespace means the namespace of the policy. Other labels select in all of them.
     let is_own = label(NAMESPACE).map_or(label(DISPLAY_NAME).is_some(), |named| named == namespace);
-    !(backend["kind"] == "MeshOpenTelemetryBackend" || backend["kind"] == "MeshService" && is_own)
+    !(backend["kind"] == "MeshService" && is_own)
 }
 
 #[cfg(test)]
@@ -212,7 +197,7 @@ mod tests {
         if fields.is_none() || limit.is_some() {
             needed.insert(path.to_owned());
         }
-        for (name, field) in fields.filter(|_| !matches!(limit, Some(Absent | OwnBackend))).into_iter().flatten() {
+        for (name, field) in fields.filter(|_| !matches!(limit, Some(OwnBackend))).into_iter().flatten() {
             collect(rows, &join(path, name), field, needed);
         }
     }
@@ -238,7 +223,6 @@ mod tests {
             for (path, limit) in paths(rows) {
                 let (allowed, beyond) = match limit {
                     Any => continue,
-                    Absent => (None, json!("YQ==")),
                     AtMost(most) => (Some(json!(most)), json!(most + 1)),
                     Text(most) => (Some(json!("a".repeat(most as usize))), json!("a".repeat(most as usize + 1))),
                     NoExpression => (Some(json!("Prefix")), json!("RegularExpression")),
@@ -246,12 +230,10 @@ mod tests {
                     Items(most) => {
                         (Some((0..most).map(|_| json!({})).collect()), (0..=most).map(|_| json!({})).collect())
                     }
-                    Collector(_) => (Some(json!([{"type": "OpenTelemetry"}])), json!([{"type": "File"}])),
                     OwnBackend => (Some(service("shop")), json!([service("shop"), service("bank")])),
                 };
                 let is_confined = |given| {
-                    let is_log = kind == registry::MESH_ACCESS_LOG;
-                    let mut conf = if is_log { json!({"backends": {"type": "OpenTelemetry"}}) } else { json!({}) };
+                    let mut conf = json!({});
                     *path.split('.').fold(&mut conf, |parent, name| &mut parent[name]) = given;
                     check(kind, &conf, "shop").is_some()
                 };

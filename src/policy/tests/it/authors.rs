@@ -21,8 +21,12 @@ fn policy(kind: Kind, name: &str, author: &[&str], mut item: Value) -> Arc<Resou
 
 /// What a client gets for `api`, and the names of the policies that are left out.
 fn merged(policies: &[Arc<Resource>]) -> (Value, Vec<String>) {
+    merged_for("ns=web", policies)
+}
+
+fn merged_for(client: &str, policies: &[Arc<Resource>]) -> (Value, Vec<String>) {
     let api = service("api", &["ns=shop"]);
-    let to = rules(policies, &[Arc::clone(&api)], &web(&["ns=web"])).to;
+    let to = rules(policies, &[Arc::clone(&api)], &web(&[client])).to;
     let conf = to.compute(&Kri::of(&api)).map(|rule| rule.conf.value().clone());
     (conf.unwrap_or_default(), to.left_out().keys().map(|key| key.name.to_string()).collect())
 }
@@ -56,12 +60,14 @@ fn a_producer_does_not_switch_off_the_logs_of_others() {
     let log =
         |name, author, backends| policy(MESH_ACCESS_LOG, name, author, json!({"default": {"backends": backends}}));
     let (file, collector) = (json!({"type": "File"}), json!({"type": "OpenTelemetry"}));
-    for (author, backends, expected) in [
-        (PRODUCER, json!([]), json!([file])),
-        (PRODUCER, json!([collector]), json!([file, collector])),
-        (CONSUMER, json!([]), json!([])),
+    for (client, author, backends, expected) in [
+        ("ns=web", PRODUCER, json!([collector]), json!([file])),
+        ("ns=shop", PRODUCER, json!([]), json!([file])),
+        ("ns=shop", PRODUCER, json!([collector]), json!([file, collector])),
+        ("ns=web", CONSUMER, json!([]), json!([])),
     ] {
-        assert_eq!(merged(&[log("a", OPERATOR, json!([file])), log("b", author, backends)]).0["backends"], expected);
+        let policies = [log("a", OPERATOR, json!([file])), log("b", author, backends)];
+        assert_eq!(merged_for(client, &policies).0["backends"], expected);
     }
 }
 

@@ -40,7 +40,7 @@ fn a_producer_learns_nothing_but_calls_of_clients_elsewhere() {
         (registry::MESH_TCP_ROUTE, route("MeshService", json!({"k8s.kuma.io/namespace": "bank"})), true),
         (registry::MESH_TCP_ROUTE, route("MeshService", json!({"app": "bank"})), true),
         (registry::MESH_TCP_ROUTE, route("MeshExternalService", json!({"kuma.io/display-name": "bank"})), true),
-        (registry::MESH_ACCESS_LOG, log(json!({"type": "OpenTelemetry"})), false),
+        (registry::MESH_ACCESS_LOG, log(json!({"type": "OpenTelemetry"})), true),
         (registry::MESH_ACCESS_LOG, log(json!({"type": "Tcp", "tcp": {"address": "10.0.0.1:1"}})), true),
         (registry::MESH_ACCESS_LOG, log(json!({"type": "File", "file": {"path": "/log"}})), true),
         (registry::MESH_HEALTH_CHECK, json!({"to": [{"targetRef": target, "default": header}]}), true),

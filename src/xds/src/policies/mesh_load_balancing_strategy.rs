@@ -32,7 +32,7 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_LOAD_BALANCING_STRATEGY,
     edits: &[
         (Part::Outbound, &[Reads::DestinationRules]),
-        (Part::Endpoints, &[Reads::DestinationRules, Reads::Labels]),
+        (Part::Endpoints, &[Reads::DestinationRules, Reads::AffinityLabels]),
     ],
     edit,
 };

@@ -42,6 +42,8 @@ pub enum Reads {
     ProxyConf,
     /// Labels of the Dataplane and tags of its gateway.
     Labels,
+    /// Of these, only those that its rule for the destination names as affinity tags.
+    AffinityLabels,
     /// Everything else about the proxy. Proxies cannot share a part that such a policy edits.
     Proxy,
 }
@@ -55,7 +57,7 @@ impl PolicyPlugin {
             Reads::InboundRules => !rules.inbound.is_empty(),
             Reads::DestinationRules => !rules.to.is_empty(),
             Reads::ProxyConf => rules.proxy.is_some(),
-            Reads::Labels | Reads::Proxy => false,
+            Reads::Labels | Reads::AffinityLabels | Reads::Proxy => false,
         });
         Some(if has_rules { reads } else { &[] })
     }
@@ -109,7 +111,9 @@ impl PolicyPlugin {
             Part::Inbounds => {
                 ProxyTraits { trust_domains: proxy.trust_domains, inbounds: proxy.inbounds, ..nobody(proxy) }
             }
-            Part::Outbound | Part::Endpoints if reads.contains(&Reads::Labels) => {
+            Part::Outbound | Part::Endpoints
+                if reads.contains(&Reads::Labels) || reads.contains(&Reads::AffinityLabels) =>
+            {
                 ProxyTraits { labels: proxy.labels, gateway_tags: proxy.gateway_tags, ..nobody(proxy) }
             }
             Part::Outbound | Part::Endpoints => nobody(proxy),

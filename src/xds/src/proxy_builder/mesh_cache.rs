@@ -233,7 +233,7 @@ impl MeshCache {
             return resources;
         }
         let resources = Arc::new(make());
-        lock(&self.across_views.outbounds).insert(key, &resources);
+        lock(&self.across_views.outbounds).insert(key, &resources, resources.bytes());
         resources
     }
 
@@ -247,7 +247,7 @@ impl MeshCache {
             return endpoints;
         }
         let endpoints = make();
-        lock(&self.across_views.endpoints).insert(key, &endpoints);
+        lock(&self.across_views.endpoints).insert(key, &endpoints, endpoints.body.len());
         endpoints
     }
 }
@@ -283,15 +283,20 @@ impl<K: Ord, V: ?Sized> WeakCache<K, V> {
     }
 }
 
+/// It is also cleaned when so many bytes were added.
+const SLACK_BYTES: usize = 16 << 20;
+
 /// Values that are kept for a while when nobody else uses them, because the next view may need them.
 struct StrongCache<V> {
     entries: BTreeMap<InputsHash, Arc<V>>,
     sweep_at: usize,
+    /// Since the last cleaning.
+    added_bytes: usize,
 }
 
 impl<V> Default for StrongCache<V> {
     fn default() -> Self {
-        Self { entries: BTreeMap::new(), sweep_at: SLACK_LEN }
+        Self { entries: BTreeMap::new(), sweep_at: SLACK_LEN, added_bytes: 0 }
     }
 }
 
@@ -300,11 +305,12 @@ impl<V> StrongCache<V> {
         self.entries.get(&key).cloned()
     }
 
-    fn insert(&mut self, key: InputsHash, value: &Arc<V>) {
+    fn insert(&mut self, key: InputsHash, value: &Arc<V>, bytes: usize) {
         self.entries.insert(key, Arc::clone(value));
-        if self.entries.len() > self.sweep_at {
+        self.added_bytes += bytes;
+        if self.entries.len() > self.sweep_at || self.added_bytes > SLACK_BYTES {
             self.entries.retain(|_, value| Arc::strong_count(value) > 1);
-            self.sweep_at = 2 * self.entries.len() + SLACK_LEN;
+            (self.sweep_at, self.added_bytes) = (2 * self.entries.len() + SLACK_LEN, 0);
         }
     }
 }
@@ -329,6 +335,14 @@ mod tests {
             layer
         });
         assert!(layers[0].is_same(&layers[2]), "equal ones are shared");
+    }
+
+    #[test]
+    fn former_outbounds_are_dropped_by_their_size() {
+        let (mut cache, used) = (StrongCache::default(), Arc::new(()));
+        cache.insert(0, &used, 1);
+        (1..100).for_each(|key| cache.insert(key, &Arc::new(()), SLACK_BYTES / 2));
+        assert!(cache.get(0).is_some() && cache.entries.len() <= 4);
     }
 
     #[test]

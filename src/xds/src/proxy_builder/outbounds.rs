@@ -44,6 +44,14 @@ pub(super) struct OutboundResources {
     faults: Vec<PolicyFault>,
 }
 
+impl OutboundResources {
+    /// About its memory, in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        let resources = self.listeners.iter().chain(self.clusters.iter().map(|(cluster, _)| cluster));
+        resources.map(|resource| resource.body.len()).chain(self.faults.iter().map(|fault| fault.message.len())).sum()
+    }
+}
+
 /// All outbounds of a proxy.
 #[derive(Debug, Default)]
 pub(super) struct OutboundPart {
@@ -134,7 +142,8 @@ impl ProxyContext<'_> {
     ) -> (InputsHash, Arc<OutboundPart>) {
         let traits = self.class_traits();
         let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
-        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), limits));
+        let proxy =
+            digest((listeners, traits, self.proxy_read_for(Part::Endpoints), self.affinity_labels(None), limits));
         let said = || self.rules.values().filter(|rules| !rules.to.is_empty());
         // While the view exists, the address identifies the rules.
         let addresses: Vec<_> = said().map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
@@ -344,7 +353,8 @@ impl ProxyContext<'_> {
         traits: Option<InputsHash>,
     ) -> Arc<EncodedResource> {
         let endpoints = self.view.port(destination).map(|port| port.endpoints.hash);
-        let rules = traits.map(|traits| (self.rules_digest(destination), traits));
+        let rules =
+            traits.map(|traits| (self.rules_digest(destination), traits, self.affinity_labels(Some(destination))));
         let key = digest((cluster, destination, endpoints, destinations.difference(destination), rules));
         self.view.cache.endpoints(key, || {
             let mut set = ResourceSet::new();

@@ -1,8 +1,9 @@
 //! Cache keys for what policies read. They are derived from what each policy declares.
 
+use std::collections::BTreeMap;
 use std::hash::Hash;
 
-use model::Kind;
+use model::{Kind, Kri};
 use policy::{InboundKey, Rules};
 
 use super::context::ProxyContext;
@@ -44,7 +45,7 @@ impl ProxyContext<'_> {
                     Reads::DestinationRules => (rules.kind, policies.digests(&rules.to)).hash(&mut hasher),
                     Reads::ProxyConf => proxy_conf(rules).hash(&mut hasher),
                     // This part belongs to one proxy, and is made again whenever the proxy changes.
-                    Reads::Labels | Reads::Proxy => {}
+                    Reads::Labels | Reads::AffinityLabels | Reads::Proxy => {}
                 }
             }
         }
@@ -63,8 +64,21 @@ impl ProxyContext<'_> {
         rules.map(|(kind, rules)| (kind, self.view.policies().inbound_digest(rules))).collect()
     }
 
+    /// The labels and gateway tags of the proxy that decide the endpoints of a destination; `None` means of any destination.
+    pub(super) fn affinity_labels(&self, destination: Option<&Kri>) -> impl Hash {
+        let readers = self.editors(Part::Endpoints).filter(|(_, reads)| reads.contains(&Reads::AffinityLabels));
+        let rules = readers.flat_map(|(rules, _)| match destination {
+            Some(destination) => Vec::from_iter(rules.to.for_destination(destination)),
+            None => rules.to.iter().map(|(_, rule)| rule).collect(),
+        });
+        let tags =
+            rules.filter_map(|rule| rule.conf.value()["localityAwareness"]["localZone"]["affinityTags"].as_array());
+        let keys = tags.flatten().filter_map(|tag| tag["key"].as_str());
+        keys.map(|key| (key, (self.gateway_tags.get(key), self.entry.resource.label(key)))).collect::<BTreeMap<_, _>>()
+    }
+
     /// Hash of everything that policies read about the proxy to edit a shared part, except rules for
-    /// destinations.
+    /// destinations and affinity labels.
     pub(super) fn proxy_read_for(&self, part: Part) -> InputsHash {
         let is_read = |wanted| self.editors(part).any(|(_, reads)| reads.contains(&wanted));
         let confs: Vec<_> = self

@@ -108,3 +108,27 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn no_policy_of_a_producer_keeps_clients_from_sharing_their_outbounds() {
+    let cost_of = |kind: &str, conf: Value| {
+        let mut world = World::new(&[mesh(), vec![in_namespace("shop", service("api", "api", "241.0.0.9"))]].concat());
+        let policy = |conf| by(("producer", "shop"), policy(kind, "p", &named("MeshService", "api"), &conf));
+        cost(&mut world, |world| world.put(&policy(conf))).1
+    };
+    let has_to = |kind: &model::Kind| {
+        !(kind.codec.shape)().unwrap().openapi()["properties"]["to"]["items"]["properties"]["default"].is_null()
+    };
+    for kind in crate::policies::POLICIES.iter().map(|policy| policy.kind).filter(has_to) {
+        let cost = cost_of(kind.name, json!({}));
+        assert!(cost.assembled_outbounds <= 1 && cost.generated_outbounds <= 1, "{kind} {cost:?}");
+    }
+    let affinity = |key| json!({"localityAwareness": {"localZone": {"affinityTags": [{"key": key}]}}});
+    let [equal, different] = ["kuma.io/zone", "app"].map(|key| cost_of("MeshLoadBalancingStrategy", affinity(key)));
+    assert_eq!(equal.assembled_outbounds, 1);
+    assert_eq!(
+        different.encoded_endpoints,
+        equal.encoded_endpoints + 3,
+        "only his own differ between the four clients"
+    );
+}
