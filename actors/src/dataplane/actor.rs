@@ -29,6 +29,7 @@ use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
+use super::slow_owners::Turn;
 use crate::admission::{Admitted, ConnectionSlot, Grants, OwnDataplane, StreamToken, TokenHash, check_node};
 use crate::ads::StreamCounts;
 use crate::ads::request::{WireRequest, delta_request};
@@ -91,7 +92,7 @@ pub(crate) struct DataplaneActor {
     checked_dataplane: Option<Arc<DataplaneEntry>>,
     /// When it is used up, the requests of the proxy wait.
     budget: Budget,
-    /// Whether its next configuration waits for the budget.
+    /// Whether its next configuration waits for the budget, or for the turn of its owner.
     offers_later: bool,
     /// For each queue, whether the causes of a rejection are being searched.
     is_diagnosing: [bool; Queue::ALL.len()],
@@ -338,13 +339,25 @@ impl DataplaneActor {
     }
 
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {
-        if self.waits_for_start(ctx) {
+        if self.waits_for_start(ctx) || self.offers_later {
             return;
         }
-        if self.has_exclusions() && self.budget.is_used_up() {
-            return self.offer_later(ctx);
+        let owner = self.grants.owner(self.token_hash);
+        let budget = (self.has_exclusions() && self.budget.is_used_up()).then(|| self.budget.clone());
+        if let Some(turn) = Turn::now(&owner).filter(|_| budget.is_none()) {
+            return turn.run(|| self.offer_now(ctx));
         }
-        self.offer_now(ctx);
+        self.offers_later = true;
+        let turn = async move {
+            if let Some(budget) = budget {
+                budget.available().await;
+            }
+            Turn::wait(owner).await
+        };
+        ctx.spawn(turn.into_actor(self).map(|turn, actor, ctx| {
+            actor.offers_later = false;
+            turn.run(|| actor.offer_now(ctx));
+        }));
     }
 
     /// Whether each new configuration is generated twice: with all policies, and without some.
@@ -364,17 +377,6 @@ impl DataplaneActor {
         // The new configuration may have dropped a rejected resource.
         self.diagnose_rejections(ctx);
         self.pump(ctx);
-    }
-
-    fn offer_later(&mut self, ctx: &mut Context<Self>) {
-        if std::mem::replace(&mut self.offers_later, true) {
-            return;
-        }
-        let budget = self.budget.clone();
-        ctx.spawn(async move { budget.available().await }.into_actor(self).map(|(), actor, ctx| {
-            actor.offers_later = false;
-            actor.offer_newest(ctx);
-        }));
     }
 }
 

@@ -82,7 +82,8 @@ impl DataplaneActor {
     /// Once the proxy runs its configuration, it is offered all policies once more: the cause may have been
     /// temporary.
     pub(super) fn retry_excluded(&mut self, ctx: &mut Context<Self>) {
-        let runs_what_it_was_offered = self.session.answered().is_some() && !self.session.is_busy();
+        let runs_what_it_was_offered =
+            self.session.answered().is_some() && !self.session.is_busy() && !self.offers_later;
         if self.exclusions.is_empty() || !runs_what_it_was_offered || self.session.rejections().next().is_some() {
             return;
         }
