@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use xds::proxy_config::Body;
 use xds::session::DeltaResponse;
 use xds::{ResourceType, VersionedResource};
 
@@ -66,7 +67,12 @@ pub(crate) fn encode(response: &DeltaResponse, control_plane: &str) -> VecDeque<
 
 /// The size of those resources that are not copied, in bytes.
 fn shared_len(entries: &[VersionedResource]) -> usize {
-    entries.iter().map(|entry| entry.resource.body.len()).filter(|len| *len >= SHARE_LEN_MIN).sum()
+    entries
+        .iter()
+        .flat_map(|entry| entry.resource.body.pieces())
+        .map(Bytes::len)
+        .filter(|len| *len >= SHARE_LEN_MIN)
+        .sum()
 }
 
 /// Endpoint sets as the field `resources`.
@@ -164,12 +170,14 @@ impl Pieces {
         self.text(3, &entry.resource.name);
     }
 
-    fn shared(&mut self, field: u64, body: &Bytes) {
+    fn shared(&mut self, field: u64, body: &Body) {
         self.head(field, body.len());
-        if body.len() < SHARE_LEN_MIN {
-            self.buffer.put_slice(body);
-        } else {
-            self.append([body.clone()]);
+        for piece in body.pieces() {
+            if piece.len() < SHARE_LEN_MIN {
+                self.buffer.put_slice(piece);
+            } else {
+                self.append([piece.clone()]);
+            }
         }
     }
 
@@ -193,8 +201,13 @@ mod tests {
     fn entry(name: &str, len: usize) -> VersionedResource {
         let body = Bytes::from(vec![7; len]);
         let hash = ContentHash::of(&body);
-        let resource =
-            Arc::new(EncodedResource { ty: ResourceType::Cluster, name: name.into(), hash, body, envoy_bytes: 0 });
+        let resource = Arc::new(EncodedResource {
+            ty: ResourceType::Cluster,
+            name: name.into(),
+            hash,
+            body: body.into(),
+            envoy_bytes: 0,
+        });
         VersionedResource { resource, version: hash }
     }
 
@@ -208,7 +221,10 @@ mod tests {
             removals: vec!["gone".into(), "x".repeat(200).into()],
         };
         let pieces = encode(&response, "cp-1");
-        assert!(pieces.iter().any(|piece| piece.as_ptr() == response.upserts[2].resource.body.as_ptr()), "shared");
+        assert!(
+            pieces.iter().any(|piece| piece.as_ptr() == response.upserts[2].resource.body.bytes().as_ptr()),
+            "shared"
+        );
 
         let wire: Vec<u8> = pieces.into_iter().flatten().collect();
         let len = u32::from_be_bytes(wire[1..5].try_into().unwrap()) as usize;
@@ -222,7 +238,10 @@ mod tests {
         for (entry, read) in response.upserts.iter().zip(&decoded.resources) {
             let any = read.resource.as_ref().unwrap();
             assert_eq!((&*read.name, &read.version), (&*entry.resource.name, &entry.version.to_string()));
-            assert_eq!((&*any.type_url, &any.value[..]), (ResourceType::Cluster.type_url(), &entry.resource.body[..]));
+            assert_eq!(
+                (&*any.type_url, &any.value[..]),
+                (ResourceType::Cluster.type_url(), &entry.resource.body.bytes()[..])
+            );
         }
     }
 
@@ -242,7 +261,7 @@ mod tests {
             assert_eq!(wire[1..PREFIX_LEN], u32::try_from(decoded.encoded_len()).unwrap().to_be_bytes());
             assert_eq!((decoded.nonce, decoded.removed_resources.len()), (nonce.to_string(), 1));
             let bodies = decoded.resources.iter().map(|read| &read.resource.as_ref().unwrap().value[..]);
-            assert!(bodies.eq(upserts.iter().map(|entry| &entry.resource.body[..])));
+            assert!(bodies.eq(upserts.iter().map(|entry| entry.resource.body.bytes().to_vec())));
             pieces
         });
         assert_eq!(encoded[0][1].as_ptr(), encoded[1][1].as_ptr());

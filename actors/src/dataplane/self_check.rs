@@ -50,7 +50,6 @@ fn first_difference(a: &ProxyConfig, b: &ProxyConfig) -> Option<String> {
 mod tests {
     use std::time::Instant;
 
-    use bytes::Bytes;
     use model::{Meta, Resource, Timestamp, registry};
     use serde_json::json;
     use store::Revision;
@@ -76,7 +75,7 @@ mod tests {
             ty: ResourceType::Cluster,
             name: "other".into(),
             hash: ContentHash(1),
-            body: Bytes::new(),
+            body: Default::default(),
             envoy_bytes: 0,
         };
         let entry = VersionedResource { resource: Arc::new(resource), version: ContentHash(1) };

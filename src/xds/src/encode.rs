@@ -6,6 +6,7 @@ pub(crate) mod runtime_size;
 mod tables;
 mod template;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use prost::{Message, Name};
@@ -41,6 +42,16 @@ pub(crate) fn without_filters(listener: &[u8]) -> Vec<u8> {
 /// The encoded address of an encoded listener.
 pub(crate) fn listener_address(body: &[u8]) -> &[u8] {
     canonical::outermost(body, LISTENER_ADDRESS)
+}
+
+/// Where the routes of an encoded listener are: its largest virtual host. Without HTTP it is some other field, or `None`.
+pub(crate) fn listener_routes(body: &[u8]) -> Option<Range<usize>> {
+    /// `filter_chains`, `filters`, `typed_config`, `value`, `route_config`, `virtual_hosts`.
+    const PATH: [u32; 6] = [3, 3, 4, 2, 4, 2];
+    PATH.into_iter().try_fold(0..body.len(), |outer, number| {
+        let named = canonical::fields(&body[outer.clone()]).filter(|field| field.number == number);
+        named.map(|field| outer.start + field.payload..outer.start + field.end).max_by_key(Range::len)
+    })
 }
 
 /// The hash of a resource in its canonical encoding.

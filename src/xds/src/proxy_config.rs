@@ -1,5 +1,6 @@
 //! The encoded configuration of one proxy.
 
+mod body;
 mod closed_addresses;
 pub(crate) mod digest;
 mod drain_limit;
@@ -9,9 +10,9 @@ use std::fmt;
 use std::hash::Hasher;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use model::Key;
 
+pub use body::Body;
 pub(crate) use closed_addresses::ClosedAddresses;
 pub use drain_limit::DrainLimit;
 pub(crate) use layers::LayerData;
@@ -124,7 +125,7 @@ pub struct EncodedResource {
     /// The hash of `body`; of a listener see [`ContentHash::of_listener`].
     pub hash: ContentHash,
     /// Canonical protobuf bytes of the message (the `value` of its `Any`).
-    pub body: Bytes,
+    pub body: Body,
     /// About the memory that it takes in Envoy, in bytes.
     pub envoy_bytes: usize,
 }
@@ -162,13 +163,13 @@ pub struct VersionedResource {
 impl VersionedResource {
     /// The endpoints of a cluster. Their size includes its health checks.
     pub(crate) fn endpoints(resource: Arc<EncodedResource>, cluster: &EncodedResource) -> Self {
-        let checks = encode::runtime_size::of_health_checks(&cluster.body, &resource.body);
+        let checks = encode::runtime_size::of_health_checks(&cluster.body.bytes(), &resource.body.bytes());
         Self { version: resource.hash.mix(cluster.hash), resource: resource.larger_by(checks) }
     }
 
     /// A listener with the same name and address that closes each connection.
     fn closed_listener(&self) -> Self {
-        let body = encode::without_filters(&self.resource.body);
+        let body = encode::without_filters(&self.resource.body.bytes());
         let envoy_bytes = encode::envoy_size::of_listener(&body);
         self.resource.with_body(body, envoy_bytes)
     }

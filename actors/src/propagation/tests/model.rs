@@ -20,8 +20,13 @@ fn config(world: &World) -> Arc<ProxyConfig> {
     let clusters = world.iter().map(|(name, (revision, is_bad))| {
         let body = Bytes::from(format!("{revision} {}", if *is_bad { "bad" } else { "good" }));
         let version = ContentHash::of(&body);
-        let resource =
-            EncodedResource { ty: ResourceType::Cluster, name: (*name).into(), hash: version, body, envoy_bytes: 0 };
+        let resource = EncodedResource {
+            ty: ResourceType::Cluster,
+            name: (*name).into(),
+            hash: version,
+            body: body.into(),
+            envoy_bytes: 0,
+        };
         VersionedResource { resource: Arc::new(resource), version }
     });
     Arc::new(ProxyConfig::new([(ResourceType::Cluster, clusters.collect())], Vec::new()))
@@ -133,7 +138,7 @@ impl Net {
             return;
         }
         let response = proxy.in_flight.remove(0);
-        let text = |entry: &VersionedResource| String::from_utf8_lossy(&entry.resource.body).into_owned();
+        let text = |entry: &VersionedResource| String::from_utf8_lossy(&entry.resource.body.bytes()).into_owned();
         let bad = response.upserts.iter().find(|entry| text(entry).ends_with("bad"));
         if let Some(bad) = bad {
             let revision = text(bad).split(' ').next().unwrap().parse().unwrap();

@@ -43,10 +43,10 @@ fn by_type(config: &ProxyConfig) -> BTreeMap<&str, ByName<'_>> {
 impl ConfigDocument<'_> {
     /// The masked JSON of a resource. Its values are taken from `room`.
     fn json<E: Error>(&self, resource: &EncodedResource, room: &mut usize) -> Result<Value, E> {
-        let left = room.checked_sub(nested_values(&resource.body) + resource.body.len() / BYTES_OF_VALUE);
+        let left = room.checked_sub(nested_values(&resource.body.bytes()) + resource.body.len() / BYTES_OF_VALUE);
         *room =
             left.ok_or_else(|| E::custom(format_args!("{} is too large to be shown or compared", resource.name)))?;
-        let mut json = json::bytes_to_json(full_name(resource.ty), &resource.body).map_err(|error| {
+        let mut json = json::bytes_to_json(full_name(resource.ty), &resource.body.bytes()).map_err(|error| {
             self.malformed.get_or_init(|| error);
             E::custom("a resource is malformed")
         })?;

@@ -5,14 +5,16 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
+use bytes::Bytes;
 use model::Key;
 
 use super::assemble::EncodedPart;
 use super::inbounds::InboundTemplates;
 use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
+use crate::encode::listener_routes;
 pub(super) use crate::proxy_config::digest::{InputsHash, digest};
-use crate::proxy_config::{ContentHash, EncodedResource, Layer, LayerData, ResourceType, VersionedResource};
+use crate::proxy_config::{Body, ContentHash, EncodedResource, Layer, LayerData, ResourceType, VersionedResource};
 
 /// Counts work since the first view of the mesh. Tests use differences to check the cost of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,6 +59,7 @@ type ResourceKey = (ResourceType, Arc<str>, ContentHash);
 struct AcrossViews {
     counters: [AtomicU64; 10],
     resources: Mutex<WeakCache<ResourceKey, EncodedResource>>,
+    routes: Mutex<WeakCache<InputsHash, Bytes>>,
     layers: Mutex<WeakCache<InputsHash, LayerData>>,
     outbounds: Mutex<StrongCache<OutboundResources>>,
     endpoints: Mutex<StrongCache<EncodedResource>>,
@@ -213,10 +216,25 @@ impl MeshCache {
     }
 
     /// Deduplicates a resource. Its version can be forged, so the content decides.
-    pub(super) fn intern(&self, resource: EncodedResource) -> Arc<EncodedResource> {
+    pub(super) fn intern(&self, mut resource: EncodedResource) -> Arc<EncodedResource> {
+        if resource.ty == ResourceType::Listener
+            && let Some(body) = self.with_shared_routes(&resource.body.bytes())
+        {
+            resource.body = body;
+        }
         let (key, own) = ((resource.ty, Arc::clone(&resource.name), resource.hash), Arc::new(resource));
         let known = lock(&self.across_views.resources).get_or_insert(key, || Arc::clone(&own));
         if known == own { known } else { own }
+    }
+
+    /// Deduplicates the routes of a listener; `None` if they are small.
+    fn with_shared_routes(&self, listener: &[u8]) -> Option<Body> {
+        const LEN_MIN: usize = 1024;
+        let range = listener_routes(listener).filter(|range| range.len() >= LEN_MIN)?;
+        Some(Body::sharing(listener, range, |routes| {
+            let key = digest(routes);
+            lock(&self.across_views.routes).get_or_insert(key, || Arc::new(Bytes::copy_from_slice(routes)))
+        }))
     }
 
     /// Deduplicates a list of resources in the same way.
@@ -331,7 +349,7 @@ mod tests {
                 envoy_bytes: 0,
             };
             let layer = cache.intern_layer(vec![VersionedResource { resource: cache.intern(resource), version }]);
-            assert_eq!(layer.entries()[0].resource.body, body);
+            assert_eq!(layer.entries()[0].resource.body.bytes(), body.as_bytes());
             layer
         });
         assert!(layers[0].is_same(&layers[2]), "equal ones are shared");

@@ -277,7 +277,7 @@ impl ProxyContext<'_> {
         let listeners = set.listeners.into_values().map(|listener| {
             let message = listener.pack();
             let encoded = self.encoded(ResourceType::Listener, &message.name, &message);
-            let scripts = of_scripts(&encoded.body, self.further_workers());
+            let scripts = encoded.body.pieces().map(|piece| of_scripts(piece, self.further_workers())).sum();
             encoded.larger_by(scripts)
         });
         let listeners = listeners.collect();

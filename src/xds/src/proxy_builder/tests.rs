@@ -138,7 +138,7 @@ fn names_stand_beside_the_documents_of_policies() {
     let document = |world: &mut World| {
         let config = world.config("web").unwrap();
         let listener = config.get(ResourceType::Listener, "system_dynamicconfig").unwrap();
-        let text = String::from_utf8_lossy(&listener.resource.body).into_owned();
+        let text = String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned();
         ["backend.svc.mesh.local", "/dns", "/meshmetric"].map(|part| text.contains(part))
     };
     assert_eq!(document(&mut world), [true, true, false]);
@@ -149,7 +149,7 @@ fn names_stand_beside_the_documents_of_policies() {
     world.put(&service("cache", "db", "241.0.0.3"));
     let config = world.config("web").unwrap();
     let listener = config.get(ResourceType::Listener, "system_dynamicconfig").unwrap();
-    assert!(String::from_utf8_lossy(&listener.resource.body).contains("cache.svc.mesh.local"));
+    assert!(String::from_utf8_lossy(&listener.resource.body.bytes()).contains("cache.svc.mesh.local"));
     world.delete(&metric);
     assert_eq!(document(&mut world), [true, true, false]);
 }

@@ -105,17 +105,21 @@ impl ClosingChain {
 
     /// `None` if the listener lets through only what a MeshPassthrough names.
     fn add_to(&self, open: &EncodedResource) -> Option<VersionedResource> {
-        Listener::decode(&*open.body).ok()?.filter_chains.iter().find(|chain| chain.filter_chain_match.is_none())?;
-        Some(open.with_body([&*open.body, &*self.encoded].concat(), open.envoy_bytes + self.envoy_bytes()))
+        Listener::decode(&*open.body.bytes())
+            .ok()?
+            .filter_chains
+            .iter()
+            .find(|chain| chain.filter_chain_match.is_none())?;
+        Some(open.with_body([&*open.body.bytes(), &*self.encoded].concat(), open.envoy_bytes + self.envoy_bytes()))
     }
 
     fn remove_from(&self, closed: &EncodedResource) -> Option<VersionedResource> {
-        let body = closed.body.strip_suffix(&*self.encoded)?.to_vec();
+        let body = closed.body.bytes().strip_suffix(&*self.encoded)?.to_vec();
         Some(closed.with_body(body, closed.envoy_bytes.saturating_sub(self.envoy_bytes())))
     }
 }
 
 fn ip_of(listener: &EncodedResource) -> Option<IpAddr> {
-    let address = Listener::decode(listener_address(&listener.body)).ok()?.address?.address?;
+    let address = Listener::decode(listener_address(listener.body.start())).ok()?.address?.address?;
     if let Address::SocketAddress(socket) = address { socket.address.parse().ok() } else { None }
 }

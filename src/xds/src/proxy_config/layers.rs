@@ -209,7 +209,6 @@ impl FromIterator<VersionedResource> for TypeConfig {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use proptest::prelude::*;
 
     use super::*;
@@ -221,7 +220,7 @@ mod tests {
             ty: ResourceType::Cluster,
             name,
             hash: ContentHash(version),
-            body: Bytes::new(),
+            body: Default::default(),
             envoy_bytes: 0,
         };
         VersionedResource { resource: Arc::new(resource), version: ContentHash(version) }

@@ -104,7 +104,6 @@ fn wanted(config: &TypeConfig, name: &str) -> ProxyHas {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use proptest::prelude::*;
 
     use super::*;
@@ -115,7 +114,7 @@ mod tests {
             ty: ResourceType::Cluster,
             name: format!("n{name}").into(),
             hash: ContentHash(version),
-            body: Bytes::new(),
+            body: Default::default(),
             envoy_bytes: 0,
         };
         VersionedResource { resource: Arc::new(resource), version: ContentHash(version) }

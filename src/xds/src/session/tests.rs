@@ -17,14 +17,14 @@ use ResourceType::{Cluster, Endpoint, Listener, Secret};
 fn entry(ty: ResourceType, name: &str, text: &str) -> VersionedResource {
     let body = Bytes::copy_from_slice(text.as_bytes());
     let hash = ContentHash::of(&body);
-    let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body, envoy_bytes: 0 });
+    let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body: body.into(), envoy_bytes: 0 });
     VersionedResource { resource, version: hash }
 }
 
 /// A listener whose bytes are this text and this port.
 fn listener(name: &str, text: &str, port: &str) -> VersionedResource {
     let mut entry = entry(Listener, name, &format!("{text} port={port}"));
-    entry.version = ContentHash::of_listener(&entry.resource.body, port.as_bytes());
+    entry.version = ContentHash::of_listener(&entry.resource.body.bytes(), port.as_bytes());
     entry
 }
 
@@ -68,7 +68,7 @@ fn responses(session: &mut Session) -> Vec<DeltaResponse> {
 }
 
 fn words(response: &DeltaResponse) -> Vec<String> {
-    let text = |e: &VersionedResource| String::from_utf8_lossy(&e.resource.body).into_owned();
+    let text = |e: &VersionedResource| String::from_utf8_lossy(&e.resource.body.bytes()).into_owned();
     let upserts = response.upserts.iter().map(|e| format!("+{}={}", e.resource.name, text(e)));
     upserts.chain(response.removals.iter().map(|name| format!("-{name}"))).collect()
 }

@@ -173,10 +173,10 @@ impl<'a> MemoryEstimate<'a> {
                 bytes += cluster.envoy_bytes;
             }
             if let Some(destination) = destination {
-                if self.namespace_limit.is_some() && is_checked_with_tls(&cluster.body) {
+                if self.namespace_limit.is_some() && is_checked_with_tls(&cluster.body.bytes()) {
                     self.add_checks(destination);
                 }
-                let check = of_health_check(&cluster.body);
+                let check = of_health_check(&cluster.body.bytes());
                 bytes +=
                     self.add_endpoints(owner.as_ref(), &cluster.name, check, destination, |source| &source.endpoints);
             }

@@ -20,7 +20,7 @@ fn resource<T: Message + Name + Default>(ty: ResourceType, name: &str) -> Value 
     let mut world = World::new(&[dataplane("web", "10.0.0.2"), service("api", "api", "241.0.0.1"), metric]);
     let config = world.config("web").unwrap();
     let encoded = &config.get(ty, name).unwrap_or_else(|| panic!("{name}: {:?}", world.names("web", ty))).resource;
-    crate::json::to_json(&T::decode(&encoded.body[..]).unwrap()).unwrap()
+    crate::json::to_json(&T::decode(&encoded.body.bytes()[..]).unwrap()).unwrap()
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn a_tcp_outbound_takes_as_many_connections_as_its_largest_backend() {
         world.put(&policy);
         let config = world.config("web").unwrap();
         let encoded = &config.get(ResourceType::Listener, "kri_msvc_m_east__a_http").unwrap().resource;
-        let listener = crate::json::to_json(&Listener::decode(&encoded.body[..]).unwrap()).unwrap();
+        let listener = crate::json::to_json(&Listener::decode(&encoded.body.bytes()[..]).unwrap()).unwrap();
         assert_eq!(listener["filterChains"][0]["filters"][0]["typedConfig"]["maxConnections"], limit);
     }
 }
@@ -80,7 +80,7 @@ fn direct_access_is_only_for_outbound_connections() {
     web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);
     let config = World::new(&[web, dataplane("other", "10.0.0.2")]).config("web").unwrap();
     let encoded = &config.get(ResourceType::Listener, "direct_access_10.0.0.2:8080").unwrap().resource;
-    let listener = crate::json::to_json(&Listener::decode(&encoded.body[..]).unwrap()).unwrap();
+    let listener = crate::json::to_json(&Listener::decode(&encoded.body.bytes()[..]).unwrap()).unwrap();
     let matcher = &listener["filterChainMatcher"]["matcherList"]["matchers"][0];
     let predicate = &matcher["predicate"]["singlePredicate"];
     assert_eq!(predicate["valueMatch"], json!({"exact": "15001"}));
@@ -111,7 +111,8 @@ fn an_older_envoy_removes_the_usual_spellings_of_a_forged_identity() {
     let inputs = ProxyInputs { metadata, ..world.inputs("web").clone() };
     let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
     let listeners = config.of(ResourceType::Listener).iter();
-    let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+    let text: String =
+        listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned()).collect();
     assert!(text.contains("x_forwarded_client_cert") && text.contains("x-forwarded.client-cert"), "{text}");
     assert!(!text.contains("x-forwarded-client-cert") && !text.contains("header_mutation"), "{text}");
 }
@@ -126,6 +127,6 @@ fn a_machine_without_ipv6_gets_no_such_endpoints() {
         let inputs = ProxyInputs { metadata, ..world.inputs("web").clone() };
         let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
         let mut sets = config.of(ResourceType::Endpoint).iter();
-        assert_eq!(sets.any(|set| String::from_utf8_lossy(&set.resource.body).contains("fd00::1")), has_ipv6);
+        assert_eq!(sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("fd00::1")), has_ipv6);
     }
 }

@@ -47,7 +47,7 @@ fn endpoints(world: &mut World, proxy: &str, part: &str) -> Vec<usize> {
     let config = world.config(proxy).unwrap();
     assert_eq!(config, world.config_anew(proxy).unwrap(), "{proxy}");
     let sets = config.of(ResourceType::Endpoint).iter().filter(|set| set.resource.name.contains(part));
-    let sets = sets.map(|set| ClusterLoadAssignment::decode(&*set.resource.body).unwrap());
+    let sets = sets.map(|set| ClusterLoadAssignment::decode(&*set.resource.body.bytes()).unwrap());
     sets.map(|set| set.endpoints.iter().map(|locality| locality.lb_endpoints.len()).sum()).collect()
 }
 
@@ -181,7 +181,7 @@ fn an_owner_has_few_endpoints_checked_and_keeps_its_services() {
         let config = world.config(proxy).unwrap();
         assert_eq!(config, world.config_anew(proxy).unwrap(), "{proxy}");
         let set = config.of(ResourceType::Endpoint).iter().find(|set| set.resource.name.contains(part)).unwrap();
-        let set = crate::json::to_json(&ClusterLoadAssignment::decode(&*set.resource.body).unwrap()).unwrap();
+        let set = crate::json::to_json(&ClusterLoadAssignment::decode(&*set.resource.body.bytes()).unwrap()).unwrap();
         set.to_string().matches("disableActiveHealthCheck").count()
     };
     let mut world = world();
@@ -251,7 +251,9 @@ fn a_removed_endpoint_is_not_kept_for_its_health() {
         World::with_settings(&[dataplane("web", "10.0.0.1"), service("db", "db", "241.0.0.1"), check], settings);
     let config = world.config("web").unwrap();
     let cluster = config.of(ResourceType::Cluster).iter().find(|e| e.resource.name.contains("_db_")).unwrap();
-    assert!(crate::envoy::cluster::Cluster::decode(&*cluster.resource.body).unwrap().ignore_health_on_host_removal);
+    assert!(
+        crate::envoy::cluster::Cluster::decode(&*cluster.resource.body.bytes()).unwrap().ignore_health_on_host_removal
+    );
 }
 
 #[test]
@@ -330,7 +332,7 @@ fn closed(world: &mut World, proxy: &str) -> Vec<String> {
     let config = world.config(proxy).unwrap();
     assert_eq!(config, world.config_anew(proxy).unwrap(), "{proxy}");
     let passthrough = &config.get(ResourceType::Listener, &passthrough_outbound(4)).unwrap().resource;
-    let chains = Listener::decode(&*passthrough.body).unwrap().filter_chains.into_iter();
+    let chains = Listener::decode(&*passthrough.body.bytes()).unwrap().filter_chains.into_iter();
     let matches = chains.filter(|chain| chain.filters.is_empty()).filter_map(|chain| chain.filter_chain_match);
     matches.flat_map(|matched| matched.prefix_ranges).map(|range| range.address_prefix).collect()
 }

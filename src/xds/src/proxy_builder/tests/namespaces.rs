@@ -58,7 +58,7 @@ fn a_producer_mirrors_only_the_calls_of_his_namespace() {
         for (client, mirrors) in clients.into_iter().zip(expected) {
             let config = world.config(client).unwrap();
             let listener = &config.get(ResourceType::Listener, "kri_msvc_m_east_shop_api_http").unwrap().resource;
-            let has = |backend| String::from_utf8_lossy(&listener.body).contains(backend);
+            let has = |backend| String::from_utf8_lossy(&listener.body.bytes()).contains(backend);
             let found = [has("_canary_"), has("_shadow_"), config.faults.is_empty()];
             assert_eq!(found, [true, mirrors, mirrors], "{role} {origin} {client}");
         }
@@ -138,7 +138,8 @@ fn rules_of_a_namespace_do_not_multiply_by_matches_and_inbounds() {
         let policy = json!({"type": kind, "name": "large", "labels": labels, "spec": {"rules": [rule]}});
         let config = World::new(&[web, identity(), policy]).config("web").unwrap();
         let listeners = config.of(ResourceType::Listener).iter();
-        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+        let text: String =
+            listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned()).collect();
         let is_reported = config.faults.iter().any(|fault| fault.message.starts_with("spec.rules is not applied"));
         assert_eq!((text.contains("client-1"), is_reported), (is_applied, !is_applied), "{kind} {inbounds}");
     }
@@ -184,7 +185,7 @@ fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
     ]);
     let config = world.config("web").unwrap();
     let listener = config.get(ResourceType::Listener, "kri_msvc_m_east_evil_api_http").unwrap();
-    let listener = to_json(&Listener::decode(&*listener.resource.body).unwrap()).unwrap();
+    let listener = to_json(&Listener::decode(&*listener.resource.body.bytes()).unwrap()).unwrap();
     let hcm = &listener["filterChains"][0]["filters"][0]["typedConfig"];
     let routes = hcm["routeConfig"]["virtualHosts"][0]["routes"].as_array().unwrap();
     for (path, expected) in [("/a", 2), ("/b", 100)] {

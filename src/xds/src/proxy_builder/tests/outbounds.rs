@@ -27,7 +27,8 @@ fn names_of_headless_services_resolve_without_a_listener() {
         assert_eq!(outbounds(&mut world, proxy, ResourceType::Listener).len(), count);
         let config = world.config(proxy).unwrap();
         let listeners = config.of(ResourceType::Listener).iter();
-        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+        let text: String =
+            listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned()).collect();
         assert!(text.contains("a.svc.mesh.local") && text.contains("b.svc.mesh.local"), "{proxy}");
     }
 }
@@ -87,7 +88,7 @@ fn redirects_of_a_listener_share_one_script() {
     let config =
         World::new(&[dataplane("web", "10.0.0.2"), service("pay", "pay", "241.0.0.1"), route]).config("web").unwrap();
     let listener = config.get(ResourceType::Listener, "kri_msvc_m_east__pay_http").unwrap();
-    assert_eq!(String::from_utf8_lossy(&listener.resource.body).matches("envoy_on_response").count(), 1);
+    assert_eq!(String::from_utf8_lossy(&listener.resource.body.bytes()).matches("envoy_on_response").count(), 1);
 }
 
 #[test]
@@ -99,7 +100,8 @@ fn an_envoy_that_lets_requests_be_smuggled_upgrades_only_to_websocket() {
         let config =
             generate(&world.view, &ProxyInputs::new("web", metadata.into()), &mut ProxyCache::default()).unwrap();
         let listeners = config.of(ResourceType::Listener).iter();
-        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body)).collect();
+        let text: String =
+            listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned()).collect();
         assert_eq!(["websocket", "spdy/3.1"].map(|name| text.matches(name).count()), [2, generic], "{version}");
     }
 }
@@ -112,7 +114,7 @@ fn a_new_service_is_not_called_in_plain_text() {
         let config =
             World::new(&[dataplane("web", "10.0.0.2"), pay, crate::test_mesh::identity()]).config("web").unwrap();
         let cluster = &config.of(ResourceType::Cluster).get("kri_msvc_m_east__pay_http").unwrap().resource;
-        assert_eq!(String::from_utf8_lossy(&cluster.body).contains("UpstreamTlsContext"), is_encrypted);
+        assert_eq!(String::from_utf8_lossy(&cluster.body.bytes()).contains("UpstreamTlsContext"), is_encrypted);
     }
 }
 
@@ -144,7 +146,7 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
                 let sets = config.of(ResourceType::Endpoint);
-                sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body).contains(endpoint))
+                sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains(endpoint))
             };
             assert_eq!(["other", "same"].map(has_endpoint), [true, !is_loop], "{listener} {endpoint}");
             world.put(&patch);
@@ -169,7 +171,7 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
         let has_endpoint = |proxy| {
             let config = world.config(proxy).unwrap();
             let sets = config.of(ResourceType::Endpoint);
-            sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body).contains("127.0.0.7"))
+            sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("127.0.0.7"))
         };
         assert_eq!(["web", "plain"].map(has_endpoint), [true, false]);
         world.put(&patch);
@@ -183,8 +185,9 @@ fn labels_do_not_multiply_by_the_ports_of_a_service() {
         instance["labels"]["long"] = json!("a".repeat(7000));
         api["spec"]["ports"] = (1..=ports).map(|port| json!({"port": port, "targetPort": 8080})).collect();
         let config = World::new(&[dataplane("web", "10.0.0.1"), instance, api]).config("web").unwrap();
-        let text = String::from_utf8_lossy(&config.of(ResourceType::Endpoint).iter().next().unwrap().resource.body)
-            .into_owned();
+        let text =
+            String::from_utf8_lossy(&config.of(ResourceType::Endpoint).iter().next().unwrap().resource.body.bytes())
+                .into_owned();
         assert_eq!((text.contains("long"), text.contains("kuma.io/workload")), (has_all_labels, true));
     }
 }

@@ -132,3 +132,24 @@ fn no_policy_of_a_producer_keeps_clients_from_sharing_their_outbounds() {
         "only his own differ between the four clients"
     );
 }
+
+#[test]
+fn proxies_with_listeners_of_their_own_share_the_routes() {
+    let header = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "x".repeat(9000)}]}});
+    let log = json!({"backends": [{"type": "File", "file": {"path": "/log"}}]});
+    let log = policy("MeshAccessLog", "log", &json!({"kind": "Mesh"}), &log);
+    let patch = json!({"type": "MeshProxyPatch", "name": "p", "spec": {"default": {"appendModifications": []}}});
+    let mut world = World::new(&[mesh(), vec![route("a", "db", &json!({"filters": [header]}))]].concat());
+    for policy in [log, patch] {
+        world.put(&policy);
+        let configs = ["web", "web-2"].map(|name| world.config(name).unwrap());
+        let [first, second] = configs
+            .each_ref()
+            .map(|config| &config.get(ResourceType::Listener, "kri_msvc_m_east__db_http").unwrap().resource);
+        let shared = first.body.pieces().zip(second.body.pieces()).filter(|(a, b)| a.as_ptr() == b.as_ptr());
+        assert!(first.body != second.body && shared.map(|(piece, _)| piece.len()).sum::<usize>() > 9000);
+        assert_eq!(crate::encode::hash(first.ty, &first.body.bytes()), first.hash, "the bytes are unchanged");
+        assert!(first.body == first.body.bytes().to_vec().into());
+        assert!(!crate::encode::listener_address(first.body.start()).is_empty());
+    }
+}

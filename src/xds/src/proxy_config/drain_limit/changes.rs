@@ -111,7 +111,7 @@ fn upserts<'f, 'w>(
 
 /// The encoded address of a listener.
 pub(super) fn address(listener: &VersionedResource) -> &[u8] {
-    listener_address(&listener.resource.body)
+    listener_address(listener.resource.body.start())
 }
 
 /// What is left for later steps, after one of about `room` bytes. Owners take turns, so one with few changes gets all of them.

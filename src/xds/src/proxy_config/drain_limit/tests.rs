@@ -202,7 +202,9 @@ fn new_ports_that_wait_are_not_called_in_plain_text() {
     proxy.now += Duration::from_secs(2);
     assert!(proxy.limit.retry_at().unwrap() <= proxy.now && !proxy.offer());
     let passthrough = &proxy.limit.offered.get(Listener, &crate::names::passthrough_outbound(4)).unwrap().resource;
-    assert!(["241.0.0.2", "241.0.0.3"].iter().all(|ip| String::from_utf8_lossy(&passthrough.body).contains(ip)));
+    assert!(
+        ["241.0.0.2", "241.0.0.3"].iter().all(|ip| String::from_utf8_lossy(&passthrough.body.bytes()).contains(ip))
+    );
 }
 
 #[test]
@@ -240,7 +242,8 @@ fn a_closed_listener_differs_only_in_its_filter_chains() {
         filter_chain_matcher: Some(Default::default()),
         ..closed.clone()
     };
-    let [open, closed] = [open, closed].map(|message| crate::encode::encode(Listener, "a", &message).body);
+    let [open, closed] =
+        [open, closed].map(|message| crate::encode::encode(Listener, "a", &message).body.bytes().to_vec());
     assert_eq!(crate::encode::without_filters(&open), closed);
 }
 

@@ -89,7 +89,7 @@ fn is_bad(text: &str) -> bool {
 
 /// The resource as Envoy sees it.
 fn seen_by_envoy(entry: &VersionedResource, names_culprits: bool) -> XdsResource {
-    let text = String::from_utf8_lossy(&entry.resource.body).into_owned();
+    let text = String::from_utf8_lossy(&entry.resource.body.bytes()).into_owned();
     let words = |key: &str| -> Vec<Arc<str>> {
         let value = text.split(' ').find_map(|word| word.strip_prefix(key));
         value.map_or_else(Vec::new, |list| list.split(',').filter(|name| !name.is_empty()).map(Arc::from).collect())
@@ -184,7 +184,7 @@ impl Net {
 
     fn step_envoy(&mut self) -> bool {
         let Some(response) = self.to_envoy.pop_front() else { return false };
-        let text = |entry: &VersionedResource| String::from_utf8_lossy(&entry.resource.body).into_owned();
+        let text = |entry: &VersionedResource| String::from_utf8_lossy(&entry.resource.body.bytes()).into_owned();
         self.has_refused |= response.upserts.iter().any(|entry| is_bad(&text(entry)));
         let response = Response {
             ty: type_of_envoy(response.ty),
@@ -283,7 +283,7 @@ fn check_has_newest(net: &Net, config: &ProxyConfig) {
     let rejected = net.session.rejections().filter(is_wanted);
     let rejected: BTreeMap<_, _> = rejected.map(|r| ((r.ty, &*r.name), r.version)).collect();
     for ((ty, name), version) in &rejected {
-        let text = config.get(*ty, name).unwrap().resource.body.clone();
+        let text = config.get(*ty, name).unwrap().resource.body.bytes().clone();
         assert!(is_bad(&String::from_utf8_lossy(&text)), "{ty:?} {name} {version} is held back for nothing");
     }
     for (ty, of_envoy) in TYPES {
