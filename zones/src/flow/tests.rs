@@ -178,13 +178,13 @@ fn a_policy_of_a_zone_is_for_its_own_services_in_other_zones() {
         }
     }
     let collector = json!({"kind": "MeshOpenTelemetryBackend", "labels": {DISPLAY_NAME: "otel"}});
-    for (backend, goes) in [
-        (json!({"type": "OpenTelemetry", "openTelemetry": {"backendRef": collector}}), true),
-        (json!({"type": "File", "file": {"path": "/etc/cron.d/job"}}), false),
-        (json!({"type": "Tcp", "tcp": {"address": "10.0.0.1:6379"}}), false),
+    for backend in [
+        json!({"type": "OpenTelemetry", "openTelemetry": {"backendRef": collector}}),
+        json!({"type": "File", "file": {"path": "/etc/cron.d/job"}}),
+        json!({"type": "Tcp", "tcp": {"address": "10.0.0.1:6379"}}),
     ] {
         let log = producer(registry::MESH_ACCESS_LOG, json!({"default": {"backends": [backend]}}));
-        assert_eq!(received(&log).is_some(), goes, "{backend}");
+        assert_eq!(received(&log), None, "{backend}");
     }
     for (value, goes) in [("%REQ(x-id)%", true), ("%ENVIRONMENT(KUMA_DATAPLANE_RUNTIME_TOKEN)%", false)] {
         let headers = json!({"set": [{"name": "x", "value": value}]});
