@@ -5,15 +5,26 @@ use crate::bootstrap::Feature;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
 use crate::generators::{admin, direct_access, transparent_proxy};
-use crate::policies::{self, Part, PolicyFaults, guards};
+use crate::policies::{self, Part, PolicyFaults, ProxyTraits, guards};
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
 
 impl ProxyContext<'_> {
     /// Lets the policies edit a part of the configuration.
     pub(super) fn edit(&self, part: Part, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
+        self.edit_as(&self.traits(), part, set, faults);
+    }
+
+    /// The same, with what the policies may know of the proxy.
+    pub(super) fn edit_as(
+        &self,
+        traits: &ProxyTraits<'_>,
+        part: Part,
+        set: &mut ResourceSet,
+        faults: &mut Vec<PolicyFault>,
+    ) {
         let mut found = PolicyFaults::default();
-        policies::apply(part, &self.rules, &self.traits(), set, &mut found);
+        policies::apply(part, &self.rules, traits, set, &mut found);
         faults.extend(found.0);
         if self.view.settings().hardens_listeners {
             guards::wait_for_handshakes(set);

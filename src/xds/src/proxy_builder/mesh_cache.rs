@@ -10,6 +10,7 @@ use model::Key;
 
 use super::assemble::EncodedPart;
 use super::inbounds::InboundTemplates;
+use super::outbounds::affinity::Affinity;
 use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
 use crate::encode::listener_routes;
@@ -112,6 +113,7 @@ const SLACK_OF_LARGE: usize = 8;
 pub(crate) struct MeshCache {
     across_views: Arc<AcrossViews>,
     classes: Arc<OnceCells<OutboundPart, SLACK_OF_LARGE>>,
+    affinities: Arc<OnceCells<Affinity, SLACK_OF_LARGE, usize>>,
     inbounds: Arc<OnceCells<InboundTemplates, SLACK_LEN>>,
     names: Arc<OnceCells<EncodedPart, SLACK_OF_LARGE>>,
     /// The same view without some resources. Each has its own rules and outbounds, and a proxy chooses them by what it rejects.
@@ -136,6 +138,7 @@ impl MeshCache {
         Self {
             across_views: Arc::clone(&self.across_views),
             classes: Arc::default(),
+            affinities: Arc::default(),
             inbounds: Arc::default(),
             names: Arc::default(),
             reduced: Arc::default(),
@@ -203,6 +206,11 @@ impl MeshCache {
     /// The outbounds of all proxies with these inputs, if already computed.
     pub(super) fn made_class(&self, key: InputsHash) -> Option<Arc<OutboundPart>> {
         self.classes.made(key)
+    }
+
+    /// The affinity of the rules at this address; computed by the first caller.
+    pub(super) fn affinity(&self, rules: usize, make: impl FnOnce() -> Affinity) -> Arc<Affinity> {
+        self.affinities.get_or_make(rules, make)
     }
 
     /// The DNS names for all proxies with these inputs; computed by the first caller.
@@ -327,7 +335,14 @@ impl<V> StrongCache<V> {
         self.entries.insert(key, Arc::clone(value));
         self.added_bytes += bytes;
         if self.entries.len() > self.sweep_at || self.added_bytes > SLACK_BYTES {
-            self.entries.retain(|_, value| Arc::strong_count(value) > 1);
+            // Several keys can have the same value.
+            let mut keys: BTreeMap<_, usize> = BTreeMap::new();
+            self.entries.values().for_each(|value| *keys.entry(Arc::as_ptr(value)).or_default() += 1);
+            let is_used = |value: &&Arc<V>| Some(&Arc::strong_count(value)) > keys.get(&Arc::as_ptr(value));
+            let used: BTreeSet<_> = self.entries.values().filter(is_used).map(Arc::as_ptr).collect();
+            // The keys of a value that stays in use must not pile up either.
+            let has_few_keys = |value| keys.get(&value).is_some_and(|count| *count <= SLACK_LEN);
+            self.entries.retain(|_, value| used.contains(&Arc::as_ptr(value)) && has_few_keys(Arc::as_ptr(value)));
             (self.sweep_at, self.added_bytes) = (2 * self.entries.len() + SLACK_LEN, 0);
         }
     }
@@ -361,6 +376,16 @@ mod tests {
         cache.insert(0, &used, 1);
         (1..100).for_each(|key| cache.insert(key, &Arc::new(()), SLACK_BYTES / 2));
         assert!(cache.get(0).is_some() && cache.entries.len() <= 4);
+    }
+
+    #[test]
+    fn keys_with_the_same_value_do_not_keep_each_other() {
+        let (mut cache, used) = (StrongCache::default(), Arc::new(()));
+        for key in 0..10_000 {
+            let unused = Arc::new(());
+            [&unused, &unused, &used].into_iter().zip(3 * key..).for_each(|(value, key)| cache.insert(key, value, 1));
+        }
+        assert!(cache.entries.len() < 4 * SLACK_LEN, "{}", cache.entries.len());
     }
 
     #[test]

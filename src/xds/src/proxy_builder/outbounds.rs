@@ -2,6 +2,7 @@
 //! cached pieces, whose keys are hashes of all their inputs, so most of them survive a change of the
 //! mesh.
 
+pub(super) mod affinity;
 pub(super) mod checked_endpoints;
 pub(super) mod envoy_memory;
 mod route_inputs;
@@ -10,11 +11,12 @@ use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
 use model::labels::NAMESPACE;
-use model::{Kind, Kri, registry};
+use model::{Kind, Kri, Labels, registry};
 use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
 use prost::Message;
 
+use self::affinity::Affinity;
 use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
 use self::route_inputs::RouteInputs;
 use super::apply_policies::is_eds;
@@ -25,10 +27,10 @@ use crate::encode::encode;
 use crate::encode::runtime_size::{USUAL_WORKERS, of_scripts};
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{DestinationPort, OutboundListener};
-use crate::policies::Part;
 use crate::policies::destinations::{Destinations, OutboundInputs};
 use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
+use crate::policies::{Part, ProxyTraits};
 use crate::proxy_config::{ClosedAddresses, EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
 use crate::view::{DestinationsVersion, MeshView};
@@ -61,6 +63,7 @@ pub(super) struct OutboundPart {
     pub(super) faults: Vec<PolicyFault>,
     /// Keeps the cached pieces alive while a view uses them.
     _kept: Vec<Arc<OutboundResources>>,
+    _affinity: Option<Arc<Affinity>>,
     inputs: Option<OutboundPartInputs>,
     /// What needs too much memory in Envoy.
     pub(super) left_out: LeftOut,
@@ -141,9 +144,10 @@ impl ProxyContext<'_> {
         former: Option<&Arc<OutboundPart>>,
     ) -> (InputsHash, Arc<OutboundPart>) {
         let traits = self.class_traits();
+        let affinity = Affinity::of(self);
+        let labels = affinity.as_ref().map(|affinity| digest(affinity.key(self)));
         let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
-        let proxy =
-            digest((listeners, traits, self.proxy_read_for(Part::Endpoints), self.affinity_labels(None), limits));
+        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), labels, limits));
         let said = || self.rules.values().filter(|rules| !rules.to.is_empty());
         // While the view exists, the address identifies the rules.
         let addresses: Vec<_> = said().map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
@@ -153,7 +157,7 @@ impl ProxyContext<'_> {
             let inputs = OutboundPartInputs { proxy, rules, destinations: self.view.destinations_version() };
             let kept = former.filter(|former| former.inputs.as_ref().is_some_and(|former| former.is_same(&inputs)));
             kept.cloned().unwrap_or_else(|| {
-                Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits, limits) })
+                Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits, limits, affinity) })
             })
         });
         (key, part)
@@ -210,7 +214,12 @@ impl ProxyContext<'_> {
         (made.into_iter().filter(|(port, _)| !left_out.has(port)).map(|(_, resources)| resources).collect(), left_out)
     }
 
-    fn make_outbound_part(&self, traits: InputsHash, limits: &ProxyLimits) -> OutboundPart {
+    fn make_outbound_part(
+        &self,
+        traits: InputsHash,
+        limits: &ProxyLimits,
+        affinity: Option<Arc<Affinity>>,
+    ) -> OutboundPart {
         self.view.cache.count(Count::OutboundPart);
         let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
         let (outbounds, left_out) = self.fitting_outbounds(traits, limits, &mut part._kept);
@@ -223,7 +232,9 @@ impl ProxyContext<'_> {
             for (cluster, destination) in &resources.clusters {
                 clusters.push(entry(cluster));
                 if let Some(destination) = destination {
-                    let resource = self.endpoint_set(&destinations, &cluster.name, destination, endpoint_traits);
+                    let labels = affinity.as_ref().map(|it| it.labels_for(self, destination)).unwrap_or_default();
+                    let resource =
+                        self.endpoint_set(&destinations, &cluster.name, destination, endpoint_traits, &labels);
                     endpoints.push(VersionedResource::endpoints(resource, cluster));
                 }
             }
@@ -234,6 +245,8 @@ impl ProxyContext<'_> {
                 .push(PolicyFault { key: key.clone(), message: format!("an item of spec.to is left out: {why}") });
         }
         part.faults.extend(left_out.faults());
+        part.faults.extend(affinity.iter().flat_map(|affinity| affinity.faults.iter().cloned()));
+        part._affinity = affinity;
         if self.identity.is_some() {
             part.closed = self.closed_addresses(&left_out);
         }
@@ -351,10 +364,10 @@ impl ProxyContext<'_> {
         cluster: &Arc<str>,
         destination: &Kri,
         traits: Option<InputsHash>,
+        labels: &Labels,
     ) -> Arc<EncodedResource> {
         let endpoints = self.view.port(destination).map(|port| port.endpoints.hash);
-        let rules =
-            traits.map(|traits| (self.rules_digest(destination), traits, self.affinity_labels(Some(destination))));
+        let rules = traits.map(|traits| (self.rules_digest(destination), traits, labels));
         let key = digest((cluster, destination, endpoints, destinations.difference(destination), rules));
         self.view.cache.endpoints(key, || {
             let mut set = ResourceSet::new();
@@ -364,7 +377,12 @@ impl ProxyContext<'_> {
                 endpoints: destinations.load_assignment(cluster, destination),
             });
             // An invalid policy is already reported with the cluster.
-            self.edit(Part::Endpoints, &mut set, &mut Vec::new());
+            self.edit_as(
+                &ProxyTraits { labels, gateway_tags: &Labels::new(), ..self.traits() },
+                Part::Endpoints,
+                &mut set,
+                &mut Vec::new(),
+            );
             let made = set.endpoints.into_values().next().map(|resource| resource.endpoints).unwrap_or_default();
             self.encoded(ResourceType::Endpoint, cluster, &*made)
         })

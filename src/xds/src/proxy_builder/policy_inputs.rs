@@ -1,9 +1,8 @@
 //! Cache keys for what policies read. They are derived from what each policy declares.
 
-use std::collections::BTreeMap;
 use std::hash::Hash;
 
-use model::{Kind, Kri};
+use model::Kind;
 use policy::{InboundKey, Rules};
 
 use super::context::ProxyContext;
@@ -62,19 +61,6 @@ impl ProxyContext<'_> {
         let at = InboundKey { address: address.into(), port: u32::from(port) };
         let rules = self.editors(Part::Inbounds).filter_map(|(rules, _)| Some((rules.kind, rules.inbound.get(&at)?)));
         rules.map(|(kind, rules)| (kind, self.view.policies().inbound_digest(rules))).collect()
-    }
-
-    /// The labels and gateway tags of the proxy that decide the endpoints of a destination; `None` means of any destination.
-    pub(super) fn affinity_labels(&self, destination: Option<&Kri>) -> impl Hash {
-        let readers = self.editors(Part::Endpoints).filter(|(_, reads)| reads.contains(&Reads::AffinityLabels));
-        let rules = readers.flat_map(|(rules, _)| match destination {
-            Some(destination) => Vec::from_iter(rules.to.for_destination(destination)),
-            None => rules.to.iter().map(|(_, rule)| rule).collect(),
-        });
-        let tags =
-            rules.filter_map(|rule| rule.conf.value()["localityAwareness"]["localZone"]["affinityTags"].as_array());
-        let keys = tags.flatten().filter_map(|tag| tag["key"].as_str());
-        keys.map(|key| (key, (self.gateway_tags.get(key), self.entry.resource.label(key)))).collect::<BTreeMap<_, _>>()
     }
 
     /// Hash of everything that policies read about the proxy to edit a shared part, except rules for

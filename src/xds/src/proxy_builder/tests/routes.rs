@@ -123,14 +123,42 @@ fn no_policy_of_a_producer_keeps_clients_from_sharing_their_outbounds() {
         let cost = cost_of(kind.name, json!({}));
         assert!(cost.assembled_outbounds <= 1 && cost.generated_outbounds <= 1, "{kind} {cost:?}");
     }
-    let affinity = |key| json!({"localityAwareness": {"localZone": {"affinityTags": [{"key": key}]}}});
-    let [equal, different] = ["kuma.io/zone", "app"].map(|key| cost_of("MeshLoadBalancingStrategy", affinity(key)));
-    assert_eq!(equal.assembled_outbounds, 1);
-    assert_eq!(
-        different.encoded_endpoints,
-        equal.encoded_endpoints + 3,
-        "only his own differ between the four clients"
-    );
+    assert_eq!(cost_of("MeshLoadBalancingStrategy", affinity("app")).assembled_outbounds, 1);
+}
+
+fn affinity(key: &str) -> Value {
+    json!({"localityAwareness": {"localZone": {"affinityTags": [{"key": key}]}}})
+}
+
+#[test]
+fn the_affinity_of_a_producer_makes_few_copies_of_his_endpoints() {
+    let on_node = |name: &str, node: usize| {
+        let mut pod = in_namespace("shop", dataplane(name, &format!("10.0.{}.{node}", name.len())));
+        pod["name"] = json!(format!("{name}-{node}"));
+        pod["labels"]["node"] = json!(node.to_string());
+        pod["labels"]["large"] = json!("x".repeat(7000));
+        pod
+    };
+    let by_node =
+        |author| by(author, policy("MeshLoadBalancingStrategy", "p", &named("MeshService", "api"), &affinity("node")));
+    let api = in_namespace("shop", service("api", "api", "241.0.0.1"));
+    let mut world = World::new(&[api, by_node(("producer", "shop")), on_node("client", 1), on_node("client", 2)]);
+    for (changes, expected, faults) in [
+        (vec![on_node("api", 3)], [false, false], 0),
+        (vec![on_node("api", 2)], [false, true], 0),
+        (vec![on_node("api", 1)], [true, true], 0),
+        ((4..80).map(|node| on_node("api", node)).collect(), [false, false], 1),
+        (vec![by_node(("system", ""))], [true, true], 0),
+    ] {
+        changes.iter().for_each(|change| _ = world.put(change));
+        let prefers_own_node = [1, 2].map(|node| {
+            let config = world.config(&format!("client-{node}")).unwrap();
+            assert_eq!(config.faults.len(), faults);
+            let endpoints = &config.get(ResourceType::Endpoint, "kri_msvc_m_east_shop_api_http").unwrap().resource;
+            String::from_utf8_lossy(&endpoints.body.bytes()).contains(&format!("node={node}"))
+        });
+        assert_eq!(prefers_own_node, expected);
+    }
 }
 
 #[test]
