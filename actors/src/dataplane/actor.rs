@@ -92,7 +92,7 @@ pub(crate) struct DataplaneActor {
     checked_dataplane: Option<Arc<DataplaneEntry>>,
     /// When it is used up, the requests of the proxy wait.
     budget: Budget,
-    /// Whether its next configuration waits for the budget, or for the turn of its owner.
+    /// Whether its next configuration waits for the turn of its owner.
     offers_later: bool,
     /// For each queue, whether the causes of a rejection are being searched.
     is_diagnosing: [bool; Queue::ALL.len()],
@@ -343,35 +343,22 @@ impl DataplaneActor {
             return;
         }
         let owner = self.grants.owner(self.token_hash);
-        let budget = (self.has_exclusions() && self.budget.is_used_up()).then(|| self.budget.clone());
-        if let Some(turn) = Turn::now(&owner).filter(|_| budget.is_none()) {
+        if let Some(turn) = Turn::now(&owner) {
             return turn.run(|| self.offer_now(ctx));
         }
         self.offers_later = true;
-        let turn = async move {
-            if let Some(budget) = budget {
-                budget.available().await;
-            }
-            Turn::wait(owner).await
-        };
-        ctx.spawn(turn.into_actor(self).map(|turn, actor, ctx| {
+        ctx.spawn(Turn::wait(owner).into_actor(self).map(|turn, actor, ctx| {
             actor.offers_later = false;
             turn.run(|| actor.offer_now(ctx));
         }));
     }
 
-    /// Whether each new configuration is generated twice: with all policies, and without some.
-    fn has_exclusions(&self) -> bool {
-        self.offered.is_some() && !self.exclusions.is_empty()
-    }
-
     fn offer_now(&mut self, ctx: &mut Context<Self>) {
-        let (is_first, has_exclusions, started) =
-            (self.offered.is_none(), self.has_exclusions(), tokio::time::Instant::now());
+        let (is_first, started) = (self.offered.is_none(), tokio::time::Instant::now());
         self.generate();
         self.offer_after_draining(started, ctx);
-        // Other configurations are caused by others. But a proxy can make up rejections, and so get a view of its own.
-        if is_first || has_exclusions {
+        // Other configurations are caused by others.
+        if is_first {
             self.budget.charge_work(started);
         }
         // The new configuration may have dropped a rejected resource.

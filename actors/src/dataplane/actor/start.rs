@@ -26,7 +26,7 @@ impl DataplaneActor {
         true
     }
 
-    /// Offers the changes that have waited, if there are any. They do not wait for the budget: the first listeners must have
+    /// Offers the changes that have waited, if there are any. They do not wait for a turn: the first listeners must have
     /// the newest permissions.
     pub(super) fn end_wait_for_start(&mut self, ctx: &mut Context<Self>) {
         if let Some(timer) = self.start_timer.take() {
