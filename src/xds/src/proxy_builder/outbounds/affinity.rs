@@ -1,5 +1,5 @@
 //! Which labels of a proxy decide its endpoints. With affinity tags, the control plane keeps the endpoints of a service once for each
-//! value of these labels. So the owner of a service must not be able to make them differ for all proxies.
+//! combination of their values. So the owner of a service must not be able to make them differ for all proxies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
@@ -111,7 +111,7 @@ fn producer_of_tags(rule: &ResourceRule) -> Option<&Policy> {
     item.policy.producer().map(|_| &*item.policy)
 }
 
-/// The values of the affinity tags in a set; `None` if a copy for each does not fit beside the `used` bytes.
+/// The values of the affinity tags in a set; `None` if a copy for each combination does not fit beside the `used` bytes.
 fn fitting_values(rule: &ResourceRule, set: &EndpointSet, used: &mut usize) -> Option<Values> {
     if *used > COPIES_BYTES_MAX {
         return None;
@@ -121,13 +121,15 @@ fn fitting_values(rule: &ResourceRule, set: &EndpointSet, used: &mut usize) -> O
     let all_tags = set.endpoints.iter().flat_map(|endpoint| endpoint.tags.iter());
     // Each tag is in two namespaces of the metadata.
     let of_tags: usize = all_tags.map(|(tag, value)| 2 * (TAG_BYTES + tag.len() + value.len())).sum();
-    *used += values.values().map(BTreeSet::len).sum::<usize>() * (of_tags + ENDPOINT_BYTES * set.endpoints.len());
+    // A proxy has one of the values of each tag, or none. The copy without any exists anyway.
+    let copies = values.values().map(|values| values.len() + 1).fold(1, usize::saturating_mul) - 1;
+    *used = used.saturating_add(copies.saturating_mul(of_tags + ENDPOINT_BYTES * set.endpoints.len()));
     (*used <= COPIES_BYTES_MAX).then_some(values)
 }
 
 fn fault(policy: &Policy) -> PolicyFault {
     let message = format!(
-        "its affinity tags are left out for some ports: the endpoints are copied for each value of these tags, and the owner of \
+        "its affinity tags are left out for some ports: the endpoints are copied for each combination of their values, and the owner of \
          services may have {} MiB of such copies. Use tags with fewer values, or write it in the namespace of the control plane",
         COPIES_BYTES_MAX >> 20
     );

@@ -136,18 +136,25 @@ fn the_affinity_of_a_producer_makes_few_copies_of_his_endpoints() {
         let mut pod = in_namespace("shop", dataplane(name, &format!("10.0.{}.{node}", name.len())));
         pod["name"] = json!(format!("{name}-{node}"));
         pod["labels"]["node"] = json!(node.to_string());
+        pod["labels"]["rack"] = json!(node.to_string());
         pod["labels"]["large"] = json!("x".repeat(7000));
         pod
     };
     let by_node =
         |author| by(author, policy("MeshLoadBalancingStrategy", "p", &named("MeshService", "api"), &affinity("node")));
+    let mut two_tags = by_node(("producer", "shop"));
+    two_tags["spec"]["to"][0]["default"]["localityAwareness"]["localZone"]["affinityTags"] =
+        json!([{"key": "node"}, {"key": "rack"}]);
     let api = in_namespace("shop", service("api", "api", "241.0.0.1"));
     let mut world = World::new(&[api, by_node(("producer", "shop")), on_node("client", 1), on_node("client", 2)]);
     for (changes, expected, faults) in [
         (vec![on_node("api", 3)], [false, false], 0),
         (vec![on_node("api", 2)], [false, true], 0),
         (vec![on_node("api", 1)], [true, true], 0),
-        ((4..80).map(|node| on_node("api", node)).collect(), [false, false], 1),
+        ((4..20).map(|node| on_node("api", node)).collect(), [true, true], 0),
+        (vec![two_tags], [false, false], 1),
+        (vec![by_node(("producer", "shop"))], [true, true], 0),
+        ((20..80).map(|node| on_node("api", node)).collect(), [false, false], 1),
         (vec![by_node(("system", ""))], [true, true], 0),
     ] {
         changes.iter().for_each(|change| _ = world.put(change));
