@@ -2,6 +2,7 @@
 
 mod authors;
 mod mirrors;
+pub mod own_policies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -81,6 +82,12 @@ impl ResourceRules {
     /// Policies with an item that is too large for one of its destinations.
     pub fn left_out(&self) -> &BTreeMap<Key, TooLarge> {
         &self.left_out
+    }
+
+    /// The same with further policies that are left out.
+    pub(crate) fn with_left_out(mut self, policies: impl Iterator<Item = (Key, TooLarge)>) -> Self {
+        self.left_out.extend(policies);
+        self
     }
 
     /// Whether both are made of the same items of the very same policies, in the same order, for the same destinations.

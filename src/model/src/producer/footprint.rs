@@ -25,14 +25,20 @@ const TABLES_MAX: usize = 32;
 const SCRIPT_ROUTES: usize = 64;
 /// What the regular expressions of routes can grow to. They grow only in clients that call the service.
 const EXPRESSION_BYTES_MAX: usize = 32 << 20;
+/// What the policies of a namespace may add to all outbounds of one of its proxies, beyond what ordinary policies add.
+pub const OWN_OUTBOUNDS_BYTES_MAX: usize = 16 << 20;
 
 /// What items of `to` need in Envoy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Footprint {
-    routes: usize,
-    bytes: usize,
-    bytes_in_route: usize,
-    bytes_merged: usize,
+    /// Each match counts for each of its backends.
+    pub routes: usize,
+    /// The size for one port, see [`expanded_len`].
+    pub bytes: usize,
+    /// The part of `bytes` that is copied into each route.
+    pub bytes_in_route: usize,
+    /// The part of `bytes` that is merged again for each route that has items of its own.
+    pub bytes_merged: usize,
     tables: usize,
     expression_bytes: usize,
 }
@@ -76,16 +82,21 @@ pub enum TooLarge {
     /// That for items that name no service.
     #[error("its author may have {0} items of one kind that select services without their name")]
     Unnamed(usize),
+    /// That for all kinds and services together, in the proxies of the author.
+    #[error(
+        "the policies of its namespace would add more than {} MiB to the outbounds of this proxy, so it runs without them. \
+         Routes count for each port, and retries and load balancing for each route: name the services, or use fewer matches",
+        OWN_OUTBOUNDS_BYTES_MAX >> 20
+    )]
+    OwnOutbounds,
 }
 
 impl Footprint {
     /// That of an item for one port. `conf` is its `default`, or an object with its `rules`.
     pub fn of(kind: Kind, conf: &Value) -> Self {
-        let (mut routes, mut bytes) = (0, expanded_len(conf).max(ITEM_BYTES_MIN));
+        let (mut routes, mut bytes) = (Self::routes_of(conf), expanded_len(conf).max(ITEM_BYTES_MIN));
         for rule in list(&conf["rules"]) {
-            // Sticky sessions need a copy of the route for each backend.
             let (matches, backends) = (count(&rule["matches"]), count(&rule["default"]["backendRefs"]));
-            routes += matches * backends;
             let filters = expanded_len(&rule["default"]["filters"]).saturating_mul(matches);
             let copy = filters.saturating_add(expanded_len(&rule["matches"]));
             bytes = bytes.saturating_add(copy.saturating_mul(backends - 1));
@@ -99,7 +110,12 @@ impl Footprint {
         Self { routes, bytes, bytes_in_route, bytes_merged, tables: 0, expression_bytes: 0 }
     }
 
-    /// The same for an item that applies to the proxies of others.
+    /// The routes in the `rules` of `conf`. Sticky sessions need a copy of a route for each backend.
+    pub fn routes_of(conf: &Value) -> usize {
+        list(&conf["rules"]).map(|rule| count(&rule["matches"]) * count(&rule["default"]["backendRefs"])).sum()
+    }
+
+    /// The footprint of an item that applies to the proxies of others.
     pub fn for_others(kind: Kind, conf: &Value) -> Self {
         let balancer = &conf["loadBalancer"];
         let makes_table = ["RingHash", "Maglev"].iter().any(|hashing| balancer["type"] == *hashing);

@@ -40,6 +40,9 @@ pub(super) struct ProxyContext<'a> {
     pub(super) passthrough: Option<transparent_proxy::TransparentProxyInputs>,
     pub(super) trust_domains: BTreeSet<String>,
     pub(super) gateway_tags: BTreeMap<String, String>,
+    /// The rules of all policies that select it.
+    pub(super) matched: Arc<BTreeMap<Kind, Rules>>,
+    /// Those that it gets.
     pub(super) rules: Arc<BTreeMap<Kind, Rules>>,
     pub(super) otel_backends: Vec<Arc<Resource>>,
     pub(super) zone_origins: BTreeSet<Origin>,
@@ -89,11 +92,13 @@ impl<'a> ProxyContext<'a> {
             passthrough: None,
             trust_domains: view.trusted_cas().keys().cloned().collect(),
             gateway_tags: gateway.map(|gateway| gateway.tags.clone()).unwrap_or_default(),
+            matched: Arc::clone(&rules),
             rules,
             zone_origins: zone_origins(&entry.spec),
             otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
         };
         proxy.passthrough = proxy.passthrough_inputs();
+        proxy.limit_own_policies();
         proxy
     }
 

@@ -44,7 +44,7 @@ impl ProxyContext<'_> {
         self.dns(&mut set);
         set.append(self.inbound_resources());
         let fitting = self.outbounds.list.iter().filter(|outbound| !left_out.has(&outbound.destination));
-        faults.extend(left_out.faults());
+        faults.extend(self.faults_of_items().chain(left_out.faults()));
         set.append(self.routed(&fitting.cloned().collect::<Vec<_>>(), &self.usable_endpoints(left_out), &mut faults));
         self.view.cache.count(Count::Proxy);
         let (mut set, mut faults) = self.edited(Part::Whole, set, faults);

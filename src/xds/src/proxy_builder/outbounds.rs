@@ -5,6 +5,7 @@
 pub(super) mod affinity;
 pub(super) mod checked_endpoints;
 pub(super) mod envoy_memory;
+pub(super) mod own_policies;
 mod route_inputs;
 
 use std::sync::Arc;
@@ -148,12 +149,9 @@ impl ProxyContext<'_> {
         let labels = affinity.as_ref().map(|affinity| digest(affinity.key(self)));
         let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
         let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), labels, limits));
-        let said = || self.rules.values().filter(|rules| !rules.to.is_empty());
-        // While the view exists, the address identifies the rules.
-        let addresses: Vec<_> = said().map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect();
-        let key = digest((proxy, addresses));
+        let key = digest((proxy, self.addresses_of_rules()));
         let part = self.view.cache.class(key, || {
-            let rules = said().map(|rules| (rules.kind, Arc::clone(&rules.to))).collect();
+            let rules = self.destination_rules().map(|rules| (rules.kind, Arc::clone(&rules.to))).collect();
             let inputs = OutboundPartInputs { proxy, rules, destinations: self.view.destinations_version() };
             let kept = former.filter(|former| former.inputs.as_ref().is_some_and(|former| former.is_same(&inputs)));
             kept.cloned().unwrap_or_else(|| {
@@ -161,6 +159,16 @@ impl ProxyContext<'_> {
             })
         });
         (key, part)
+    }
+
+    /// The rules of the kinds that say anything about destinations.
+    fn destination_rules(&self) -> impl Iterator<Item = &Rules> {
+        self.rules.values().filter(|rules| !rules.to.is_empty())
+    }
+
+    /// While the view exists, these identify the rules for destinations.
+    fn addresses_of_rules(&self) -> Vec<(Kind, usize)> {
+        self.destination_rules().map(|rules| (rules.kind, Arc::as_ptr(&rules.to) as usize)).collect()
     }
 
     /// Hash of what all outbounds depend on, besides destinations and rules.
@@ -240,11 +248,7 @@ impl ProxyContext<'_> {
             }
             part.faults.extend(resources.faults.iter().cloned());
         }
-        for (key, why) in self.rules.values().flat_map(|rules| rules.to.left_out()) {
-            part.faults
-                .push(PolicyFault { key: key.clone(), message: format!("an item of spec.to is left out: {why}") });
-        }
-        part.faults.extend(left_out.faults());
+        part.faults.extend(self.faults_of_items().chain(left_out.faults()));
         part.faults.extend(affinity.iter().flat_map(|affinity| affinity.faults.iter().cloned()));
         part._affinity = affinity;
         if self.identity.is_some() {
@@ -256,6 +260,15 @@ impl ProxyContext<'_> {
         part.clusters = cache.intern_layer(clusters);
         part.endpoints = cache.intern_layer(endpoints);
         part
+    }
+
+    /// A fault for each policy with items that exceed a limit.
+    pub(super) fn faults_of_items(&self) -> impl Iterator<Item = PolicyFault> {
+        let left_out = self.rules.values().flat_map(|rules| rules.to.left_out());
+        left_out.map(|(key, why)| PolicyFault {
+            key: key.clone(),
+            message: format!("an item of spec.to is left out: {why}"),
+        })
     }
 
     /// The addresses of the services with mTLS that get no listener.
@@ -270,7 +283,7 @@ impl ProxyContext<'_> {
     fn rules_digest(&self, destination: &Kri) -> InputsHash {
         let whole = destination.with_section("");
         let mesh = Kri::mesh(self.view.mesh());
-        let said = self.rules.values().filter(|rules| !rules.to.is_empty()).filter_map(|rules| {
+        let said = self.destination_rules().filter_map(|rules| {
             let digests = self.view.policies().digests(&rules.to);
             let said = [destination, &whole, &mesh].map(|kri| digests.get(kri).copied());
             said.iter().any(Option::is_some).then_some((rules.kind, said))

@@ -34,6 +34,7 @@ struct Last {
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
     called: Outbounds,
+    matched: Arc<BTreeMap<Kind, Rules>>,
     rules: Arc<BTreeMap<Kind, Rules>>,
     said: RulesHashes,
     own: ProxyParts,
@@ -64,12 +65,12 @@ impl ProxyCache {
         let is_same_proxy = |last: &&Last| Arc::ptr_eq(&last.entry, entry) && last.inputs.shadow == inputs.shadow;
         let last = self.last.as_ref().filter(is_same_proxy);
         if let Some(last) = last.filter(|last| Arc::ptr_eq(&last.policies, policies)) {
-            return Arc::clone(&last.rules);
+            return Arc::clone(&last.matched);
         }
         view.cache.count(Count::Matched);
         let known = |kind: Kind| {
             let last = last.filter(|last| is_same(last.policies.of_kind(kind), policies.of_kind(kind)))?;
-            let former = last.rules.get(&kind)?;
+            let former = last.matched.get(&kind)?;
             if last.policies.has_same_book(policies, kind) {
                 Some(former.clone())
             } else {
@@ -174,6 +175,7 @@ impl ProxyCache {
             otel_backends: proxy.otel_backends.clone(),
             identity: proxy.identity.clone(),
             called: proxy.outbounds.clone(),
+            matched: Arc::clone(&proxy.matched),
             rules: Arc::clone(&proxy.rules),
             said,
             depends_on_others: proxy.depends_on_others(),

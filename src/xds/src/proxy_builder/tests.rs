@@ -6,6 +6,7 @@ mod guards;
 mod memory;
 mod namespaces;
 mod outbounds;
+mod own_policies;
 mod policies;
 mod routes;
 mod zones;

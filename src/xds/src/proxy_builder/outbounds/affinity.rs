@@ -55,9 +55,8 @@ impl Affinity {
             };
             let is_own = |port: &Kri| rules.for_destination(port).is_some_and(|own| Arc::ptr_eq(own, rule));
             for port in service.ports.iter().filter(|port| is_own(&port.port.kri)) {
-                let zone = &policy.kri.zone;
-                let namespace = (*zone == view.settings().zone).then_some(&policy.kri.namespace);
-                let values = fitting_values(rule, &port.endpoints, used.entry((zone, namespace)).or_default());
+                let of_owner = used.entry(view.settings().owner_of(&policy.kri)).or_default();
+                let values = fitting_values(rule, &port.endpoints, of_owner);
                 made.faults.extend(values.is_none().then(|| fault(policy)));
                 made.ports.insert(port.port.kri.clone(), values.unwrap_or_default());
             }

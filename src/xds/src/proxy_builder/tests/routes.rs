@@ -6,11 +6,11 @@ use proptest::sample::select;
 use super::*;
 use crate::test_mesh::in_namespace;
 
-fn named(kind: &str, name: &str) -> Value {
+pub(super) fn named(kind: &str, name: &str) -> Value {
     json!({"kind": kind, "labels": {model::labels::DISPLAY_NAME: name}})
 }
 
-fn policy(kind: &str, name: &str, target: &Value, conf: &Value) -> Value {
+pub(super) fn policy(kind: &str, name: &str, target: &Value, conf: &Value) -> Value {
     json!({"type": kind, "name": name, "spec": {"to": [{"targetRef": target, "default": conf}]}})
 }
 
@@ -23,7 +23,7 @@ fn to(backend: &str) -> Value {
     json!({"backendRefs": [named("MeshService", backend)]})
 }
 
-fn by((role, namespace): (&str, &str), mut policy: Value) -> Value {
+pub(super) fn by((role, namespace): (&str, &str), mut policy: Value) -> Value {
     policy["labels"]["kuma.io/policy-role"] = json!(role);
     if namespace.is_empty() { policy } else { in_namespace(namespace, policy) }
 }

@@ -1,0 +1,108 @@
+//! The policies of a namespace add a limited size to the outbounds of its own proxies.
+
+use std::sync::Arc;
+
+use super::routes::{by, named, policy};
+use super::*;
+use crate::proxy_builder::context::ProxyContext;
+use crate::test_mesh::in_namespace;
+use crate::view::ViewSettings;
+use crate::{ProxyCache, ProxyInputs};
+
+const SERVICES: usize = 40;
+const PROXIES: [&str; 2] = ["sidecar", "patched"];
+
+/// The [`PROXIES`] in the namespace `own`, a proxy of the namespace `other`, and services in the namespace `called`.
+fn world(called: &str) -> World {
+    let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {
+        "targetRef": {"kind": "Dataplane", "labels": {"app": "patched"}},
+        "default": {"appendModifications": [{"cluster": {"operation": "Add", "value": "name: added"}}]}}});
+    let proxies = [("own", "sidecar"), ("own", "patched"), ("other", "neighbour")];
+    let proxies = (1..).zip(proxies).map(|(n, (of, name))| in_namespace(of, dataplane(name, &format!("10.0.0.{n}"))));
+    let services = (0..SERVICES).map(|n| in_namespace(called, service(&format!("s{n}"), "s", &format!("241.0.0.{n}"))));
+    let settings = ViewSettings { ports_of_namespace_max: 1024.try_into().ok(), ..ViewSettings::default() };
+    World::with_settings(&proxies.chain(services).chain([patch]).collect::<Vec<_>>(), settings)
+}
+
+fn route(name: &str, target: &Value, matches: usize) -> Value {
+    let matches: Vec<_> =
+        (0..matches).map(|n| json!({"path": {"type": "PathPrefix", "value": format!("/{n}")}})).collect();
+    let to = json!([{"targetRef": target, "rules": [{"matches": matches, "default": {}}]}]);
+    json!({"type": "MeshHTTPRoute", "name": name, "spec": {"to": to}})
+}
+
+/// A route with so many matches for each service.
+fn routes(author: (&str, &str), matches: usize) -> Vec<Value> {
+    let target = |n| in_namespace("shop", named("MeshService", &format!("s{n}")));
+    let target = |n| if author == ("producer", "own") { in_namespace("own", target(n)) } else { target(n) };
+    (0..SERVICES).map(|n| by(author, route(&format!("r{n}"), &target(n), matches))).collect()
+}
+
+/// A policy of the namespace `own` that copies about so many bytes into each route.
+fn in_each_route(kind: &str, target: &Value, bytes: usize) -> Value {
+    let text = "x".repeat(bytes);
+    let conf = match kind {
+        "MeshRetry" => json!({"http": {"retriableResponseHeaders": [{"type": "Exact", "name": "a", "value": text}]}}),
+        _ => json!({"hashPolicies": [{"type": "Header", "header": {"name": text}}]}),
+    };
+    by(("consumer", "own"), policy(kind, "large", target, &conf))
+}
+
+/// Whether the proxy gets the policies of its namespace. Nothing is generated for the answer.
+fn gets_own_policies(world: &World, proxy: &str) -> bool {
+    let (inputs, entry) = (ProxyInputs::new(proxy, Arc::default()), world.view.dataplane(proxy).unwrap());
+    let proxy = ProxyContext::derive(&world.view, &inputs, entry, &ProxyCache::default());
+    proxy.faults_of_items().next().is_none()
+}
+
+#[test]
+fn policies_of_a_namespace_do_not_multiply_in_its_own_proxies() {
+    let (mesh, consumer) = (json!({"kind": "Mesh"}), ("consumer", "own"));
+    let for_all = vec![by(consumer, route("all", &mesh, 45))];
+    for (called, routes, kind, target) in [
+        ("shop", for_all.clone(), "MeshRetry", &mesh),
+        ("shop", for_all.clone(), "MeshLoadBalancingStrategy", &mesh),
+        ("shop", for_all, "MeshRetry", &named("MeshHTTPRoute", "all")),
+        ("shop", routes(consumer, 45), "MeshRetry", &mesh),
+        ("shop", routes(("producer", "shop"), 45), "MeshRetry", &mesh),
+        ("own", routes(("producer", "own"), 45), "MeshRetry", &mesh),
+    ] {
+        let mut world = world(called);
+        routes.iter().for_each(|route| _ = world.put(route));
+        assert!(gets_own_policies(&world, "sidecar"));
+        world.put(&in_each_route(kind, target, 3500));
+        assert!(!gets_own_policies(&world, "sidecar") && gets_own_policies(&world, "neighbour"), "{kind} {target}");
+    }
+}
+
+#[test]
+fn a_proxy_runs_without_too_many_routes_of_its_namespace_until_they_fit() {
+    for (author, called, matches) in [(("consumer", "own"), "shop", 220), (("producer", "own"), "own", 600)] {
+        let mut world = world(called);
+        let listeners = |world: &mut World, proxy| {
+            let config = world.config(proxy).unwrap();
+            assert!(Some(&config) == world.config_anew(proxy).as_ref(), "{proxy}");
+            (
+                config.of(ResourceType::Listener).iter().map(|entry| entry.version).collect::<Vec<_>>(),
+                config.faults.len(),
+            )
+        };
+        let before = PROXIES.map(|proxy| listeners(&mut world, proxy).0);
+        routes(author, matches).iter().for_each(|route| _ = world.put(route));
+        assert_eq!(PROXIES.map(|proxy| listeners(&mut world, proxy)), before.clone().map(|same| (same, SERVICES)));
+
+        routes(author, 1).iter().for_each(|route| _ = world.put(route));
+        for (proxy, before) in PROXIES.into_iter().zip(before) {
+            let (routed, faults) = listeners(&mut world, proxy);
+            assert!(routed != before && faults == 0, "{proxy} {author:?}");
+        }
+    }
+}
+
+#[test]
+fn routes_of_others_take_no_ordinary_policy_from_a_namespace() {
+    let mut world = world("shop");
+    routes(("producer", "shop"), 400).iter().for_each(|route| _ = world.put(route));
+    world.put(&in_each_route("MeshRetry", &json!({"kind": "Mesh"}), 900));
+    assert!(gets_own_policies(&world, "sidecar"));
+}
