@@ -7,7 +7,7 @@ use limits::Budget;
 use model::registry::{SECRET, ZONE};
 use model::{Key, Kind, Resource};
 use prost::Message;
-use store::{CommitError, Guard, Op, Revision, Snapshot, State, Store, Txn};
+use store::{CommitError, Guard, Op, Revision, Snapshot, Store, Txn};
 use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
@@ -309,7 +309,8 @@ impl Inbox {
     async fn commit(&mut self, progress: Progress) -> Result<(), InboxError> {
         let state = self.store.snapshot();
         if matches!(progress, Progress::Complete(_)) {
-            self.delete_absent(&state);
+            // What the sender governs and did not name is gone there.
+            self.changes.extend(self.unnamed.take().into_iter().flatten().map(|key| (key, None)));
         }
         let mut changes = self.validated(&state).await?;
         if self.sender.zone().is_some() {
@@ -321,9 +322,7 @@ impl Inbox {
             let stored = state.get(&key).map(Arc::as_ref);
             let Some(copy) = copy else {
                 let Some(stored) = stored.filter(|stored| self.sender.governs(stored)) else { continue };
-                if self.sender.would_delete_secrets(&state, stored) {
-                    let reason = "the mesh is not deleted, because it has Secrets that were stored in this zone: delete them, \
-                                  then create and delete the mesh again on the global control plane";
+                if let Some(reason) = self.sender.why_kept(&state, stored) {
                     self.refuse(&self.sent_id(&key), &reason);
                 } else {
                     self.quota.release(stored);
@@ -433,20 +432,6 @@ impl Inbox {
         match self.version {
             Some(version) => txn.require_version(exchange, version),
             None => txn.require_absent(exchange),
-        }
-    }
-
-    /// After everything was sent: what the sender governs and did not name is gone there.
-    fn delete_absent(&mut self, state: &State) {
-        for key in self.unnamed.take().into_iter().flatten() {
-            let Some(stored) = state.get(&key).filter(|stored| self.sender.governs(stored)) else { continue };
-            if self.sender.may_delete(state, stored) {
-                self.changes.insert(stored.key.clone(), None);
-            } else {
-                let reason = "the mesh has proxies in this zone, but does not exist on the global control plane: \
-                              create it there, or delete its proxies";
-                self.refuse(&self.sent_id(&stored.key), &reason);
-            }
         }
     }
 }

@@ -68,19 +68,23 @@ impl Sender {
         }
     }
 
-    /// Whether a resource that the sender does not have is deleted here. A mesh with proxies is not: its deletion
-    /// would take their services away. A zone that joins its first global control plane may have such meshes.
-    pub(super) fn may_delete(&self, state: &State, stored: &Resource) -> bool {
-        let is_in_use = || state.in_mesh(DATAPLANE, &stored.key.name).next().is_some();
-        !(matches!(self, Self::Global { .. }) && stored.key.kind == MESH && is_in_use())
-    }
-
-    /// Whether this is a mesh with Secrets of the zone's administrator. Who deletes it on the global control plane cannot see them,
-    /// and may have no right to delete Secrets.
-    pub(super) fn would_delete_secrets(&self, state: &State, stored: &Resource) -> bool {
-        let mesh = &stored.key.name;
+    /// Why a resource stays although the sender has deleted it, or does not send it any more; `None` if it is deleted here too.
+    ///
+    /// A mesh takes the signing keys and the policies of the zone with it. The global control plane may not know its proxies,
+    /// and whoever writes the mesh there cannot see the Secrets of the zone, and may have no right to delete Secrets.
+    pub(super) fn why_kept(&self, state: &State, stored: &Resource) -> Option<&'static str> {
+        let mesh = Some(&stored.key.name).filter(|_| stored.key.kind == MESH)?;
+        if state.in_mesh(DATAPLANE, mesh).next().is_some() {
+            return Some(
+                "the mesh has proxies in this zone, but the global control plane does not send it: create it there \
+                 without the label kuma.io/kds-sync. To delete it, delete its proxies first",
+            );
+        }
         let is_of_zone = |secret| !self.governs(secret) && is_stored_secret(secret);
-        stored.key.kind == MESH && state.in_mesh(SECRET, mesh).map(Arc::as_ref).any(is_of_zone)
+        state.in_mesh(SECRET, mesh).map(Arc::as_ref).any(is_of_zone).then_some(
+            "the mesh is not deleted, because it has Secrets that were stored in this zone: delete them, \
+             then create and delete the mesh again on the global control plane",
+        )
     }
 
     pub(super) fn put(&self, copy: ResourceCopy) -> Put {

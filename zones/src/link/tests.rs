@@ -164,6 +164,30 @@ async fn a_mesh_with_proxies_is_not_lost_when_its_zone_joins_a_global_control_pl
 }
 
 #[tokio::test]
+async fn a_mesh_with_proxies_stays_however_the_global_control_plane_withdraws_it() {
+    let world = World::new().await;
+    for mesh in ["deleted", "labelled", "unused"] {
+        write(&world.global, MESH, "", mesh, &[], json!({})).await;
+    }
+    world.to_zone().await;
+    for mesh in ["deleted", "labelled"] {
+        write(&world.zone, DATAPLANE, mesh, "web", &[], json!({"networking": {"address": "10.0.0.1"}})).await;
+    }
+    world.global.commit(Txn::new().delete(Key::global(MESH, "deleted"))).await.unwrap();
+    for mesh in ["labelled", "unused"] {
+        write(&world.global, MESH, "", mesh, &[(KDS_SYNC, "disabled")], json!({})).await;
+    }
+    let refused = || position::ExchangeState::read(&world.zone.snapshot(), None).refused.len();
+    world.to_zone().await;
+    assert_eq!(names(&world.zone, MESH), ["deleted", "labelled"]);
+    assert_eq!(refused(), 2);
+
+    write(&world.global, MESH, "", "labelled", &[], json!({})).await;
+    world.to_zone().await;
+    assert_eq!(refused(), 1);
+}
+
+#[tokio::test]
 async fn secrets_of_a_zone_are_not_deleted_with_their_mesh_on_the_global_control_plane() {
     let world = World::new().await;
     for mesh in ["with", "without"] {
