@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde_json::Value;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
@@ -60,9 +62,15 @@ impl fmt::Debug for AppMessages {
 }
 
 impl RaftStore {
-    /// Sets the handler for messages of other replicas. It is dropped at shutdown.
+    /// Sets the handler for messages of other replicas. It is dropped at shutdown. It runs on the runtime of the caller, so that its
+    /// work delays no heartbeat.
     pub fn respond(&self, respond: AppHandler) {
-        self.last_reports().app_messages.set(Some(respond));
+        let runtime = Handle::current();
+        self.last_reports().app_messages.set(Some(Arc::new(move |question| {
+            let respond = Arc::clone(&respond);
+            let answer = AbortOnDropHandle::new(runtime.spawn(async move { respond(question).await }));
+            Box::pin(async move { answer.await.unwrap_or_default() })
+        })));
     }
 
     /// Sends a message to every other replica. Each answer is a future of its own and takes at most

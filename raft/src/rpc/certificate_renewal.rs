@@ -28,7 +28,7 @@ impl Certificates {
     /// Creates the client side. The server starts with [`Self::present`].
     pub(crate) fn new(pki: Pki, id: ReplicaId, renewal: Duration) -> Result<Self, rcgen::Error> {
         let peers = Peers::new(pki.client_tls(id, renewal)?);
-        Ok(Self { pki, id, renewal, peers, server: ReloadingServer::default(), term: Arc::default() })
+        Ok(Self { pki, id, renewal, peers, server: ReloadingServer::new(), term: Arc::default() })
     }
 
     pub(crate) fn trust(&self) -> CaStatus {

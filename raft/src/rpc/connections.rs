@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use rustls::CertificateError;
+use tokio::runtime::Handle;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::rpc::client::CallError;
@@ -42,11 +43,14 @@ struct State {
     by_address: BTreeMap<String, (Number, Attempt)>,
     /// How many connections were made.
     made: u64,
+    /// That of Raft. Heartbeats share a connection, also if a task of the API needed it first.
+    runtime: Handle,
 }
 
 impl Connections {
+    /// The connections run on the runtime of the caller.
     pub(crate) fn new(tls: ClientTls) -> Self {
-        Self(Arc::new(Mutex::new(State { tls, by_address: BTreeMap::new(), made: 0 })))
+        Self(Arc::new(Mutex::new(State { tls, by_address: BTreeMap::new(), made: 0, runtime: Handle::current() })))
     }
 
     /// Uses another certificate from now on, also for existing connections.
@@ -74,8 +78,8 @@ impl Connections {
             return known.clone();
         }
         state.made += 1;
-        let attempt = connect(address.to_owned(), state.tls.clone()).boxed().shared();
-        tokio::spawn(attempt.clone());
+        let task = state.runtime.spawn(connect(address.to_owned(), state.tls.clone()));
+        let attempt = task.map(|ended| ended.map_err(|error| CallError::NotSent(error.to_string()))?).boxed().shared();
         let made = (Number(state.made), attempt);
         state.by_address.insert(address.to_owned(), made.clone());
         made

@@ -13,6 +13,7 @@ use std::time::Duration;
 use limits::{Gate, LimitedListener, ReceiveBuffers};
 use openraft::Snapshot;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_rustls::TlsAcceptor;
 use tokio_stream::StreamExt;
@@ -45,9 +46,11 @@ const HEADER_LIST_BYTES: u32 = 2048;
 pub(crate) struct Listener(LimitedListener);
 
 /// Passes accepted connections to a server with the newest certificate. Clones share it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct ReloadingServer {
     servers: Arc<Mutex<Servers>>,
+    /// That of Raft. A new certificate can come from a task of the API, whose threads strangers can keep busy.
+    runtime: Handle,
 }
 
 #[derive(Debug, Default)]
@@ -97,6 +100,11 @@ pub(crate) fn grpc_server() -> transport::Server {
 }
 
 impl ReloadingServer {
+    /// Its servers run on the runtime of the caller.
+    pub(crate) fn new() -> Self {
+        Self { servers: Arc::default(), runtime: Handle::current() }
+    }
+
     /// Serves new connections with this certificate. Existing connections shut down gracefully. Until then
     /// their calls are accepted only if every certificate authority in `trusted` is still trusted.
     pub(crate) fn open(&self, store: &RaftStore, acceptor: TlsAcceptor, trusted: Vec<Fingerprint>) {
@@ -115,7 +123,7 @@ impl ReloadingServer {
             servers.running.push_back(Server { connections, _open: open });
             servers.running.len() > 1
         };
-        tokio::spawn(async move {
+        self.runtime.spawn(async move {
             let incoming = handshakes(UnboundedReceiverStream::new(accepted), acceptor, timeout);
             let signal = async move { drop(closed.await) };
             if let Err(error) = server.serve_with_incoming_shutdown(service, incoming, signal).await {
@@ -182,7 +190,12 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
             client.limit_requests(STRANGER_CALLS_MAX);
             let answer = service.answer(request, client.message_bytes());
             let answer = client.first_message(answer).await;
-            Ok(answer.unwrap_or_else(|why| Status::resource_exhausted(why.to_string()).into_http()))
+            let answer = answer.unwrap_or_else(|why| Status::resource_exhausted(why.to_string()).into_http());
+            if Status::from_header_map(answer.headers()).is_some_and(|status| status.code() == tonic::Code::OutOfRange)
+            {
+                client.count_too_long();
+            }
+            Ok(answer)
         })
     }
 }

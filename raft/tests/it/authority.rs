@@ -71,6 +71,16 @@ async fn works(group: &Group) {
     }
 }
 
+/// The API has other threads than Raft. Here they end after the rotation, and with them all that was started there.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rotation_leaves_no_server_on_the_threads_of_its_caller() {
+    let group = Group::of(2).await;
+    let leader = group.leader().await.clone();
+    let rotate = move || tokio::runtime::Runtime::new().unwrap().block_on(rotated(&leader));
+    tokio::task::spawn_blocking(rotate).await.unwrap();
+    works(&group).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_ca_is_rotated_during_writes() {
     let mut group = Group::with(3, electing).await;

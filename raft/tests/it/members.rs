@@ -266,3 +266,15 @@ async fn questions_that_wait_leave_streams_for_raft() {
     assert!(open.join_next().await.unwrap().unwrap().answer.unwrap_err().contains("too many questions"));
     crate::fixture::surely(leader, store::Txn::new().delete(store_conformance::fixture::config("any"))).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_are_not_answered_on_the_threads_of_raft() {
+    let group = Group::of(2).await;
+    let of_api = tokio::runtime::Builder::new_multi_thread().worker_threads(1).thread_name("api").build().unwrap();
+    let follower = group.follower().await.clone();
+    let thread = |_| futures::FutureExt::boxed(std::future::ready(serde_json::json!(std::thread::current().name())));
+    of_api.spawn(async move { follower.respond(std::sync::Arc::new(thread)) }).await.unwrap();
+    let said = futures::future::join_all(group.leader().await.ask_others(&serde_json::Value::Null, PATIENCE)).await;
+    of_api.shutdown_background();
+    assert_eq!(said[0].answer, Ok("api".into()));
+}

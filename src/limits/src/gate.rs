@@ -139,6 +139,7 @@ struct Metrics {
     late: Counter,
     messages_displaced: Counter,
     messages_late: Counter,
+    messages_too_long: Counter,
     authenticated: Gauge,
     unauthenticated: Gauge,
 }
@@ -162,6 +163,7 @@ impl Metrics {
             late: closed("late"),
             messages_displaced: refused("displaced"),
             messages_late: refused("late"),
+            messages_too_long: refused("too_long"),
             authenticated: open("authenticated"),
             unauthenticated: open("unauthenticated"),
         }

@@ -26,6 +26,7 @@ pub use resource_copy::ResourceCopy;
 pub use secrets::SecretReferences;
 pub(crate) use secrets::is_secret;
 pub use to_global::{ZoneIdentity, name_at_global, to_global};
+pub(crate) use to_zone::name_in_zone;
 pub use to_zone::{SigningKeys, ZonePeer, to_zone};
 
 #[cfg(test)]

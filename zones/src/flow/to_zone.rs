@@ -105,26 +105,31 @@ impl ZonePeer {
     }
 }
 
-/// The copy of a resource that a zone gets; `None` when it gets none.
-pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
+/// The name and the labels of the copy that a zone would get; `None` when it gets none, whatever the spec says.
+pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(String, Labels)> {
     if !zone.admits(resource) {
         return None;
     }
     let (key, kind) = (&resource.key, resource.key.kind);
-    let mut labels = zone.labels(resource);
-    let mut name = key.name.to_string();
-    let is_whole = !kind.is_policy || is_of_global(resource);
-    let mut spec = if is_whole { resource.spec.clone() } else { for_other_zones(resource, zone_of(resource))? };
+    let (mut name, mut labels) = (key.name.to_string(), zone.labels(resource));
     if is_signing_key(key, zone.signing_keys) {
-        spec = public_half(&spec)?;
         labels.entry(DISPLAY_NAME.to_owned()).or_insert_with(|| name.clone());
         name = name.replacen(PUBLIC.0, PUBLIC.1, 1);
     }
     if !kind.skip_kds_hash {
         name = copy_name(key, &mut labels);
     }
-    if !is_of_global(resource) && zone.names_of_global.contains(&(kind, name.clone())) {
-        return None;
+    (is_of_global(resource) || !zone.names_of_global.contains(&(kind, name.clone()))).then_some((name, labels))
+}
+
+/// The copy of a resource that a zone gets; `None` when it gets none.
+pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
+    let (name, mut labels) = name_in_zone(resource, zone)?;
+    let (key, kind) = (&resource.key, resource.key.kind);
+    let is_whole = !kind.is_policy || is_of_global(resource);
+    let mut spec = if is_whole { resource.spec.clone() } else { for_other_zones(resource, zone_of(resource))? };
+    if is_signing_key(key, zone.signing_keys) {
+        spec = public_half(&spec)?;
     }
     labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status: None })

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use store::State;
 use wire::zone_link as proto;
 
-use crate::flow::{ZonePeer, names_before_copy, to_zone};
+use crate::flow::{ZonePeer, name_in_zone, names_before_copy};
 
 /// A resource that a control plane did not take of the other one. It keeps its former copy, if it has one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,13 +45,14 @@ impl RefusedResource {
         Self { kind: kind.name.to_owned(), reason: shortened(reason).to_owned(), ..Self::default() }
     }
 
-    /// What a zone did not take, with the name that it has at the global control plane, whose state this is.
+    /// What a zone did not take, with the name that it has at the global control plane, whose state this is. The zone
+    /// chooses the resource and strangers can ask for the result, so no spec is read for it.
     #[must_use]
     pub fn at_global(self, state: &State, zone: &str) -> Self {
         let (peer, kind) = (ZonePeer::new(zone), registry::by_name(&self.kind));
         let has_this_copy = |name: &Cow<'_, str>| {
             let sent = kind.and_then(|kind| state.get(&Key::new(kind, &self.mesh, name)));
-            sent.and_then(|sent| to_zone(sent, &peer)).is_some_and(|copy| *copy.key.name == *self.name)
+            sent.and_then(|sent| name_in_zone(sent, &peer)).is_some_and(|(name, _)| name == self.name)
         };
         let name = names_before_copy(&self.name).find(has_this_copy).map(Cow::into_owned);
         Self { name: name.unwrap_or(self.name), ..self }

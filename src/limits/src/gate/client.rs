@@ -206,6 +206,11 @@ impl Client {
         self.0.gate.0.limits.message_bytes
     }
 
+    /// Counts a message that was refused for its size.
+    pub fn count_too_long(&self) {
+        self.0.gate.0.metrics.messages_too_long.increment(1);
+    }
+
     /// Reads the message with which the client authenticates.
     ///
     /// # Errors
