@@ -11,7 +11,7 @@ use serde_bytes::ByteBuf;
 use store::{Guard, Op, Put, StatusChange, Txn};
 
 use crate::format::codec::{self, CodecError, FORMAT_OLDEST};
-use crate::format::secret_encryption::{Keyring, Sealed, is_secret};
+use crate::format::secret_encryption::{Keyring, Sealed, is_sealed};
 
 /// Seconds and nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ enum Part {
 impl SpecRecord {
     fn of(key: &Key, spec: &Spec, keys: &Keyring) -> Result<Self, CodecError> {
         let text = spec.json().as_bytes();
-        if is_secret(key.kind) {
+        if is_sealed(key.kind) {
             return Ok(Self::Sealed(keys.seal(text, &key.to_string())?));
         }
         Ok(Self::Plain(text.to_vec().into()))

@@ -109,7 +109,11 @@ impl Keyring {
     }
 }
 
-/// Whether resources of this kind are sealed.
+/// Whether resources of this kind are sealed: secrets, and the kinds that can have a private key inline.
+pub(crate) fn is_sealed(kind: Kind) -> bool {
+    is_secret(kind) || kind == registry::MESH_IDENTITY || kind == registry::MESH_EXTERNAL_SERVICE
+}
+
 pub(crate) fn is_secret(kind: Kind) -> bool {
     kind == registry::SECRET || kind == registry::GLOBAL_SECRET
 }

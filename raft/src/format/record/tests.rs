@@ -44,6 +44,20 @@ fn a_transaction_survives_encoding() {
 }
 
 #[test]
+fn every_kind_that_takes_an_inline_key_is_sealed() {
+    let takes_keys = |kind: &model::Kind| {
+        (kind.codec.shape)().is_some_and(|shape| shape.openapi().to_string().contains("insecureInline"))
+    };
+    let kinds: Vec<_> = registry::KINDS.iter().copied().filter(takes_keys).collect();
+    assert!(!kinds.is_empty());
+    for kind in kinds {
+        let record =
+            SpecRecord::of(&Key::new(kind, "default", "a"), &spec(serde_json::json!({})), &Keyring::generate());
+        assert!(matches!(record, Ok(SpecRecord::Sealed(_))), "{kind}");
+    }
+}
+
+#[test]
 fn a_record_does_not_reveal_secrets() {
     let keys = Keyring::generate();
     let bytes = encode(&TxnRecord::of(&every_kind_of_op(), &keys).unwrap()).unwrap();
