@@ -149,6 +149,9 @@ where
     let mut requests = RequestReader::new(tonic::body::Body::new(body), length_max);
     let read = requests.next();
     let first = if is_stranger { client.first_message(read).await } else { client.in_time(read).await };
+    if matches!(&first, Ok(Err(status)) if status.code() == tonic::Code::OutOfRange) {
+        client.count_too_long();
+    }
     Ok(first.map_err(unauthenticated)??.map(|first| (requests, first)))
 }
 

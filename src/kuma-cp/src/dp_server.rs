@@ -52,6 +52,9 @@ async fn read_limited(request: Request, next: Next) -> Response {
         match http_server::read_body(body, limit).await {
             Ok(body) => next.run(Request::from_parts(parts, Body::from(body))).await,
             Err(error) => {
+                if matches!(error, http_server::BodyFault::TooLong(_)) {
+                    client.count_too_long();
+                }
                 let text = format!("the request could not be read (at most {limit} bytes are): {error}\n");
                 (StatusCode::PAYLOAD_TOO_LARGE, text).into_response()
             }

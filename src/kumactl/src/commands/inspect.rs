@@ -71,7 +71,7 @@ fn is_online(insight: Option<&Value>) -> bool {
 }
 
 fn sum(insight: Option<&Value>, pointer: &str) -> String {
-    subscriptions(insight).iter().map(|s| number(s.pointer(pointer))).sum::<u64>().to_string()
+    subscriptions(insight).iter().map(|s| number(s.pointer(pointer))).fold(0, u64::saturating_add).to_string()
 }
 
 async fn dataplanes(flags: &InspectFlags, client: &Client, now: Timestamp) -> Result<String> {

@@ -137,3 +137,22 @@ fn a_control_plane_that_cannot_say_why_it_ends_ends_with_its_code() {
     let ended = command.args(["run", "-c", "/is/not/there"]).stderr(full).status().unwrap();
     assert_eq!(ended.code(), Some(2));
 }
+
+#[tokio::test]
+async fn long_messages_of_strangers_are_counted() -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    let variables = vec![("KUMA_CLIENT_LIMITS_MESSAGE_BYTES", "20000".to_owned())];
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
+    let authority = reqwest::Certificate::from_pem_bundle(&std::fs::read(control_plane.ca_file())?)?;
+    let client = reqwest::Client::builder().no_proxy().tls_certs_only(authority).build()?;
+    // The prefix of a gRPC message, and its bytes.
+    let message = [&[0][..], &50_000_u32.to_be_bytes(), &vec![0; 50_000]].concat();
+    let paths = ["bootstrap", "envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources"];
+    for (count, path) in (1..).zip(paths) {
+        let request = client.post(format!("{}/{path}", control_plane.dp_server())).body(message.clone());
+        // The stream can be reset before its answer is read.
+        drop(request.header("content-type", "application/grpc").send().await?.bytes().await);
+        assert_eq!(control_plane.metric("messages_refused_total", "too_long").await?, f64::from(count), "{path}");
+    }
+    Ok(())
+}
