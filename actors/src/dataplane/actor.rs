@@ -1,6 +1,7 @@
 //! The actor of a connected proxy. It passes requests and new views to its [`Session`], and sends the
 //! responses.
 
+mod busy_addresses;
 mod certificates;
 mod draining;
 mod rejections;
@@ -23,6 +24,7 @@ use xds::session::{DeltaRequest, RequestKind};
 use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
 
+use busy_addresses::AddressRetries;
 use certificates::Readiness;
 
 use super::exchange_log::ExchangeLog;
@@ -65,6 +67,7 @@ pub(crate) struct DataplaneActor {
     /// `None` if the memory of the proxy is unknown, or has no limits.
     drain_limit: Option<Box<DrainLimit>>,
     drain_timer: Option<SpawnHandle>,
+    address_retries: AddressRetries,
     out: OutgoingSender,
     inputs: ProxyInputs,
     cache: ProxyCache,
@@ -133,6 +136,7 @@ impl DataplaneActor {
                 start_timer: None,
                 drain_limit: memory.map(|bytes| Box::new(DrainLimit::new(bytes))),
                 drain_timer: None,
+                address_retries: AddressRetries::default(),
                 out,
                 inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
                 cache: ProxyCache::default(),

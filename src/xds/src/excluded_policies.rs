@@ -20,8 +20,8 @@ use model::kinds::mesh_trust::MeshTrustStatus;
 use model::{Key, Kind, Resource, registry};
 
 use crate::names::controls_access;
-use crate::proxy_config::ProxyConfig;
 use crate::proxy_config::digest::{InputsHash, digest};
+use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::session::Rejection;
 use crate::view::MeshView;
 use crate::{ProxyCache, ProxyInputs, generate};
@@ -43,6 +43,8 @@ pub struct ExcludedPolicies {
     reasons: Vec<BlamedRejection>,
     /// Whether the proxy must still be offered all policies once more.
     may_try: bool,
+    /// What other resources had to do with the rejections in the last configuration, see [`BlamedRejection::obstacles`].
+    obstacles: Option<InputsHash>,
     /// Whether the proxy is offered all policies at the moment.
     is_trying: bool,
     /// What `excluded` was searched for; `None` after a new rejection.
@@ -64,6 +66,19 @@ impl BlamedRejection {
     fn is_in(&self, config: &ProxyConfig) -> bool {
         let wanted = config.get(self.rejection.ty, &self.rejection.name);
         wanted.is_some_and(|entry| entry.version == self.rejection.version)
+    }
+
+    /// Why a valid listener can be rejected in this configuration: whether another listener has its address, and which of the
+    /// clusters that the message quotes exist.
+    fn obstacles(&self, config: &ProxyConfig) -> Option<(bool, Vec<&str>)> {
+        let Rejection { name, version, message, .. } =
+            Some(&self.rejection).filter(|it| it.ty == ResourceType::Listener)?;
+        let mut others = config.of(ResourceType::Listener).iter().filter(|other| other.resource.name != *name);
+        let is_taken = others.any(|other| other.version.address_mark() == version.address_mark());
+        Some((
+            is_taken,
+            message.split('\'').filter(|quoted| config.get(ResourceType::Cluster, quoted).is_some()).collect(),
+        ))
     }
 }
 
@@ -127,6 +142,16 @@ impl ExcludedPolicies {
         self.is_trying
     }
 
+    /// Whether all policies are left out only because the machine of the proxy has refused an address.
+    pub fn waits_for_addresses(&self) -> bool {
+        !self.reasons.is_empty() && self.reasons.iter().all(|reason| reason.rejection.is_about_address())
+    }
+
+    /// These addresses may be free now: [`Self::try_again`] offers the policies once more.
+    pub fn retry_addresses(&mut self) {
+        self.may_try |= self.waits_for_addresses();
+    }
+
     /// The proxy accepted its last configuration completely. Returns `true` when exclusions end because of that.
     pub fn accepted(&mut self) -> bool {
         let was_trying = self.is_trying;
@@ -158,17 +183,31 @@ impl ExcludedPolicies {
         }
         // A policy may control access since it was changed.
         self.excluded.retain(|key| view.resource(key).is_some_and(|policy| may_be_left_out(policy)));
-        let is_reason = |refusal: &&BlamedRejection| {
-            refusal.is_in(&whole) && refusal.causes.iter().any(|cause| self.excluded.contains(cause))
-        };
-        self.reasons = self.refusals.iter().filter(is_reason).cloned().collect();
-        for reason in &mut self.reasons {
-            let is_cause = |key: &&Key| !key.kind.is_policy || self.excluded.contains(key);
-            reason.causes = reason.causes.iter().filter(is_cause).cloned().collect();
-        }
+        self.reasons = self.reasons_in(&whole);
+        let obstacles = digest(self.reasons.iter().map(|reason| reason.obstacles(&whole)).collect::<Vec<_>>());
+        self.may_try |= self.obstacles.replace(obstacles).is_some_and(|former| former != obstacles);
         let reduced = self.generate_reduced(view, inputs, cache)?;
         self.needs_search = self.searched_for != Some(self.search_inputs(view, &whole, &reduced));
         Some(reduced)
+    }
+
+    /// The rejections of the configuration with all policies, for which some are left out. A policy that only turned out to be
+    /// invalid in a later version of the same resource is among their causes.
+    fn reasons_in(&self, whole: &ProxyConfig) -> Vec<BlamedRejection> {
+        let reason = |BlamedRejection { rejection, causes }: &BlamedRejection| {
+            let is_of_resource = |other: &&BlamedRejection| {
+                (other.rejection.ty, &other.rejection.name) == (rejection.ty, &rejection.name)
+            };
+            let of_all_versions = self.refusals.iter().filter(is_of_resource).flat_map(|other| other.causes.iter());
+            let further: BTreeSet<_> =
+                of_all_versions.filter(|key| self.excluded.contains(key) && !causes.contains(key)).collect();
+            let own = causes.iter().filter(|key| !key.kind.is_policy || self.excluded.contains(key));
+            BlamedRejection { rejection: rejection.clone(), causes: own.chain(further).cloned().collect() }
+        };
+        let is_reason = |refusal: &&BlamedRejection| {
+            refusal.is_in(whole) && refusal.causes.iter().any(|cause| self.excluded.contains(cause))
+        };
+        self.refusals.iter().filter(is_reason).map(reason).collect()
     }
 
     fn generate_reduced(

@@ -193,6 +193,12 @@ impl Session {
         self.type_state(Cluster).stop_waiting();
     }
 
+    /// Listeners whose address the machine of the proxy has refused can be sent again: another program may have given it up.
+    pub fn retry_addresses(&mut self) {
+        self.type_state(Listener).retry_addresses();
+        self.settle();
+    }
+
     fn has_listeners_to_send(&mut self, offer: &Offer) -> bool {
         let can_send = |state: &mut TypeState, config| state.in_flight().has_room() && state.has_upserts(config);
         [Listener, Route].into_iter().any(|ty| can_send(self.type_state(ty), offer.of(ty)))

@@ -22,6 +22,7 @@ impl DataplaneActor {
         for queue in Queue::ALL {
             self.search_next(queue, ctx);
         }
+        self.retry_addresses_later(ctx);
     }
 
     fn search_next(&mut self, queue: Queue, ctx: &mut Context<Self>) {

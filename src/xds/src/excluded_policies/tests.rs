@@ -94,6 +94,52 @@ fn a_policy_that_was_blamed_wrongly_is_back_when_the_right_one_is_found() {
 }
 
 #[test]
+fn each_of_two_refused_policies_of_one_resource_is_named() {
+    let (world, inputs) = world(&[timeout("first", "3s"), breaker("second", 7)]);
+    let (first, second) = (causes(registry::MESH_TIMEOUT, "first"), causes(registry::MESH_CIRCUIT_BREAKER, "second"));
+    let mut exclusions = ExcludedPolicies::default();
+    for blamed in [&first, &second, &first] {
+        let config = made(&mut exclusions, &world, &inputs);
+        exclusions.refused(&refusal(&config), blamed);
+    }
+    made(&mut exclusions, &world, &inputs);
+    assert_eq!(exclusions.excluded().len(), 2);
+    let named: Vec<_> = exclusions.reasons().iter().map(|reason| reason.causes.to_vec()).collect();
+    assert_eq!(named, [[&*first, &*second].concat()]);
+}
+
+#[test]
+fn a_policy_is_offered_again_when_what_its_listener_lacked_is_there() {
+    let added = |kind: &str, name: &str, value: String| {
+        json!({"type": "MeshProxyPatch", "name": name, "spec": {"default": {"appendModifications": [
+            {kind: {"operation": "Add", "value": format!("name: {name}\n{value}")}}]}}})
+    };
+    let at = |name, port| {
+        added("listener", name, format!("address: {{socketAddress: {{address: 10.0.0.1, portValue: {port}}}}}"))
+    };
+    for (obstacle_ends, is_offered) in [
+        (at("other", 81), true),
+        (added("cluster", "needed", String::new()), true),
+        (timeout("unrelated", "3s"), false),
+    ] {
+        let (mut world, inputs) = world(&[at("refused", 80), at("other", 80)]);
+        let mut exclusions = ExcludedPolicies::default();
+        let whole = made(&mut exclusions, &world, &inputs);
+        let version = whole.get(ResourceType::Listener, "refused").unwrap().version;
+        let (name, message) = ("refused".into(), "unknown cluster 'needed'".into());
+        let rejection = Rejection { ty: ResourceType::Listener, name, version, message, ..refusal(&whole) };
+        for may_try in [true, false] {
+            exclusions.refused(&rejection, &causes(registry::MESH_PROXY_PATCH, "refused"));
+            made(&mut exclusions, &world, &inputs);
+            assert_eq!(exclusions.try_again(), may_try);
+        }
+        world.put(&obstacle_ends);
+        made(&mut exclusions, &world, &inputs);
+        assert_eq!(exclusions.try_again(), is_offered, "{obstacle_ends}");
+    }
+}
+
+#[test]
 fn nothing_is_left_out_for_what_is_refused_anyway() {
     let (world, inputs) = world(&[timeout("t", "3s")]);
     let mut exclusions = ExcludedPolicies::default();

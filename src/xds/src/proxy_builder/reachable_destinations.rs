@@ -54,7 +54,13 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
     // A listener has the name of its destination, so only the last outbound for one counts.
     let mut seen = BTreeSet::new();
     let last_first = entry.spec.outbounds().iter().enumerate().rev().filter_map(outbound);
-    let mut list: Vec<_> = last_first.filter(|outbound| seen.insert(outbound.destination.clone())).collect();
+    let (mut list, repeated): (Vec<_>, Vec<_>) =
+        last_first.partition(|outbound| seen.insert(outbound.destination.clone()));
     list.reverse();
-    Outbounds::new(list, Vec::new(), fault.into_iter().collect())
+    let of_repeated = repeated.first().map(|OutboundListener { port, destination, .. }| {
+        let message =
+            format!("networking.outbound with port {port} is not used: a later outbound leads to {destination} too");
+        PolicyFault { key: entry.resource.key.clone(), message }
+    });
+    Outbounds::new(list, Vec::new(), fault.into_iter().chain(of_repeated).collect())
 }

@@ -136,3 +136,36 @@ async fn local_ports_can_be_pointed_at_other_services_given_up_and_swapped() -> 
     assert_eq!(faults["total"], 0, "{faults}");
     Ok(())
 }
+
+/// Waits until the proxy has a fault with this text, or none if the text is empty.
+async fn until_fault(world: &World, proxy: &str, text: &str) -> Result<()> {
+    let has = |faults: &Value| if text.is_empty() { faults["total"] == 0 } else { faults.to_string().contains(text) };
+    world.control_plane.until(&format!("/meshes/default/dataplanes/{proxy}/_faults"), SOON, has).await.map(drop)
+}
+
+fn metrics_at(port: u16) -> Value {
+    json!({"type": "MeshMetric", "mesh": "default", "name": "metrics", "spec": {
+        "targetRef": {"kind": "Dataplane", "labels": {"kuma.io/workload": "client-2"}},
+        "default": {"backends": [{"type": "Prometheus", "prometheus": {"port": port, "path": "/metrics"}}]}}})
+}
+
+#[tokio::test]
+async fn a_port_that_another_program_gives_up_is_opened() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let _proxy = Proxy::start(&world.sandbox, &world.control_plane, &client("client-2")).await?;
+    let [of_outbound, of_policy] = [free_port()?, free_port()?];
+
+    let other_program = std::net::TcpListener::bind(("127.0.0.1", of_outbound))?;
+    point(&world.control_plane, &[(of_outbound, "backend", world.backend.inbound_port())]).await?;
+    until_fault(&world, "client-2", "cannot bind").await?;
+    drop(other_program);
+    until_leads_to(of_outbound, Some("backend")).await?;
+    until_fault(&world, "client-2", "").await?;
+
+    let other_program = std::net::TcpListener::bind(("127.0.0.1", of_policy))?;
+    world.control_plane.apply(&metrics_at(of_policy)).await?;
+    until_fault(&world, "client-2", "MeshMetric").await?;
+    drop(other_program);
+    until_fault(&world, "client-2", "").await?;
+    Ok(())
+}

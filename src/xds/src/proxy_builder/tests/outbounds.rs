@@ -44,6 +44,19 @@ fn a_dual_stack_pod_has_an_outbound_for_each_address() {
 }
 
 #[test]
+fn an_outbound_that_a_later_one_hides_is_a_fault() {
+    let to_db = |port| json!({"port": port, "backendRef": {"kind": "MeshService", "name": "db", "port": 80}});
+    let mut web = dataplane("web", "10.0.0.2");
+    web["spec"]["networking"] = json!({"address": "10.0.0.2", "outbound": [to_db(1000), to_db(1001)]});
+    let config = World::new(&[web, service("db", "db", "241.0.0.1")]).config("web").unwrap();
+    let faults: Vec<_> = config.faults.iter().map(|fault| fault.message.as_str()).collect();
+    assert_eq!(
+        faults,
+        ["networking.outbound with port 1000 is not used: a later outbound leads to kri_msvc_m_east__db_http too"]
+    );
+}
+
+#[test]
 fn calls_do_not_go_to_another_zone_when_their_service_is_gone() {
     let backend = |name| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}, "port": 80});
     let route = |kind, mut rule: Value| {

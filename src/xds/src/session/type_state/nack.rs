@@ -91,6 +91,11 @@ impl TypeState {
         self.retry_where(|_| true);
     }
 
+    /// The same for listeners whose address the machine has refused.
+    pub(in crate::session) fn retry_addresses(&mut self) {
+        self.retry_where(|refused| refused.rejection.is_about_address());
+    }
+
     pub(super) fn retry_where(&mut self, may_pass: impl Fn(&Refused) -> bool) {
         for refused in self.rejected.values_mut().filter(|refused| !refused.is_retried && may_pass(refused)) {
             refused.is_retried = true;

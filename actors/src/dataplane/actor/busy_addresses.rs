@@ -1,0 +1,46 @@
+//! Sends a listener again whose address another program on the machine of the proxy has. No event says when it becomes free, so
+//! this is tried after pauses that grow.
+
+use std::time::Duration;
+
+use actix::prelude::*;
+use xds::session::Rejection;
+
+use super::DataplaneActor;
+
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub(super) struct AddressRetries {
+    /// The last pause; zero if no address was refused after it.
+    pause: Duration,
+    is_planned: bool,
+}
+
+impl DataplaneActor {
+    /// Plans the next try, if an address is refused.
+    pub(super) fn retry_addresses_later(&mut self, ctx: &mut Context<Self>) {
+        if self.address_retries.is_planned || !self.waits_for_addresses() {
+            return;
+        }
+        let pause = (2 * self.address_retries.pause).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.address_retries = AddressRetries { pause, is_planned: true };
+        ctx.run_later(pause, |actor, ctx| {
+            actor.address_retries.is_planned = false;
+            if !actor.waits_for_addresses() {
+                actor.address_retries.pause = Duration::ZERO;
+                return;
+            }
+            actor.session.retry_addresses();
+            actor.exclusions.retry_addresses();
+            actor.pump(ctx);
+            actor.retry_excluded(ctx);
+            actor.retry_addresses_later(ctx);
+        });
+    }
+
+    fn waits_for_addresses(&self) -> bool {
+        self.session.rejections().any(Rejection::is_about_address) || self.exclusions.waits_for_addresses()
+    }
+}
