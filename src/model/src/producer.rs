@@ -6,7 +6,7 @@
 mod fields;
 mod footprint;
 
-pub use footprint::{Footprint, OWN_OUTBOUNDS_BYTES_MAX, TooLarge};
+pub use footprint::{Footprint, TooLarge};
 
 use serde_json::Value;
 

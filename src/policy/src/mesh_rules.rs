@@ -5,13 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::Kind;
-use model::producer::TooLarge;
 
 use crate::conf::{Conf, memory_of};
 use crate::destinations::PolicyTargets;
 use crate::inbound::InboundRules;
 use crate::merge::{merge, strategy};
-use crate::outbound::own_policies::OwnNamespace;
 use crate::outbound::{BuiltRules, ResolvedSet, ResourceRules};
 use crate::policy::{InvalidPolicy, Policy};
 use crate::selection::{InboundKey, ProxySubject};
@@ -80,9 +78,6 @@ impl Parts {
     }
 }
 
-/// The policies whose items are used, and those of the proxy's namespace if they are too large together.
-type OutboundPolicies = (Vec<u32>, Vec<u32>);
-
 /// The policies that select an inbound, and those of its proxy that are too large.
 type InboundPolicies = (Vec<u32>, Vec<u32>);
 
@@ -92,7 +87,7 @@ pub struct MeshRules {
     set: Arc<PolicySet>,
     destinations: Arc<PolicyTargets>,
     resolved: ResolvedSet,
-    parts: Mutex<(BTreeMap<OutboundPolicies, Parts>, BuiltRules)>,
+    parts: Mutex<(BTreeMap<Vec<u32>, Parts>, BuiltRules)>,
     inbound: Mutex<BTreeMap<InboundPolicies, Arc<InboundRules>>>,
     /// About the bytes of all rules that it has built.
     memory: AtomicUsize,
@@ -142,45 +137,32 @@ impl MeshRules {
         let matched = self.set.match_dataplane(subject, shadow);
         let of_inbound = |(key, policies)| (key, self.inbound_rules((policies, matched.too_large.clone())));
         let inbound = matched.inbounds.into_iter().map(of_inbound).collect();
-        let Parts { policies, to, proxy } = self.parts((matched.policies, Vec::new()));
+        let Parts { policies, to, proxy } = self.parts(matched.policies);
         Rules { kind: self.set.kind(), policies, inbound: Arc::new(inbound), to, proxy }
     }
 
     /// The same for a dataplane that had the rules `former` when only the destinations were others. Nothing is matched again.
     pub fn renewed(&self, former: &Rules) -> Rules {
-        let Parts { policies, to, .. } = self.parts((self.indexes(former).collect(), Vec::new()));
+        let mut selecting = former.policies.iter().peekable();
+        let all = (0..).zip(self.set.policies());
+        let matched = all.filter(|(_, policy)| selecting.next_if(|own| Arc::ptr_eq(own, policy)).is_some());
+        let Parts { policies, to, .. } = self.parts(matched.map(|(index, _)| index).collect());
         Rules { policies, to, ..former.clone() }
     }
 
-    /// The rules for destinations without the policies of a namespace. These are named in [`ResourceRules::left_out`].
-    pub fn without_own(&self, rules: &Rules, own: OwnNamespace<'_>) -> Arc<ResourceRules> {
-        let is_kept = |index: &u32| !own.has_items_in(&self.set.policies()[*index as usize]);
-        self.parts(self.indexes(rules).partition(is_kept)).to
-    }
-
-    /// The places of the policies of these rules in the set.
-    fn indexes(&self, rules: &Rules) -> impl Iterator<Item = u32> {
-        let mut selecting = rules.policies.iter().peekable();
-        let all = (0..).zip(self.set.policies());
-        all.filter_map(move |(index, policy)| selecting.next_if(|own| Arc::ptr_eq(own, policy)).map(|_| index))
-    }
-
-    fn parts(&self, key: OutboundPolicies) -> Parts {
+    fn parts(&self, matched: Vec<u32>) -> Parts {
         let (parts, built) = &mut *self.parts.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = parts.get(&key) {
+        if let Some(known) = parts.get(&matched) {
             return known.clone();
         }
-        let (matched, left_out) = &key;
-        let policy = |index: &u32| self.set.policies().get(*index as usize);
-        let policies: Vec<_> = matched.iter().filter_map(policy).cloned().collect();
-        let left_out =
-            left_out.iter().filter_map(policy).map(|policy| (policy.resource.key.clone(), TooLarge::OwnOutbounds));
+        let policies: Vec<_> =
+            matched.iter().filter_map(|index| self.set.policies().get(*index as usize)).cloned().collect();
         let made = Parts {
-            to: Arc::new(self.resolved.rules(&self.set, &self.destinations, matched, built).with_left_out(left_out)),
+            to: Arc::new(self.resolved.rules(&self.set, &self.destinations, &matched, built)),
             proxy: proxy_conf(self.set.kind(), &policies).map(Arc::new),
             policies: Arc::new(policies),
         };
-        parts.insert(key, made.clone());
+        parts.insert(matched, made.clone());
         self.memory.fetch_add(made.memory(), Ordering::Relaxed);
         made
     }

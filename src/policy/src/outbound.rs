@@ -84,12 +84,6 @@ impl ResourceRules {
         &self.left_out
     }
 
-    /// The same with further policies that are left out.
-    pub(crate) fn with_left_out(mut self, policies: impl Iterator<Item = (Key, TooLarge)>) -> Self {
-        self.left_out.extend(policies);
-        self
-    }
-
     /// Whether both are made of the same items of the very same policies, in the same order, for the same destinations.
     pub fn has_same_origin(&self, other: &Self) -> bool {
         fn items(rule: &ResourceRule) -> impl Iterator<Item = (*const Policy, usize)> {

@@ -25,8 +25,6 @@ const TABLES_MAX: usize = 32;
 const SCRIPT_ROUTES: usize = 64;
 /// What the regular expressions of routes can grow to. They grow only in clients that call the service.
 const EXPRESSION_BYTES_MAX: usize = 32 << 20;
-/// What the policies of a namespace may add to all outbounds of one of its proxies, beyond what ordinary policies add.
-pub const OWN_OUTBOUNDS_BYTES_MAX: usize = 16 << 20;
 
 /// What items of `to` need in Envoy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -82,13 +80,6 @@ pub enum TooLarge {
     /// That for items that name no service.
     #[error("its author may have {0} items of one kind that select services without their name")]
     Unnamed(usize),
-    /// That for all kinds and services together, in the proxies of the author.
-    #[error(
-        "the policies of its namespace would add more than {} MiB to the outbounds of this proxy, so it runs without them. \
-         Routes count for each port, and retries and load balancing for each route: name the services, or use fewer matches",
-        OWN_OUTBOUNDS_BYTES_MAX >> 20
-    )]
-    OwnOutbounds,
 }
 
 impl Footprint {

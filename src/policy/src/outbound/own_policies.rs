@@ -1,18 +1,19 @@
-//! Limits what the policies of a namespace add to the outbounds of its own proxies.
+//! Estimates what the policies of a namespace add to the outbounds of its own proxies.
 //!
 //! Each kind has limits for one service, but kinds multiply: a route is copied for each port that it selects, and retries and
 //! load balancing are copied into each route. The control plane keeps the result, however much memory a proxy claims to have.
 //!
-//! Others decide how many ports and routes their services have. So what ordinary policies add to these does not count, and nobody can
-//! use up the limit of another namespace. The figures are estimated bytes of encoded resources.
+//! What ordinary policies add does not count. The figures are bytes of encoded resources.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::producer::{Footprint, OWN_OUTBOUNDS_BYTES_MAX};
+use model::kinds::target_ref::RefKind;
+use model::producer::Footprint;
 use model::{Kind, Kri, registry};
 
 use super::ResourceRule;
+use crate::inbound::RuleOrigin;
 use crate::mesh_rules::Rules;
 use crate::policy::Policy;
 
@@ -45,44 +46,51 @@ struct Added {
 }
 
 impl OwnNamespace<'_> {
-    /// Whether the namespace has written this policy, and it has items for destinations.
-    pub(crate) fn has_items_in(self, policy: &Policy) -> bool {
-        let is_own = |(zone, name): (&str, &str)| name == self.name && (zone.is_empty() || zone == self.zone);
-        !policy.spec.to.is_empty() && policy.author().is_some_and(is_own)
-    }
-
-    /// Whether its policies are within [`OWN_OUTBOUNDS_BYTES_MAX`] in a proxy with these rules and destinations.
-    pub fn fits<'a>(self, all: &BTreeMap<Kind, Rules>, ports: impl Iterator<Item = &'a Kri>) -> bool {
+    /// The bytes that its policies add to each of these ports, in a proxy with these rules. Ports without any are left out.
+    pub fn added_bytes<'a>(
+        self,
+        all: &BTreeMap<Kind, Rules>,
+        ports: impl Iterator<Item = &'a Kri>,
+    ) -> Vec<(&'a Kri, usize)> {
         let own = all.values().filter(|rules| rules.policies.iter().any(|policy| self.has_items_in(policy)));
         let own: Vec<_> = own.map(|rules| (rules, self.largest_for_a_route(rules))).collect();
-        if own.is_empty() {
-            return true;
-        }
-        let mut known = BTreeMap::new();
-        let (mut counted, mut as_producer) = (0, 0_usize);
-        for port in ports {
-            let (mut as_consumer, mut in_route) = (0_usize, 0);
+        let (mut known, mut free_as_producer) = (BTreeMap::new(), FREE_PRODUCER_BYTES);
+        let of_port = |port: &'a Kri| {
+            let mut sum = Added::default();
             for (rules, of_route) in &own {
                 // A rule that sets nothing gives way to that of the mesh, except for routes.
                 let found = [rules.to.for_destination(port), rules.to.compute(port)].into_iter().flatten();
                 let found = found.map(|rule| *known.entry(Arc::as_ptr(rule)).or_insert_with(|| self.added(rule)));
                 let added = found.max_by_key(|added| added.as_consumer + added.as_producer).unwrap_or_default();
-                as_consumer += added.as_consumer;
-                as_producer += added.as_producer;
-                in_route += of_route.map_or(added.in_route, |of_route| of_route + added.merged);
+                sum.as_consumer += added.as_consumer;
+                sum.as_producer += added.as_producer;
+                sum.in_route += of_route.map_or(added.in_route, |of_route| of_route + added.merged);
             }
-            counted += as_consumer.saturating_sub(FREE_PORT_BYTES);
-            if in_route > FREE_BYTES_IN_ROUTE {
-                counted += (in_route - FREE_BYTES_IN_ROUTE) * ROUTE_COPIES * routes(all, port);
-            }
-        }
-        counted + as_producer.saturating_sub(FREE_PRODUCER_BYTES) <= OWN_OUTBOUNDS_BYTES_MAX
+            let as_producer = sum.as_producer.saturating_sub(free_as_producer);
+            free_as_producer = free_as_producer.saturating_sub(sum.as_producer);
+            let in_route = sum.in_route.checked_sub(FREE_BYTES_IN_ROUTE);
+            let in_routes = in_route.map_or(0, |bytes| bytes * ROUTE_COPIES * routes(all, port));
+            (port, sum.as_consumer.saturating_sub(FREE_PORT_BYTES) + as_producer + in_routes)
+        };
+        ports.take_while(|_| !own.is_empty()).map(of_port).filter(|(_, bytes)| *bytes > 0).collect()
     }
 
-    /// The most that its items of one kind add to one route; `None` if no items name a route.
+    /// Whether the namespace has written this policy, which selects the proxy, and it has items for destinations.
+    fn has_items_in(self, policy: &Policy) -> bool {
+        // For an HTTPRoute, a long namespace is cut, and has a hash after a dot.
+        let has_name =
+            |name: &str| name.split_once('.').map_or(name == self.name, |(start, _)| self.name.starts_with(start));
+        let is_own = |(zone, name): (&str, &str)| has_name(name) && (zone.is_empty() || zone == self.zone);
+        !policy.spec.to.is_empty() && policy.author().is_some_and(is_own)
+    }
+
+    /// The most that its items of one kind add to one route; `None` if none of them names a route.
     fn largest_for_a_route(self, rules: &Rules) -> Option<usize> {
+        let names_route = |RuleOrigin { policy, rule_index }: &RuleOrigin| {
+            self.has_items_in(policy) && policy.spec.to[*rule_index].target_ref.kind == RefKind::MeshHttpRoute
+        };
         let of_routes = rules.to.iter().filter(|(target, _)| target.kind == registry::MESH_HTTP_ROUTE);
-        of_routes.map(|(_, rule)| self.added(rule).merged).max()
+        of_routes.filter(|(_, rule)| rule.origin.iter().any(names_route)).map(|(_, rule)| self.added(rule).merged).max()
     }
 
     fn added(self, rule: &ResourceRule) -> Added {

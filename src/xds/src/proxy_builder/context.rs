@@ -31,6 +31,9 @@ pub(super) struct ProxyContext<'a> {
     pub(super) is_transparent: bool,
     /// Whether it binds the addresses of all destinations.
     pub(super) binds_outbounds: bool,
+    /// All that it may call.
+    pub(super) reachable: Outbounds,
+    /// Those of them for which the policies of its namespace have room.
     pub(super) outbounds: Outbounds,
     pub(super) outbound_traits: OutboundTraits,
     pub(super) identity: Option<TlsIdentity>,
@@ -40,9 +43,6 @@ pub(super) struct ProxyContext<'a> {
     pub(super) passthrough: Option<transparent_proxy::TransparentProxyInputs>,
     pub(super) trust_domains: BTreeSet<String>,
     pub(super) gateway_tags: BTreeMap<String, String>,
-    /// The rules of all policies that select it.
-    pub(super) matched: Arc<BTreeMap<Kind, Rules>>,
-    /// Those that it gets.
     pub(super) rules: Arc<BTreeMap<Kind, Rules>>,
     pub(super) otel_backends: Vec<Arc<Resource>>,
     pub(super) zone_origins: BTreeSet<Origin>,
@@ -74,10 +74,12 @@ impl<'a> ProxyContext<'a> {
         let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
         let gateway = networking.and_then(|n| n.gateway.as_ref());
+        let reachable = cache
+            .outbounds(view, inputs, entry)
+            .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds));
         let mut proxy = Self {
-            outbounds: cache
-                .outbounds(view, inputs, entry)
-                .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds)),
+            outbounds: reachable.clone(),
+            reachable,
             view,
             inputs,
             entry,
@@ -92,7 +94,6 @@ impl<'a> ProxyContext<'a> {
             passthrough: None,
             trust_domains: view.trusted_cas().keys().cloned().collect(),
             gateway_tags: gateway.map(|gateway| gateway.tags.clone()).unwrap_or_default(),
-            matched: Arc::clone(&rules),
             rules,
             zone_origins: zone_origins(&entry.spec),
             otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),

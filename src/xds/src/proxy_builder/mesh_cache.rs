@@ -11,12 +11,12 @@ use model::Key;
 use super::assemble::EncodedPart;
 use super::inbounds::InboundTemplates;
 use super::outbounds::affinity::Affinity;
-use super::outbounds::own_policies::WithoutOwn;
 use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
 use crate::encode::listener_routes;
 pub(super) use crate::proxy_config::digest::{InputsHash, digest};
 use crate::proxy_config::{Body, ContentHash, EncodedResource, Layer, LayerData, ResourceType, VersionedResource};
+use crate::view::Outbounds;
 
 /// Counts work since the first view of the mesh. Tests use differences to check the cost of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -115,7 +115,7 @@ pub(crate) struct MeshCache {
     across_views: Arc<AcrossViews>,
     classes: Arc<OnceCells<OutboundPart, SLACK_OF_LARGE>>,
     affinities: Arc<OnceCells<Affinity, SLACK_OF_LARGE, usize>>,
-    without_own: Arc<OnceCells<WithoutOwn, SLACK_LEN>>,
+    limited_outbounds: Arc<OnceCells<Outbounds, SLACK_LEN>>,
     inbounds: Arc<OnceCells<InboundTemplates, SLACK_LEN>>,
     names: Arc<OnceCells<EncodedPart, SLACK_OF_LARGE>>,
     /// The same view without some resources. Each has its own rules and outbounds, and a proxy chooses them by what it rejects.
@@ -141,7 +141,7 @@ impl MeshCache {
             across_views: Arc::clone(&self.across_views),
             classes: Arc::default(),
             affinities: Arc::default(),
-            without_own: Arc::default(),
+            limited_outbounds: Arc::default(),
             inbounds: Arc::default(),
             names: Arc::default(),
             reduced: Arc::default(),
@@ -216,9 +216,9 @@ impl MeshCache {
         self.affinities.get_or_make(rules, make)
     }
 
-    /// The rules that replace those with these inputs; computed by the first caller.
-    pub(super) fn without_own(&self, key: InputsHash, make: impl FnOnce() -> WithoutOwn) -> Arc<WithoutOwn> {
-        self.without_own.get_or_make(key, make)
+    /// The destinations that are left for all proxies with these inputs; computed by the first caller.
+    pub(super) fn limited_outbounds(&self, key: InputsHash, make: impl FnOnce() -> Outbounds) -> Arc<Outbounds> {
+        self.limited_outbounds.get_or_make(key, make)
     }
 
     /// The DNS names for all proxies with these inputs; computed by the first caller.

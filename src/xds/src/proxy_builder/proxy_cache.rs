@@ -33,8 +33,9 @@ struct Last {
     vips: Arc<OnceLock<Vips>>,
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
-    called: Outbounds,
-    matched: Arc<BTreeMap<Kind, Rules>>,
+    reachable: Outbounds,
+    /// The hash of those that it calls.
+    called: InputsHash,
     rules: Arc<BTreeMap<Kind, Rules>>,
     said: RulesHashes,
     own: ProxyParts,
@@ -65,12 +66,12 @@ impl ProxyCache {
         let is_same_proxy = |last: &&Last| Arc::ptr_eq(&last.entry, entry) && last.inputs.shadow == inputs.shadow;
         let last = self.last.as_ref().filter(is_same_proxy);
         if let Some(last) = last.filter(|last| Arc::ptr_eq(&last.policies, policies)) {
-            return Arc::clone(&last.matched);
+            return Arc::clone(&last.rules);
         }
         view.cache.count(Count::Matched);
         let known = |kind: Kind| {
             let last = last.filter(|last| is_same(last.policies.of_kind(kind), policies.of_kind(kind)))?;
-            let former = last.matched.get(&kind)?;
+            let former = last.rules.get(&kind)?;
             if last.policies.has_same_book(policies, kind) {
                 Some(former.clone())
             } else {
@@ -97,7 +98,7 @@ impl ProxyCache {
                 && Arc::ptr_eq(&last.vips, view.vips())
                 && last.policies.has_same_destinations(view.policies())
         };
-        self.last.as_ref().filter(is_same).map(|last| last.called.clone())
+        self.last.as_ref().filter(is_same).map(|last| last.reachable.clone())
     }
 
     /// How TLS contexts refer to the identity of the proxy.
@@ -174,8 +175,8 @@ impl ProxyCache {
             vips: Arc::clone(proxy.view.vips()),
             otel_backends: proxy.otel_backends.clone(),
             identity: proxy.identity.clone(),
-            called: proxy.outbounds.clone(),
-            matched: Arc::clone(&proxy.matched),
+            reachable: proxy.reachable.clone(),
+            called: proxy.outbounds.hash,
             rules: Arc::clone(&proxy.rules),
             said,
             depends_on_others: proxy.depends_on_others(),
@@ -214,7 +215,7 @@ impl Last {
             && self.said.base == said.base
             && is_same(self.inputs.admin.as_ref(), proxy.inputs.admin.as_ref())
             && !proxy.depends_on_others();
-        let has_same_names = Arc::ptr_eq(&self.vips, proxy.view.vips()) && self.called.hash == proxy.outbounds.hash;
+        let has_same_names = Arc::ptr_eq(&self.vips, proxy.view.vips()) && self.called == proxy.outbounds.hash;
         let has_same_secrets = is_same_proxy
             && is_same(self.inputs.identity.as_ref(), proxy.inputs.identity.as_ref())
             && Arc::ptr_eq(&self.trusted_cas, proxy.view.trusted_cas());

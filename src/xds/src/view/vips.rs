@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
+use model::Kri;
 use model::labels::IS_HEADLESS_SERVICE;
 
 use super::destinations::{Destination, Details, Port};
@@ -20,7 +21,7 @@ pub struct Outbounds {
     pub list: Arc<Vec<OutboundListener>>,
     /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
-    /// One for each address of the services that their namespace has too many.
+    /// At least one for each address of the services that exceed a limit.
     pub beyond_limit: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
     pub faults: Vec<PolicyFault>,
@@ -40,6 +41,14 @@ impl Outbounds {
 
     fn with_beyond_limit(self, beyond_limit: Arc<Vec<OutboundListener>>) -> Self {
         Self { hash: digest((self.hash, &beyond_limit)), beyond_limit, ..self }
+    }
+
+    /// The same without these ports, which count as beyond a limit.
+    pub(crate) fn without_ports(&self, ports: &BTreeSet<&Kri>, why: PolicyFault) -> Self {
+        let (mut beyond, list): (Vec<_>, _) = self.list.iter().cloned().partition(|it| ports.contains(&it.destination));
+        beyond.extend_from_slice(&self.beyond_limit);
+        let faults = self.faults.iter().cloned().chain([why]).collect();
+        Self::new(list, self.names_only.to_vec(), faults).with_beyond_limit(Arc::new(beyond))
     }
 
     /// The same without listeners at these addresses.

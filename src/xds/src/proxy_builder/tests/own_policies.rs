@@ -48,11 +48,11 @@ fn in_each_route(kind: &str, target: &Value, bytes: usize) -> Value {
     by(("consumer", "own"), policy(kind, "large", target, &conf))
 }
 
-/// Whether the proxy gets the policies of its namespace. Nothing is generated for the answer.
-fn gets_own_policies(world: &World, proxy: &str) -> bool {
+/// The names of the services that the proxy loses. Nothing is generated for the answer.
+fn lost(world: &World, proxy: &str) -> Vec<String> {
     let (inputs, entry) = (ProxyInputs::new(proxy, Arc::default()), world.view.dataplane(proxy).unwrap());
     let proxy = ProxyContext::derive(&world.view, &inputs, entry, &ProxyCache::default());
-    proxy.faults_of_items().next().is_none()
+    proxy.outbounds.beyond_limit.iter().map(|outbound| outbound.destination.name.to_string()).collect()
 }
 
 #[test]
@@ -69,40 +69,51 @@ fn policies_of_a_namespace_do_not_multiply_in_its_own_proxies() {
     ] {
         let mut world = world(called);
         routes.iter().for_each(|route| _ = world.put(route));
-        assert!(gets_own_policies(&world, "sidecar"));
+        assert!(lost(&world, "sidecar").is_empty());
         world.put(&in_each_route(kind, target, 3500));
-        assert!(!gets_own_policies(&world, "sidecar") && gets_own_policies(&world, "neighbour"), "{kind} {target}");
+        assert!(!lost(&world, "sidecar").is_empty() && lost(&world, "neighbour").is_empty(), "{kind} {target}");
     }
 }
 
 #[test]
-fn a_proxy_runs_without_too_many_routes_of_its_namespace_until_they_fit() {
+fn routes_of_a_namespace_count_for_all_ports_together() {
     for (author, called, matches) in [(("consumer", "own"), "shop", 220), (("producer", "own"), "own", 600)] {
         let mut world = world(called);
-        let listeners = |world: &mut World, proxy| {
-            let config = world.config(proxy).unwrap();
-            assert!(Some(&config) == world.config_anew(proxy).as_ref(), "{proxy}");
-            (
-                config.of(ResourceType::Listener).iter().map(|entry| entry.version).collect::<Vec<_>>(),
-                config.faults.len(),
-            )
-        };
-        let before = PROXIES.map(|proxy| listeners(&mut world, proxy).0);
         routes(author, matches).iter().for_each(|route| _ = world.put(route));
-        assert_eq!(PROXIES.map(|proxy| listeners(&mut world, proxy)), before.clone().map(|same| (same, SERVICES)));
-
-        routes(author, 1).iter().for_each(|route| _ = world.put(route));
-        for (proxy, before) in PROXIES.into_iter().zip(before) {
-            let (routed, faults) = listeners(&mut world, proxy);
-            assert!(routed != before && faults == 0, "{proxy} {author:?}");
-        }
+        assert!((1..SERVICES / 2).contains(&lost(&world, "sidecar").len()), "{author:?}");
     }
 }
 
 #[test]
-fn routes_of_others_take_no_ordinary_policy_from_a_namespace() {
+fn who_fills_the_limit_of_another_namespace_loses_only_its_own_services() {
+    let mut world = world("shop");
+    world.put(&in_namespace("bank", service("pay", "pay", "241.0.1.1")));
+    world.put(&by(("consumer", "own"), route("to-pay", &in_namespace("bank", named("MeshService", "pay")), 2)));
+    world.put(&in_each_route("MeshRetry", &json!({"kind": "Mesh"}), 3500));
+    world.put(&in_each_route("MeshLoadBalancingStrategy", &json!({"kind": "Mesh"}), 3500));
+    let configs = |world: &mut World| {
+        PROXIES.map(|proxy| {
+            let config = world.config(proxy).unwrap();
+            assert!(Some(&config) == world.config_anew(proxy).as_ref(), "{proxy}");
+            let version = |name| config.get(ResourceType::Listener, name).map(|listener| listener.version);
+            (version("kri_msvc_m_east_bank_pay_http"), version("kri_msvc_m_east_shop_s0_http"), config.faults.len())
+        })
+    };
+    let before = configs(&mut world);
+    // It is written without the role, because a producer needs several services for so many routes.
+    let large = &routes(("producer", "shop"), 1000)[0];
+    world.put(&json!({"type": "MeshHTTPRoute", "name": "r0", "spec": large["spec"]}));
+    assert_eq!(configs(&mut world), before.map(|(to_pay, ..)| (to_pay, None, 1)));
+    world.delete(large);
+    assert_eq!(configs(&mut world), before);
+}
+
+#[test]
+fn ordinary_policies_do_not_count_whatever_others_write() {
     let mut world = world("shop");
     routes(("producer", "shop"), 400).iter().for_each(|route| _ = world.put(route));
     world.put(&in_each_route("MeshRetry", &json!({"kind": "Mesh"}), 900));
-    assert!(gets_own_policies(&world, "sidecar"));
+    let of_route = policy("MeshRetry", "of-route", &named("MeshHTTPRoute", "r0"), &json!({"http": {"numRetries": 1}}));
+    world.put(&by(("producer", "shop"), of_route));
+    assert!(lost(&world, "sidecar").is_empty());
 }
