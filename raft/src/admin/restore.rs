@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::kinds::references::{authority_secrets, takes_stored_authority};
+use model::kinds::references::{Material, authority_secrets, has_private_key, source_fields, takes_stored_authority};
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
@@ -121,11 +121,29 @@ fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&
 
 /// The state that is made of a backup with the secrets of today, as far as it has their owners.
 fn with_current_secrets(state: &State, backup: &State, current: &State) -> State {
-    let is_kept = |key: &Key| is_credential(key) || would_take_secrets(key, backup, current);
+    let meshes = meshes_with_a_replaced_inline_key(backup, current);
+    let is_kept = |key: &Key| {
+        let is_replaced = key.kind == registry::MESH_IDENTITY && meshes.contains(&*key.mesh);
+        is_credential(key) || is_replaced || would_take_secrets(key, backup, current)
+    };
     let of_backup = state.iter().filter(|old| !is_kept(&old.key));
     let of_today =
         current.iter().filter(|new| is_kept(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
     State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
+}
+
+/// The meshes in which the backup has the key of an authority inline that is not used any more. It may be stolen, and its identity
+/// would publish it again. So these meshes keep all identities of today. One without any is restored, because it would have no mTLS.
+fn meshes_with_a_replaced_inline_key<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
+    let key_of = |identity: &Resource| {
+        let field = source_fields(&identity.spec).into_iter().find(|field| field.takes == Material::PrivateKey);
+        field.filter(|_| has_private_key(identity.spec.json())).map(|field| field.source.clone())
+    };
+    let is_replaced = |old: &&Arc<Resource>| {
+        let of_today: Vec<_> = current.in_mesh(registry::MESH_IDENTITY, &old.key.mesh).map(|new| key_of(new)).collect();
+        key_of(old).is_some_and(|key| !of_today.is_empty() && !of_today.contains(&Some(key)))
+    };
+    backup.of_kind(registry::MESH_IDENTITY).filter(is_replaced).map(|old| &*old.key.mesh).collect()
 }
 
 /// Whether a MeshIdentity of the backup would find its authority in Secrets that others have got since. They were not
@@ -341,6 +359,29 @@ mod tests {
         let (txn, _) = difference(&current, &wanted, &|_, _| true);
         let written: Vec<_> = txn.ops.iter().map(|op| matches!(op, Op::Put(put) if put.key == key("gone"))).collect();
         assert_eq!(written, [true]);
+    }
+
+    #[test]
+    fn a_restore_brings_no_replaced_inline_key_back() {
+        let mesh = |identities: &[(&str, &str)]| {
+            let mut txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
+            for (name, key) in identities {
+                let inline = serde_json::json!({"type": "InsecureInline", "insecureInline": {"value": format!("PRIVATE KEY {key}")}});
+                let text =
+                    serde_json::json!({"provider": {"type": "Bundled", "bundled": {"ca": {"privateKey": inline}}}});
+                let spec = (registry::MESH_IDENTITY.codec.restore)(&text.to_string()).unwrap();
+                txn = txn.put(Key::new(registry::MESH_IDENTITY, "m", name), Labels::new(), spec);
+            }
+            state(&[txn])
+        };
+        let backup = mesh(&[("a", "old")]);
+        let cases: [(&[_], _); 4] =
+            [(&[("a", "new")], false), (&[("b", "new")], false), (&[("b", "old")], true), (&[], true)];
+        for (today, is_restored) in cases {
+            let current = mesh(today);
+            let expected = if is_restored { &backup } else { &current };
+            assert_eq!(contents(&with_current_secrets(&backup, &backup, &current)), contents(expected), "{today:?}");
+        }
     }
 
     #[test]
