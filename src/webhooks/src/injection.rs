@@ -100,11 +100,17 @@ impl Webhooks {
         }
         around.transparent_proxy = config_map.and_then(|map| map["data"]["config.yaml"].as_str().map(str::to_owned));
         let wanted = Annotations(&pod.annotations).list(CONTAINER_PATCHES);
-        for name in self.settings.injector.container_patches.iter().chain(&wanted) {
-            let patch = cluster.get(types::CONTAINER_PATCHES, system, name).await?;
-            if let Some(spec) = patch.and_then(|patch| read(&patch["spec"]).ok()) {
-                around.container_patches.insert(name.clone(), spec);
-            }
+        let mut lacks_one = false;
+        for name in self.settings.injector.container_patches.iter().chain(&wanted).collect::<BTreeSet<_>>() {
+            // A missing patch is enough to refuse the Pod. The rest is neither read nor reported as missing, so invented names
+            // cause one request.
+            let spec = if lacks_one {
+                Some(ContainerPatchSpec::default())
+            } else {
+                cluster.get(types::CONTAINER_PATCHES, system, name).await?.and_then(|patch| read(&patch["spec"]).ok())
+            };
+            lacks_one |= spec.is_none() && wanted.contains(name);
+            around.container_patches.extend(spec.map(|spec| (name.clone(), spec)));
         }
         Ok(around)
     }

@@ -106,6 +106,12 @@ async fn pods_get_the_sidecar_that_their_annotations_ask_for() {
     let response = serving.review(Webhook::Injector.path(), &asked).await;
     assert!(response["status"]["message"].as_str().unwrap().ends_with("names 33 patches, the most are 32"));
 
+    let asked =
+        review("CREATE", "shop", self::pod(&json!({"kuma.io/container-patches": "absent,quiet,unread,absent"})));
+    let response = serving.review(Webhook::Injector.path(), &asked).await;
+    let message = response["status"]["message"].as_str().unwrap();
+    assert!(response["allowed"] == false && message.contains("absent") && !message.contains("unread"), "{message}");
+
     let elsewhere = review("CREATE", "bank", pod);
     let response = serving.review(Webhook::Injector.path(), &elsewhere).await;
     assert_eq!((&response["allowed"], &response["patch"]), (&json!(true), &Value::Null));
