@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::kinds::references::{Material, authority_secrets, has_private_key, source_fields, takes_stored_authority};
+use model::kinds::references::{
+    authority_secrets, has_own_authority, has_private_key, secrets_read_for, source_fields, takes_stored_authority,
+};
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
@@ -31,6 +33,9 @@ pub struct Restored {
     pub deleted: usize,
     /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
+    /// The meshes that keep their identities, because their certificate authority is not that of the backup. Only the
+    /// administrator knows whether he has replaced it, or an attacker.
+    pub replaced_authorities: Vec<String>,
 }
 
 /// Why a backup was not restored.
@@ -75,6 +80,10 @@ impl RaftStore {
             let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &backup, &current) };
             let (txn, mut restored) = difference(&current, &wanted, &stays);
             restored.kept_secrets = differing_secrets(&whole, &wanted);
+            if !with_secrets {
+                let meshes = meshes_with_a_replaced_authority(&backup, &current);
+                restored.replaced_authorities = meshes.into_iter().map(str::to_owned).collect();
+            }
             if txn.is_empty() {
                 return Ok(Restored { revision: current.revision(), ..restored });
             }
@@ -121,7 +130,7 @@ fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&
 
 /// The state that is made of a backup with the secrets of today, as far as it has their owners.
 fn with_current_secrets(state: &State, backup: &State, current: &State) -> State {
-    let meshes = meshes_with_a_replaced_inline_key(backup, current);
+    let meshes = meshes_with_a_replaced_authority(backup, current);
     let is_kept = |key: &Key| {
         let is_replaced = key.kind == registry::MESH_IDENTITY && meshes.contains(&*key.mesh);
         is_credential(key) || is_replaced || would_take_secrets(key, backup, current)
@@ -132,16 +141,20 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
     State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
-/// The meshes in which the backup has the key of an authority inline that is not used any more. It may be stolen, and its identity
-/// would publish it again. So these meshes keep all identities of today. One without any is restored, because it would have no mTLS.
-fn meshes_with_a_replaced_inline_key<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
-    let key_of = |identity: &Resource| {
-        let field = source_fields(&identity.spec).into_iter().find(|field| field.takes == Material::PrivateKey);
-        field.filter(|_| has_private_key(identity.spec.json())).map(|field| field.source.clone())
+/// The meshes in which an identity of the backup has a provided authority that was replaced since. An inline key may be stolen, and
+/// its identity would publish it again. An identity whose Secrets are deleted or changed would not be ready. So these meshes keep
+/// all identities of today. One without any is restored, because it would have no mTLS.
+fn meshes_with_a_replaced_authority<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
+    let sources = |identity: &Resource| -> Vec<_> {
+        source_fields(&identity.spec).into_iter().map(|field| field.source.clone()).collect()
     };
+    let is_changed = |secret: &Key| current.get(secret).map(|new| &new.spec) != backup.get(secret).map(|old| &old.spec);
     let is_replaced = |old: &&Arc<Resource>| {
-        let of_today: Vec<_> = current.in_mesh(registry::MESH_IDENTITY, &old.key.mesh).map(|new| key_of(new)).collect();
-        key_of(old).is_some_and(|key| !of_today.is_empty() && !of_today.contains(&Some(key)))
+        let of_today: Vec<_> =
+            current.in_mesh(registry::MESH_IDENTITY, &old.key.mesh).map(|new| sources(new)).collect();
+        let lacks_secrets = !has_own_authority(&old.spec) && secrets_read_for(old).iter().any(is_changed);
+        let is_unused = !of_today.is_empty() && !of_today.contains(&sources(old));
+        is_unused && (has_private_key(old.spec.json()) || lacks_secrets)
     };
     backup.of_kind(registry::MESH_IDENTITY).filter(is_replaced).map(|old| &*old.key.mesh).collect()
 }
@@ -248,162 +261,4 @@ fn put(resource: &Resource, is_left: bool) -> Put {
 }
 
 #[cfg(test)]
-mod tests {
-    use model::{Labels, Spec};
-    use store::Op;
-
-    use super::*;
-
-    fn spec(text: &str) -> Spec {
-        Spec::of(serde_json::json!({ "config": text })).unwrap()
-    }
-
-    fn key(name: &str) -> Key {
-        Key::global(registry::CONFIG, name)
-    }
-
-    fn state(txns: &[Txn]) -> State {
-        let mut state = State::new();
-        for txn in txns {
-            state.apply(txn, Timestamp::UNIX_EPOCH, 1).unwrap();
-        }
-        state
-    }
-
-    fn contents(state: &State) -> Vec<(Key, String, Option<Key>)> {
-        state.iter().map(|r| (r.key.clone(), r.spec.json().to_owned(), r.meta.owner.clone())).collect()
-    }
-
-    /// A parent with its children.
-    fn family(parent: &str, children: &[&str]) -> Txn {
-        let txn = Txn::new().put(key(parent), Labels::new(), spec(parent));
-        children.iter().fold(txn, |txn, child| txn.put_owned(key(child), Labels::new(), spec(child), key(parent)))
-    }
-
-    #[test]
-    fn a_restored_identity_takes_no_secret_that_was_stored_since() {
-        let put = |kind: model::Kind, name: &str, spec| {
-            Txn::new().put(Key::new(kind, "m", name), Labels::new(), kind.codec.admit(spec).unwrap())
-        };
-        let mesh = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
-        let bundled =
-            serde_json::json!({"provider": {"type": "Bundled", "bundled": {"autogenerate": {"enabled": true}}}});
-        let identity = put(registry::MESH_IDENTITY, "corp", bundled.clone());
-        let mut other = bundled;
-        other["spiffeID"] = serde_json::json!({"path": "/other"});
-        let other = put(registry::MESH_IDENTITY, "corp", other);
-        let secret = put(registry::SECRET, "corp-private-key", serde_json::json!({"data": "YQ=="}));
-        let all = [mesh.clone(), identity, secret.clone()];
-        let with_other = state(&[mesh.clone(), other, secret.clone()]);
-        let key = Key::new(registry::MESH_IDENTITY, "m", "corp");
-        let without_identity = state(&[mesh, secret]);
-        for (backup, current, is_restored) in [
-            (state(&all[..2]), &without_identity, false),
-            (state(&all[..2]), &with_other, false),
-            (state(&all), &without_identity, true),
-            (state(&all[..2]), &state(&all), true),
-            (state(&all[..2]), &state(&all[..1]), true),
-        ] {
-            // The Secret can be one that the global control plane has sent.
-            let whole = with_current_copies(&backup, current, &|resource| resource.key.kind == registry::SECRET);
-            let wanted = with_current_secrets(&whole, &backup, current);
-            let is_reported = differing_secrets(&backup, &wanted).iter().any(|key| key.kind == registry::MESH_IDENTITY);
-            let spec = |state: &State| state.get(&key).map(|identity| identity.spec.clone());
-            assert_eq!((spec(&wanted) == spec(&backup), is_reported), (is_restored, !is_restored));
-        }
-    }
-
-    #[test]
-    fn a_restore_leaves_what_other_control_planes_have_sent() {
-        let backup = state(&[family("own", &["copy-old"]), family("copy-gone", &["orphan"])]);
-        let current = state(&[family("own", &["copy-new", "later"]), family("zone", &["copy-of-later-zone"])]);
-        let wanted = with_current_copies(&backup, &current, &|resource| resource.key.name.starts_with("copy"));
-        assert_eq!(contents(&wanted), contents(&state(&[family("own", &["copy-new"])])));
-    }
-
-    #[test]
-    fn a_restore_makes_the_state_equal_to_the_backup() {
-        let put = |name: &str, text: &str| Txn::new().put(key(name), Labels::new(), spec(text));
-        let states = [
-            state(&[]),
-            state(&[family("a", &["a1", "a2"]), put("b", "b")]),
-            state(&[family("a", &["a1"]), put("b", "changed"), put("z", "z")]),
-            // A child has another owner, and the owner of others is deleted.
-            state(&[family("0", &["a1"]), family("y", &["a2", "b"])]),
-        ];
-        for (from, current) in states.iter().enumerate() {
-            for (to, wanted) in states.iter().enumerate() {
-                let (txn, restored) = difference(current, wanted, &|_, _| false);
-                let mut after = current.clone();
-                if txn.is_empty() {
-                    assert_eq!(restored, Restored::default());
-                } else {
-                    after.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap_or_else(|e| panic!("{from} to {to}: {e}"));
-                }
-                assert_eq!(contents(&after), contents(wanted), "{from} to {to}");
-                assert!(from != to || txn.is_empty());
-            }
-        }
-        let (txn, restored) = difference(&states[2], &states[1], &|_, _| false);
-        assert_eq!((restored.created, restored.updated, restored.deleted), (1, 1, 1));
-        let mut moved = states[2].clone();
-        moved.apply(&put("b", "again"), Timestamp::UNIX_EPOCH, 1).unwrap();
-        assert!(moved.apply(&txn, Timestamp::UNIX_EPOCH, 1).is_err(), "somebody wrote meanwhile");
-    }
-
-    #[test]
-    fn excluded_resources_are_only_created_if_missing() {
-        let put = |name: &str, text: &str| Txn::new().put(key(name), Labels::new(), spec(text));
-        let current = state(&[put("new", "1"), put("old", "2")]);
-        let wanted = state(&[put("old", "1"), put("gone", "1")]);
-        let (txn, _) = difference(&current, &wanted, &|_, _| true);
-        let written: Vec<_> = txn.ops.iter().map(|op| matches!(op, Op::Put(put) if put.key == key("gone"))).collect();
-        assert_eq!(written, [true]);
-    }
-
-    #[test]
-    fn a_restore_brings_no_replaced_inline_key_back() {
-        let mesh = |identities: &[(&str, &str)]| {
-            let mut txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
-            for (name, key) in identities {
-                let inline = serde_json::json!({"type": "InsecureInline", "insecureInline": {"value": format!("PRIVATE KEY {key}")}});
-                let text =
-                    serde_json::json!({"provider": {"type": "Bundled", "bundled": {"ca": {"privateKey": inline}}}});
-                let spec = (registry::MESH_IDENTITY.codec.restore)(&text.to_string()).unwrap();
-                txn = txn.put(Key::new(registry::MESH_IDENTITY, "m", name), Labels::new(), spec);
-            }
-            state(&[txn])
-        };
-        let backup = mesh(&[("a", "old")]);
-        let cases: [(&[_], _); 4] =
-            [(&[("a", "new")], false), (&[("b", "new")], false), (&[("b", "old")], true), (&[], true)];
-        for (today, is_restored) in cases {
-            let current = mesh(today);
-            let expected = if is_restored { &backup } else { &current };
-            assert_eq!(contents(&with_current_secrets(&backup, &backup, &current)), contents(expected), "{today:?}");
-        }
-    }
-
-    #[test]
-    fn a_restore_makes_no_revoked_token_and_no_replaced_key_valid_again() {
-        let global =
-            |name: &str, value| Txn::new().put(Key::global(registry::GLOBAL_SECRET, name), Labels::new(), spec(value));
-        let mesh = |name: &str, value| {
-            let (mesh, secret) = (Key::global(registry::MESH, name), Key::new(registry::SECRET, name, name));
-            Txn::new().put(mesh.clone(), Labels::new(), spec("")).put_owned(secret, Labels::new(), spec(value), mesh)
-        };
-        let backup =
-            state(&[global("deleted", "old"), global("same", "old"), mesh("lost", "old"), mesh("rotated", "old")]);
-        let current =
-            state(&[global("revocations", "new"), global("same", "old"), mesh("later", "new"), mesh("rotated", "new")]);
-        let wanted = with_current_secrets(&backup, &backup, &current);
-        let lost = Txn::new().put(Key::global(registry::MESH, "lost"), Labels::new(), spec(""));
-        let expected = [global("revocations", "new"), global("same", "old"), lost, mesh("rotated", "new")];
-        assert_eq!(contents(&wanted), contents(&state(&expected)));
-        let kept = differing_secrets(&backup, &wanted);
-        assert_eq!(
-            kept.iter().map(|key| &*key.name).collect::<BTreeSet<_>>(),
-            ["deleted", "lost", "revocations", "rotated"].into()
-        );
-    }
-}
+mod tests;

@@ -78,6 +78,8 @@ pub struct RestoreSummary {
     pub deleted: usize,
     /// The secrets and MeshTrusts that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<String>,
+    /// The meshes that keep their identities, because their certificate authority is not that of the backup.
+    pub replaced_authorities: Vec<String>,
 }
 
 /// An item of `GET /raft/vitals`: the state of one replica. If it did not answer, only its identity and the

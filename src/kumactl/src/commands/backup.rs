@@ -49,12 +49,21 @@ pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) ->
         count(updated),
         count(deleted)
     );
-    let kept: Vec<_> = restored["keptSecrets"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let names = |field: &str| restored[field].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let kept: Vec<_> = names("keptSecrets").collect();
     if !kept.is_empty() {
         println!(
             "These secrets, trusts and identities differ from the backup and were left as they are (see --with-secrets):"
         );
         kept.iter().for_each(|secret| println!("  {secret}"));
+    }
+    for mesh in names("replacedAuthorities") {
+        eprintln!(
+            "Warning: the certificate authority of mesh {mesh:?} is not that of the backup, so its MeshIdentities were not \
+             restored. If you have not replaced it, somebody else can issue its certificates: check them with \
+             `kumactl get meshidentities --mesh {mesh} -o yaml`, and see \"The certificate authority of a mesh was stolen\" in \
+             docs/incidents.md."
+        );
     }
     Ok(())
 }

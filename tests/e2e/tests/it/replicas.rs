@@ -104,6 +104,30 @@ async fn a_group_of_three_survives_its_leader_and_a_backup_survives_the_group() 
     Ok(())
 }
 
+#[tokio::test]
+async fn a_restore_warns_of_an_authority_that_it_leaves() -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    let kumactl = Kumactl::of(&sandbox, &control_plane).await?;
+    let identity = |key: &str| {
+        let inline = |value: &str| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
+        let ca = json!({"certificate": inline("certificate"), "privateKey": inline(&format!("PRIVATE KEY {key}"))});
+        let provider = json!({"type": "Bundled", "bundled": {"ca": ca}});
+        json!({"type": "MeshIdentity", "mesh": "shop", "name": "all", "spec": {"provider": provider}})
+    };
+    control_plane.apply(&mesh("shop")).await?;
+    control_plane.apply(&identity("first")).await?;
+    let backup = sandbox.dir().join("backup").display().to_string();
+    kumactl.ok(&["backup", "create", &backup], "").await?;
+    kumactl.ok(&["backup", "restore", &backup], "").await?;
+
+    control_plane.apply(&identity("second")).await?;
+    let (code, _, warning) = kumactl.run(&["backup", "restore", &backup], "").await?;
+    ensure!(code == Some(0) && warning.contains("authority of mesh \"shop\" is not that of the backup"), "{warning}");
+    kumactl.ok(&["backup", "restore", "--with-secrets", &backup], "").await?;
+    Ok(())
+}
+
 /// Peers with one configuration but for the address, the way a StatefulSet or a list of machines is
 /// set up.
 struct Peers {
