@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use sha2::{Digest, Sha256};
 
 use crate::descriptor::{Form, KdsFlags, Kind, Scope};
 use crate::identifiers::names::{dns_1035_label, dns_1123_subdomain};
@@ -251,6 +252,18 @@ fn is_producer(target: &TargetRef, namespace: &str) -> bool {
 
 /// The label by which the MeshHTTPRoutes of an HTTPRoute are found. Its value begins with the namespace and `_`.
 pub const HTTP_ROUTE_OWNER: &str = "gateways.kuma.io/gateway.networking.k8s.io-owner";
+/// How much of the namespace and name of the HTTPRoute that label keeps, in bytes.
+pub const HTTP_ROUTE_OWNER_LEN_MAX: usize = 54;
+
+/// A namespace as it stands in [`HTTP_ROUTE_OWNER`], which also says whose limits a route counts against. One that would be cut
+/// ends in a hash, after a dot, which no namespace has.
+pub fn short_namespace(namespace: &str) -> String {
+    if namespace.len() < HTTP_ROUTE_OWNER_LEN_MAX {
+        return namespace.to_owned();
+    }
+    let hash = Sha256::digest(namespace).first_chunk().copied().map_or(0, u128::from_be_bytes);
+    format!("{namespace:.20}.{hash:032x}")
+}
 
 /// The namespace of the HTTPRoute that a policy with the role `system` was made of. Other policies can have any such label.
 pub fn namespace_of_http_route(labels: &Labels) -> Option<&str> {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::kinds::target_ref::RefKind;
+use model::labels::short_namespace;
 use model::producer::Footprint;
 use model::{Kind, Kri, registry};
 
@@ -77,9 +78,7 @@ impl OwnNamespace<'_> {
 
     /// Whether the namespace has written this policy, which selects the proxy, and it has items for destinations.
     fn has_items_in(self, policy: &Policy) -> bool {
-        // For an HTTPRoute, a long namespace is cut, and has a hash after a dot.
-        let has_name =
-            |name: &str| name.split_once('.').map_or(name == self.name, |(start, _)| self.name.starts_with(start));
+        let has_name = |name: &str| name == self.name || name.contains('.') && name == short_namespace(self.name);
         let is_own = |(zone, name): (&str, &str)| has_name(name) && (zone.is_empty() || zone == self.zone);
         !policy.spec.to.is_empty() && policy.author().is_some_and(is_own)
     }
@@ -98,7 +97,9 @@ impl OwnNamespace<'_> {
         for item in rule.origin.iter().filter(|item| self.has_items_in(&item.policy)) {
             let footprint = item.policy.footprints.get(item.rule_index).copied().unwrap_or_default();
             let of_role = if item.policy.is_of_producer() { &mut added.as_producer } else { &mut added.as_consumer };
-            *of_role += footprint.bytes + footprint.routes * ROUTE_BYTES;
+            // Each copy of a route has its matches and filters.
+            let copies = if footprint.routes > 0 { ROUTE_COPIES } else { 1 };
+            *of_role += footprint.bytes * copies + footprint.routes * ROUTE_BYTES;
             added.in_route += footprint.bytes_in_route;
             added.merged += footprint.bytes_merged;
         }

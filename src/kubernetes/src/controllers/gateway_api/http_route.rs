@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use model::producer::{Footprint, costly_call};
 use model::{Document, Labels, labels, registry};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::backends::{ReferenceFault, RouteFacts, mesh_service_ref};
 use super::parents::{Attachment, attach};
@@ -14,9 +13,6 @@ use super::{rules, status};
 use crate::annotations::mesh_of;
 use crate::controllers::derived::DerivedObject;
 use crate::objects::{ObjectMeta, stored_len};
-
-/// How much of the name the label of the owner keeps, in bytes.
-const OWNER_LEN_MAX: usize = 54;
 
 /// The size of all MeshHTTPRoutes of one route in the API server, in bytes. One such object can be stored, so a route costs no
 /// more than an object that its author could have written.
@@ -35,19 +31,10 @@ pub struct HttpRouteOutcome {
 
 /// The label and its value by which the MeshHTTPRoutes of an HTTPRoute are found, also when it is gone.
 pub fn owner_label(namespace: &str, name: &str) -> (String, String) {
-    let full = format!("{}_{name}", short_namespace(namespace));
+    let full = format!("{}_{name}", labels::short_namespace(namespace));
     let hash = hash(namespace, name);
-    (labels::HTTP_ROUTE_OWNER.to_owned(), format!("{}-{hash:08x}", full.get(..OWNER_LEN_MAX).unwrap_or(&full)))
-}
-
-/// The label also says whose limits a route counts against. A namespace that would be cut in it ends in a hash, after a
-/// dot, which no namespace has.
-fn short_namespace(namespace: &str) -> String {
-    if namespace.len() < OWNER_LEN_MAX {
-        return namespace.to_owned();
-    }
-    let hash = Sha256::digest(namespace).first_chunk().copied().map_or(0, u128::from_be_bytes);
-    format!("{namespace:.20}.{hash:032x}")
+    let cut = full.get(..labels::HTTP_ROUTE_OWNER_LEN_MAX).unwrap_or(&full);
+    (labels::HTTP_ROUTE_OWNER.to_owned(), format!("{cut}-{hash:08x}"))
 }
 
 /// 32-bit FNV-1 of a namespace and a name.

@@ -85,6 +85,18 @@ fn routes_of_a_namespace_count_for_all_ports_together() {
 }
 
 #[test]
+fn the_filters_of_a_route_count_for_each_of_its_copies() {
+    let mut world = world("shop");
+    let header = json!({"name": "a", "value": "x".repeat(15_000)});
+    for mut route in routes(("consumer", "own"), 20) {
+        let filters = json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [header]}}]);
+        route["spec"]["to"][0]["rules"][0]["default"]["filters"] = filters;
+        world.put(&route);
+    }
+    assert!((SERVICES / 2..SERVICES).contains(&lost(&world, "sidecar").len()));
+}
+
+#[test]
 fn who_fills_the_limit_of_another_namespace_loses_only_its_own_services() {
     let mut world = world("shop");
     world.put(&in_namespace("bank", service("pay", "pay", "241.0.1.1")));
