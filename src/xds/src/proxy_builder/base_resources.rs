@@ -1,34 +1,26 @@
 //! Base resources of a proxy: admin, passthrough, zone listeners, DNS names and secrets.
 
 mod direct_access;
+mod zone_ingress;
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::sync::Arc;
 
 use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
-use model::kinds::mesh_zone_address::MeshZoneAddress;
-use model::labels::{ORIGIN, ORIGIN_GLOBAL};
-use model::{Key, Resource, registry};
+use model::{Key, registry};
 
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
-use super::outbounds::envoy_memory::MemoryEstimate;
 use super::{IdentitySource, WorkloadIdentity};
 use crate::bootstrap::Feature;
-use crate::envoy::canonical_ip;
 use crate::generators::admin::{self, AdminCerts};
 use crate::generators::dataplane::zone_listeners;
 use crate::generators::dns::{self, VipDomains};
 use crate::generators::dynamic_config::ListenerLocation;
 use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
-use crate::generators::outbound::{Endpoint, load_assignment};
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
-use crate::generators::zone_proxy::ingress::{self, IngressDestination};
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
@@ -145,64 +137,6 @@ impl ProxyContext<'_> {
 
     fn place(&self) -> ListenerLocation<'_> {
         ListenerLocation { work_dir: &self.inputs.metadata.work_dir, ipv6: self.inputs.metadata.ipv6_enabled }
-    }
-
-    /// Where zone ingresses are reached. A proxy that names one as its own address would lead connections in a circle.
-    fn ingress_addresses(&self) -> BTreeSet<(IpAddr, u16)> {
-        let listeners =
-            self.view.zone_proxies().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
-        let own_zone = |resource: &&Arc<Resource>| resource.label(ORIGIN) != Some(ORIGIN_GLOBAL);
-        let public = self.view.of_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone).filter_map(|resource| {
-            let spec = resource.spec::<MeshZoneAddress>()?;
-            Some((canonical_ip(&spec.address)?, u16::try_from(spec.port).ok()?))
-        });
-        listeners.filter_map(|listener| Some((canonical_ip(&listener.address)?, listener.port))).chain(public).collect()
-    }
-
-    fn zone_ingress(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
-        let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneIngress);
-        if listeners.is_empty() {
-            return;
-        }
-        let is_offered = |details: &Details, is_local| match details {
-            Details::Service { .. } => is_local,
-            Details::MultiZone(_) => true,
-            Details::External(_) => false,
-        };
-        let offered = self
-            .view
-            .destinations()
-            .filter(|d| is_offered(&d.details, d.is_local) && !self.view.is_beyond_port_limit(&d.key));
-        let destination_endpoints = offered.filter_map(|destination| self.view.endpoints_of(&destination.key));
-        let ports: Vec<_> = destination_endpoints.flat_map(|resolved| &resolved.ports).collect();
-        let limits = self.memory_limits();
-        let mut memory = MemoryEstimate::new(self.view, &limits);
-        ports.iter().for_each(|port| memory.add_offered(&port.port.kri));
-        let (left_out, ingresses) = (memory.finish(), self.ingress_addresses());
-        faults.extend(left_out.faults());
-        let destinations: Vec<_> = ports
-            .iter()
-            .filter(|port| !left_out.has(&port.port.kri))
-            .map(|port| {
-                let kri = port.port.kri.clone();
-                let mut endpoints = match left_out.kept_sources(self.view, &kri) {
-                    Some(sources) => sources.iter().flat_map(|source| &source.local.endpoints).cloned().collect(),
-                    None => Cow::from(port.local.endpoints.as_slice()),
-                };
-                let is_workload = |endpoint: &Endpoint| {
-                    canonical_ip(&endpoint.address)
-                        .is_some_and(|ip| !ip.is_unspecified() && !ingresses.contains(&(ip, endpoint.port)))
-                };
-                if !endpoints.iter().all(is_workload) {
-                    endpoints.to_mut().retain(is_workload);
-                }
-                let endpoints = load_assignment(&kri.to_string(), &endpoints).into();
-                IngressDestination { kri, endpoints }
-            })
-            .collect();
-        for listener in &listeners {
-            set.append(ingress::generate(listener, self.has(Feature::ReusePort), &destinations));
-        }
     }
 
     fn zone_egress(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {

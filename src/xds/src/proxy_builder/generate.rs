@@ -45,7 +45,10 @@ impl ProxyContext<'_> {
         set.append(self.inbound_resources());
         let fitting = self.outbounds.list.iter().filter(|outbound| !left_out.has(&outbound.destination));
         faults.extend(self.faults_of_items().chain(left_out.faults()));
-        set.append(self.routed(&fitting.cloned().collect::<Vec<_>>(), &self.usable_endpoints(left_out), &mut faults));
+        let usable = self.usable_endpoints(left_out);
+        let outbounds = self.routed(&fitting.cloned().collect::<Vec<_>>(), &usable, &mut faults);
+        faults.extend(outbounds.clusters.values().filter_map(|cluster| usable.fault(cluster.destination.as_ref()?)));
+        set.append(outbounds);
         self.view.cache.count(Count::Proxy);
         let (mut set, mut faults) = self.edited(Part::Whole, set, faults);
         self.secrets(&mut set, &mut faults);

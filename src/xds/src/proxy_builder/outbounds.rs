@@ -147,8 +147,8 @@ impl ProxyContext<'_> {
         let traits = self.class_traits();
         let affinity = Affinity::of(self);
         let labels = affinity.as_ref().map(|affinity| digest(affinity.key(self)));
-        let listeners = (self.outbounds.hash, self.addresses_with_outbounds(), self.takes_ipv6_endpoints());
-        let proxy = digest((listeners, traits, self.proxy_read_for(Part::Endpoints), labels, limits));
+        let usable = (self.addresses_with_outbounds(), self.takes_ipv6_endpoints(), self.plain_text_scope());
+        let proxy = digest((self.outbounds.hash, usable, traits, self.proxy_read_for(Part::Endpoints), labels, limits));
         let key = digest((proxy, self.addresses_of_rules()));
         let part = self.view.cache.class(key, || {
             let rules = self.destination_rules().map(|rules| (rules.kind, Arc::clone(&rules.to))).collect();
@@ -244,6 +244,7 @@ impl ProxyContext<'_> {
                     let resource =
                         self.endpoint_set(&destinations, &cluster.name, destination, endpoint_traits, &labels);
                     endpoints.push(VersionedResource::endpoints(resource, cluster));
+                    part.faults.extend(destinations.fault(destination));
                 }
             }
             part.faults.extend(resources.faults.iter().cloned());

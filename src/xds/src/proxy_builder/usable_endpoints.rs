@@ -4,6 +4,8 @@
 //!   Envoy connect to itself until it has no files left.
 //! - Other zones, if it has no identity. Their ingresses take only mTLS, and without TLS a zone could send requests of its
 //!   choice to any address that the caller reaches.
+//! - Loopback and link-local addresses, without TLS. Whoever calls through a gateway would reach what only its machine may
+//!   reach, such as the credentials of a cloud.
 //! - IPv6 addresses, if its machine has none. If the kernel has no IPv6, Envoy rejects all endpoints of a service for one of them.
 //! - Those that need too much of its memory.
 
@@ -13,7 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use model::Kri;
-use model::address::is_ipv6;
+use model::address::{is_ipv6, is_remote};
 use model::kinds::target_ref::BackendRef;
 
 use super::context::ProxyContext;
@@ -23,7 +25,29 @@ use crate::envoy::canonical_ip;
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{self, DestinationPort, Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
 use crate::policies::destinations::Destinations;
+use crate::proxy_config::PolicyFault;
 use crate::view::MeshView;
+
+/// Where a proxy may send bytes that others choose.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) enum AddressScope {
+    /// See [`is_remote`].
+    Remote,
+    /// For a proxy on loopback, as in a mesh on one machine.
+    RemoteAndLoopback,
+    /// As with Kuma.
+    Any,
+}
+
+impl AddressScope {
+    pub(super) fn contains(self, address: IpAddr) -> bool {
+        match self {
+            Self::Remote => is_remote(address),
+            Self::RemoteAndLoopback => is_remote(address) || address.is_loopback(),
+            Self::Any => true,
+        }
+    }
+}
 
 /// The mesh with the endpoints that one proxy may connect to.
 pub(super) struct UsableEndpoints<'a> {
@@ -32,6 +56,7 @@ pub(super) struct UsableEndpoints<'a> {
     listeners: BTreeMap<u16, Vec<IpAddr>>,
     has_identity: bool,
     takes_ipv6: bool,
+    plain_text_scope: AddressScope,
     too_large: &'a LeftOut,
 }
 
@@ -49,6 +74,22 @@ impl ProxyContext<'_> {
         self.inputs.metadata.ipv6_enabled
             || is_ipv6(self.entry.spec.address())
             || !self.view.settings().hardens_listeners
+    }
+
+    /// That of a proxy that is reached at these addresses.
+    pub(super) fn address_scope<'a>(&self, own: impl IntoIterator<Item = &'a str>) -> AddressScope {
+        if !self.view.settings().hardens_listeners {
+            AddressScope::Any
+        } else if own.into_iter().all(|address| canonical_ip(address).is_some_and(|ip| ip.is_loopback())) {
+            AddressScope::RemoteAndLoopback
+        } else {
+            AddressScope::Remote
+        }
+    }
+
+    /// Where its outbounds connect to without TLS.
+    pub(super) fn plain_text_scope(&self) -> AddressScope {
+        self.address_scope([self.entry.spec.address()])
     }
 
     /// The listeners of a transparent proxy have no sockets.
@@ -72,6 +113,7 @@ impl ProxyContext<'_> {
             listeners,
             has_identity: self.identity.is_some(),
             takes_ipv6: self.takes_ipv6_endpoints(),
+            plain_text_scope: self.plain_text_scope(),
             too_large,
         }
     }
@@ -85,23 +127,42 @@ impl UsableEndpoints<'_> {
         (kept, self.unusable(destination), self.too_large.checked.only(self.view, destination))
     }
 
+    /// A fault of the destination, if it loses endpoints because they are not on other machines.
+    pub(super) fn fault(&self, destination: &Kri) -> Option<PolicyFault> {
+        const WHY: &str = "calls without mTLS go to no link-local address, and to loopback only from proxies on loopback: \
+            give its Dataplanes the addresses of their machines, or use a MeshIdentity";
+        let scope = self.scope(destination)?;
+        let mut of_zone = self.endpoints(destination).iter().filter(|endpoint| !is_in_other_zone(endpoint));
+        let service = self.view.destination(destination).filter(|_| !of_zone.all(|it| is_in_scope(scope, it)))?;
+        Some(PolicyFault { key: service.key.clone(), message: WHY.to_owned() })
+    }
+
+    /// `None` if no endpoint needs a check. With mTLS, only a server with an accepted identity gets a request.
+    fn scope(&self, destination: &Kri) -> Option<AddressScope> {
+        let port = self.view.port(destination)?;
+        let has_tls = self.has_identity && port.port.spiffe_ids.is_some();
+        (!has_tls && !port.endpoints.are_remote).then_some(self.plain_text_scope)
+    }
+
     fn unusable(&self, destination: &Kri) -> Vec<&Endpoint> {
         let has_ipv6 = || self.view.port(destination).is_some_and(|port| port.endpoints.has_ipv6);
-        if self.listeners.is_empty() && self.has_identity && (self.takes_ipv6 || !has_ipv6()) {
+        let scope = self.scope(destination);
+        if self.listeners.is_empty() && self.has_identity && scope.is_none() && (self.takes_ipv6 || !has_ipv6()) {
             return Vec::new();
         }
-        self.endpoints(destination).iter().filter(|endpoint| !self.is_usable(endpoint)).collect()
+        self.endpoints(destination).iter().filter(|endpoint| !self.is_usable(endpoint, scope)).collect()
     }
 
     fn endpoints(&self, destination: &Kri) -> &[Endpoint] {
         self.view.port(destination).map_or(&[], |port| &port.endpoints.endpoints)
     }
 
-    fn is_usable(&self, endpoint: &Endpoint) -> bool {
-        let is_in_other_zone =
-            endpoint.locality.as_ref().is_some_and(|locality| locality.priority == OTHER_ZONE_PRIORITY);
+    fn is_usable(&self, endpoint: &Endpoint, scope: Option<AddressScope>) -> bool {
         let has_usable_family = self.takes_ipv6 || !is_ipv6(&endpoint.address);
-        (self.has_identity || !is_in_other_zone) && has_usable_family && !self.is_loop(endpoint)
+        (self.has_identity || !is_in_other_zone(endpoint))
+            && has_usable_family
+            && scope.is_none_or(|scope| is_in_scope(scope, endpoint))
+            && !self.is_loop(endpoint)
     }
 
     fn is_loop(&self, endpoint: &Endpoint) -> bool {
@@ -136,13 +197,22 @@ impl Destinations for UsableEndpoints<'_> {
             }
             None => vec![self.endpoints(destination)],
         };
-        let others = fitting.into_iter().flatten().filter(|endpoint| self.is_usable(endpoint));
+        let scope = self.scope(destination);
+        let others = fitting.into_iter().flatten().filter(|endpoint| self.is_usable(endpoint, scope));
         let mut endpoints = outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>());
         if let Some(checked) = checked {
             check_only(&checked, &mut endpoints);
         }
         Arc::new(endpoints)
     }
+}
+
+fn is_in_other_zone(endpoint: &Endpoint) -> bool {
+    endpoint.locality.as_ref().is_some_and(|locality| locality.priority == OTHER_ZONE_PRIORITY)
+}
+
+fn is_in_scope(scope: AddressScope, endpoint: &Endpoint) -> bool {
+    canonical_ip(&endpoint.address).is_some_and(|address| scope.contains(address))
 }
 
 fn is_unspecified(address: &str) -> bool {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::address::is_ipv6;
+use model::address::{is_ipv6, is_remote};
 use model::kinds::data_source::{DataSourceType, SecureDataSource};
 use model::kinds::dataplane::Inbound;
 use model::kinds::mesh_external_service::MeshExternalService;
@@ -50,6 +50,8 @@ pub struct EndpointSet {
     pub hash: InputsHash,
     /// Whether one of them has an IPv6 address.
     pub has_ipv6: bool,
+    /// Whether all of them can be on other machines, see [`is_remote`].
+    pub are_remote: bool,
     /// The number of tags of all of them.
     pub tag_count: usize,
 }
@@ -62,8 +64,9 @@ impl EndpointSet {
 
     fn hashed(endpoints: Vec<Endpoint>, hashes: Vec<InputsHash>) -> Arc<Self> {
         let has_ipv6 = endpoints.iter().any(|endpoint| is_ipv6(&endpoint.address));
+        let are_remote = endpoints.iter().all(|endpoint| endpoint.address.parse().is_ok_and(is_remote));
         let tag_count = endpoints.iter().map(|endpoint| endpoint.tags.len()).sum();
-        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6, tag_count })
+        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6, are_remote, tag_count })
     }
 }
 

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{MeshView, Touched};
+use super::{MeshView, Touched, ViewSettings};
 use crate::test_mesh::{World, dataplane, identity, service, trust};
 
 /// Names of the proxies that are asked what they run.
@@ -309,6 +309,37 @@ fn a_zone_ingress_does_not_connect_to_zone_ingresses() {
     {
         world.put(&dataplane("web", address));
         assert_eq!(versions(&mut world) != without_endpoints, is_used, "{address}");
+        assert_eq!(world.config("a").unwrap().faults.is_empty(), is_used, "{address}");
+    }
+}
+
+#[test]
+fn a_zone_ingress_leads_nobody_to_its_own_machine() {
+    for (own, endpoint, hardens_listeners, is_used) in [
+        (&["10.9.0.1"][..], "10.9.0.1", true, true),
+        (&["10.9.0.1"], "127.0.0.1", true, false),
+        (&["10.9.0.1"], "::ffff:127.0.0.9", true, false),
+        (&["10.9.0.1"], "::1", true, false),
+        (&["10.9.0.1"], "169.254.169.254", true, false),
+        (&["10.9.0.1"], "127.0.0.1", false, true),
+        (&["127.0.0.1"], "127.0.0.1", true, true),
+        (&["127.0.0.1"], "169.254.169.254", true, false),
+        (&["127.0.0.1", "10.9.0.1"], "127.0.0.1", true, false),
+    ] {
+        let listener = |(port, address)| json!({"type": "ZoneIngress", "address": address, "port": port});
+        let networking = json!({"address": own[0], "listeners": (10001..).zip(own).map(listener).collect::<Vec<_>>()});
+        let ingress = json!({"type": "Dataplane", "name": "in", "spec": {"networking": networking}});
+        let documents = [ingress, service("web", "web", "241.0.0.1"), identity()];
+        let mut world = World::with_settings(&documents, ViewSettings { hardens_listeners, ..ViewSettings::default() });
+        let endpoints = |world: &mut World| {
+            let config = world.config("in").unwrap();
+            let versions: Vec<_> = config.of(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect();
+            (versions, config.faults.iter().map(|fault| fault.key.name.to_string()).collect::<Vec<_>>())
+        };
+        let (none, _) = endpoints(&mut world);
+        world.put(&dataplane("web", endpoint));
+        let (versions, faults) = endpoints(&mut world);
+        assert_eq!((versions != none, faults == ["web"]), (is_used, !is_used), "{own:?} {endpoint}");
     }
 }
 

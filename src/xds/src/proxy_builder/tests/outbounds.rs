@@ -6,6 +6,7 @@ use crate::bootstrap::ProxyMetadata;
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::ResourceType;
 use crate::test_mesh::{World, dataplane, identity, service};
+use crate::view::ViewSettings;
 
 fn outbounds(world: &mut World, proxy: &str, ty: ResourceType) -> Vec<String> {
     world.names(proxy, ty).iter().filter_map(|name| name.strip_prefix("kri_msvc_m_")).map(str::to_owned).collect()
@@ -153,8 +154,8 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
         ("127.0.0.1", "127.0.0.9", false),
     ] {
         let callers = [caller("same", listener, 8080), caller("other", listener, 8081)];
-        let mut world =
-            World::new(&[&callers[..], &[dataplane("api", endpoint), service("api", "api", "241.0.0.1")]].concat());
+        let others = [dataplane("api", endpoint), service("api", "api", "241.0.0.1"), identity()];
+        let mut world = World::new(&[&callers[..], &others].concat());
         for _ in ["in parts", "as a whole"] {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
@@ -162,6 +163,40 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
                 sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains(endpoint))
             };
             assert_eq!(["other", "same"].map(has_endpoint), [true, !is_loop], "{listener} {endpoint}");
+            world.put(&patch);
+        }
+    }
+}
+
+#[test]
+fn no_plain_text_is_sent_to_what_only_the_machine_of_a_caller_reaches() {
+    let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {"default": {"appendModifications": [
+        {"cluster": {"operation": "Remove", "match": {"name": "none"}}}]}}});
+    // The results are for a caller at 10.0.0.1, and for one on loopback.
+    for (endpoint, has_identity, tls, hardens_listeners, expected) in [
+        ("10.0.0.2", false, "NotReady", true, [true, true]),
+        ("127.0.0.9", false, "NotReady", true, [false, true]),
+        ("127.0.0.9", false, "Ready", true, [false, true]),
+        ("127.0.0.9", true, "NotReady", true, [false, true]),
+        ("127.0.0.9", true, "Ready", true, [true, true]),
+        ("127.0.0.9", false, "NotReady", false, [true, true]),
+        ("169.254.169.254", false, "NotReady", true, [false, false]),
+    ] {
+        let mut api = service("api", "api", "241.0.0.1");
+        api["status"]["tls"]["status"] = json!(tls);
+        let mut documents =
+            vec![dataplane("far", "10.0.0.1"), dataplane("near", "127.0.0.1"), dataplane("api", endpoint), api];
+        documents.extend(has_identity.then(identity));
+        let mut world = World::with_settings(&documents, ViewSettings { hardens_listeners, ..ViewSettings::default() });
+        for _ in ["in parts", "as a whole"] {
+            let has_endpoint = |proxy| {
+                let config = world.config(proxy).unwrap();
+                let mut sets = config.of(ResourceType::Endpoint).iter();
+                let has = sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains(endpoint));
+                assert_ne!(config.faults.iter().any(|fault| &*fault.key.name == "api"), has, "{proxy} {endpoint}");
+                has
+            };
+            assert_eq!(["far", "near"].map(has_endpoint), expected, "{endpoint} {has_identity} {tls}");
             world.put(&patch);
         }
     }
