@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::references::{
-    authority_secrets, has_own_authority, has_private_key, secrets_read_for, source_fields, takes_stored_authority,
+    authority_secrets, has_private_key, secrets_read_for, source_fields, takes_stored_authority,
 };
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
@@ -33,8 +34,8 @@ pub struct Restored {
     pub deleted: usize,
     /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
-    /// The meshes that keep their identities, because their certificate authority is not that of the backup. Only the
-    /// administrator knows whether he has replaced it, or an attacker.
+    /// The meshes that keep other certificate authorities than the backup has. Only the administrator knows whether he has made
+    /// that change, or an attacker.
     pub replaced_authorities: Vec<String>,
 }
 
@@ -81,8 +82,7 @@ impl RaftStore {
             let (txn, mut restored) = difference(&current, &wanted, &stays);
             restored.kept_secrets = differing_secrets(&whole, &wanted);
             if !with_secrets {
-                let meshes = meshes_with_a_replaced_authority(&backup, &current);
-                restored.replaced_authorities = meshes.into_iter().map(str::to_owned).collect();
+                restored.replaced_authorities = meshes_with_other_authorities(&whole, &backup, &current);
             }
             if txn.is_empty() {
                 return Ok(Restored { revision: current.revision(), ..restored });
@@ -141,22 +141,39 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
     State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
-/// The meshes in which an identity of the backup has a provided authority that was replaced since. An inline key may be stolen, and
-/// its identity would publish it again. An identity whose Secrets are deleted or changed would not be ready. So these meshes keep
-/// all identities of today. One without any is restored, because it would have no mTLS.
+/// The meshes in which an identity of the backup has a provided authority that was replaced since. One that is not trusted any more, or
+/// has an inline key, may be stolen, and its identity would publish it again. An identity whose Secrets are deleted or changed would
+/// not be ready. So these meshes keep all identities of today. One without any is restored, because it would have no mTLS.
 fn meshes_with_a_replaced_authority<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
     let sources = |identity: &Resource| -> Vec<_> {
         source_fields(&identity.spec).into_iter().map(|field| field.source.clone()).collect()
     };
     let is_changed = |secret: &Key| current.get(secret).map(|new| &new.spec) != backup.get(secret).map(|old| &old.spec);
     let is_replaced = |old: &&Arc<Resource>| {
-        let of_today: Vec<_> =
-            current.in_mesh(registry::MESH_IDENTITY, &old.key.mesh).map(|new| sources(new)).collect();
-        let lacks_secrets = !has_own_authority(&old.spec) && secrets_read_for(old).iter().any(is_changed);
-        let is_unused = !of_today.is_empty() && !of_today.contains(&sources(old));
-        is_unused && (has_private_key(old.spec.json()) || lacks_secrets)
+        let (mesh, provided) = (&old.key.mesh, sources(old));
+        let of_today: Vec<_> = current.in_mesh(registry::MESH_IDENTITY, mesh).map(|new| sources(new)).collect();
+        if provided.is_empty() || of_today.is_empty() {
+            return false;
+        }
+        let cannot_return = has_private_key(old.spec.json()) || secrets_read_for(old).iter().any(is_changed);
+        !trusted(backup, mesh).is_subset(&trusted(current, mesh)) || cannot_return && !of_today.contains(&provided)
     };
     backup.of_kind(registry::MESH_IDENTITY).filter(is_replaced).map(|old| &*old.key.mesh).collect()
+}
+
+/// The certificate authorities in the MeshTrusts of a mesh, as PEM.
+fn trusted<'a>(state: &'a State, mesh: &'a str) -> BTreeSet<&'a str> {
+    let trusts = state.in_mesh(registry::MESH_TRUST, mesh).filter_map(|trust| trust.spec::<MeshTrust>());
+    trusts.flat_map(|trust| &trust.ca_bundles).filter_map(|bundle| Some(&*bundle.pem.as_ref()?.value)).collect()
+}
+
+/// The meshes that keep other authorities than the backup has, in their identities or in their own trusts. `whole` is the backup with the
+/// current copies of other control planes.
+fn meshes_with_other_authorities(whole: &State, backup: &State, current: &State) -> Vec<String> {
+    let mut meshes = meshes_with_a_replaced_authority(backup, current);
+    let of_both = whole.of_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());
+    meshes.extend(of_both.map(|mesh| &*mesh.key.name).filter(|mesh| trusted(whole, mesh) != trusted(current, mesh)));
+    meshes.into_iter().map(str::to_owned).collect()
 }
 
 /// Whether a MeshIdentity of the backup would find its authority in Secrets that others have got since. They were not

@@ -161,6 +161,38 @@ fn a_restore_replaces_no_identity_by_one_whose_secrets_are_gone() {
 }
 
 #[test]
+fn a_restore_trusts_no_withdrawn_authority_again_and_names_new_ones() {
+    let mesh = |identity: &str, provider: &serde_json::Value, authorities: &[&str]| {
+        let stored = |kind: model::Kind, spec: serde_json::Value| (kind.codec.restore)(&spec.to_string()).unwrap();
+        let bundles: Vec<_> =
+            authorities.iter().map(|pem| serde_json::json!({"type": "Pem", "pem": {"value": pem}})).collect();
+        let trust = stored(registry::MESH_TRUST, serde_json::json!({"trustDomain": "m", "caBundles": bundles}));
+        let provider = serde_json::json!({"provider": {"type": "Bundled", "bundled": provider}});
+        let txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
+        let txn = txn.put(Key::new(registry::MESH_TRUST, "m", "all"), Labels::new(), trust);
+        let key = Key::new(registry::MESH_IDENTITY, "m", identity);
+        state(&[txn.put(key, Labels::new(), stored(registry::MESH_IDENTITY, provider))])
+    };
+    let provided = serde_json::json!({"ca": {"privateKey": {"type": "File", "file": {"path": "/key"}}}});
+    let generated = serde_json::json!({"autogenerate": {"enabled": true}});
+    for (of_backup, trusted_today, is_restored, is_named) in [
+        (&provided, &["old"][..], true, false),
+        (&provided, &["old", "new"], true, true),
+        (&provided, &["new"], false, true),
+        (&generated, &["new"], true, true),
+    ] {
+        let (backup, current) = (mesh("a", of_backup, &["old"]), mesh("b", &provided, trusted_today));
+        let wanted = with_current_secrets(&backup, &backup, &current);
+        assert_eq!(
+            wanted.get(&Key::new(registry::MESH_IDENTITY, "m", "a")).is_some(),
+            is_restored,
+            "{trusted_today:?}"
+        );
+        assert_eq!(meshes_with_other_authorities(&backup, &backup, &current) == ["m"], is_named, "{trusted_today:?}");
+    }
+}
+
+#[test]
 fn a_restore_makes_no_revoked_token_and_no_replaced_key_valid_again() {
     let global =
         |name: &str, value| Txn::new().put(Key::global(registry::GLOBAL_SECRET, name), Labels::new(), spec(value));

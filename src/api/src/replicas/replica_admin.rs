@@ -78,7 +78,7 @@ pub struct RestoreSummary {
     pub deleted: usize,
     /// The secrets and MeshTrusts that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<String>,
-    /// The meshes that keep their identities, because their certificate authority is not that of the backup.
+    /// The meshes that keep other certificate authorities than the backup has.
     pub replaced_authorities: Vec<String>,
 }
 

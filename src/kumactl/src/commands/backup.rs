@@ -59,10 +59,9 @@ pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) ->
     }
     for mesh in names("replacedAuthorities") {
         eprintln!(
-            "Warning: the certificate authority of mesh {mesh:?} is not that of the backup, so its MeshIdentities were not \
-             restored. If you have not replaced it, somebody else can issue its certificates: check them with \
-             `kumactl get meshidentities --mesh {mesh} -o yaml`, and see \"The certificate authority of a mesh was stolen\" in \
-             docs/incidents.md."
+            "Warning: mesh {mesh:?} keeps other certificate authorities than the backup has. If you have not made that change, \
+             somebody else can issue its certificates. Check its MeshTrusts and MeshIdentities, and see \"The certificate authority of \
+             a mesh was stolen\" in docs/incidents.md."
         );
     }
     Ok(())
