@@ -23,6 +23,8 @@ pub struct ActorSettings {
     pub kubernetes: bool,
     /// Source addresses that count as internal.
     pub internal_addresses: InternalAddresses,
+    /// The ranges of virtual addresses, at which no endpoint may be.
+    pub virtual_ranges: Vec<ipnet::IpNet>,
     /// Socket of the SPIRE agent, unless a proxy sets its own.
     pub spire_socket_path: String,
     /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
@@ -82,6 +84,7 @@ impl Default for ActorSettings {
             zone: "default".into(),
             kubernetes: false,
             internal_addresses: InternalAddresses::default(),
+            virtual_ranges: Vec::new(),
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,

@@ -18,6 +18,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         mode: Mode::Zone,
         kubernetes: settings.kubernetes,
         internal_addresses: settings.internal_addresses.clone(),
+        virtual_ranges: settings.virtual_ranges.clone(),
         trusts_producers: settings.trusts_producers,
         resolves_backends_anywhere: settings.resolves_backends_anywhere,
         ports_of_namespace_max: settings.ports_of_namespace_max,

@@ -1,6 +1,8 @@
 //! Which dataplanes a Prometheus server scrapes.
 
-use model::address::is_ipv6;
+use std::net::IpAddr;
+
+use model::address::{is_ipv6, is_remote};
 use model::kinds::mesh_metric::{MetricConf, Prometheus, PrometheusTlsMode};
 use model::labels::WORKLOAD;
 use model::registry::MESH_METRIC;
@@ -36,7 +38,15 @@ fn of_mesh(view: &MeshView, client: &str) -> Vec<Value> {
         let own = scraped.filter(|prometheus| prometheus.client_id.as_deref().unwrap_or(DEFAULT_CLIENT) == client);
         own.map(|prometheus| assignment(view, entry, prometheus)).collect::<Vec<_>>()
     };
-    view.dataplanes().flat_map(of).collect()
+    let is_target = |entry: &&std::sync::Arc<DataplaneEntry>| {
+        !view.settings().hardens_listeners || may_be_scraped(entry.spec.address())
+    };
+    view.dataplanes().filter(is_target).flat_map(of).collect()
+}
+
+/// A proxy must not lead Prometheus to the metadata service of a cloud. Loopback is for a mesh on one machine.
+fn may_be_scraped(address: &str) -> bool {
+    address.parse::<IpAddr>().ok().is_none_or(|ip| is_remote(ip) || ip.is_loopback())
 }
 
 fn assignment(view: &MeshView, entry: &DataplaneEntry, prometheus: &Prometheus) -> Value {
@@ -82,7 +92,9 @@ mod tests {
                 "tls": {"mode": "ProvidedTLS"}}}]);
         let policy = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": "web"}},
             "default": {"backends": backends}});
+        let metadata = json!({"networking": {"address": "169.254.169.254", "inbound": [{"port": 80}]}});
         let resources = [
+            resource(DATAPLANE, "default", "web-2", &[("app", "web")], metadata),
             resource(MESH, "", "default", &[], json!({})),
             resource(DATAPLANE, "default", "web-1", &[("app", "web"), (WORKLOAD, "web")], networking.clone()),
             resource(DATAPLANE, "default", "db-1", &[("app", "db")], networking),

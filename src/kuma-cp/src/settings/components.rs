@@ -100,6 +100,7 @@ impl Settings {
             zone: self.site_name().into(),
             kubernetes: self.kubernetes,
             internal_addresses: self.internal_addresses(),
+            virtual_ranges: self.virtual_ranges(),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
@@ -151,6 +152,7 @@ impl Settings {
     pub(crate) fn view(&self, base: &ViewSettings) -> ViewSettings {
         ViewSettings {
             internal_addresses: self.internal_addresses(),
+            virtual_ranges: self.virtual_ranges(),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
@@ -165,6 +167,12 @@ impl Settings {
             return InternalAddresses::none();
         }
         InternalAddresses::parse(&self.tree.list("ipam.knownInternalCIDRs"))
+    }
+
+    /// Invalid ones were refused when the settings were loaded.
+    fn virtual_ranges(&self) -> Vec<ipnet::IpNet> {
+        let kinds = ["meshService", "meshExternalService", "meshMultiZoneService"];
+        kinds.iter().filter_map(|kind| self.tree.text(&format!("ipam.{kind}.cidr")).parse().ok()).collect()
     }
 
     fn spire_socket_path(&self) -> String {

@@ -151,6 +151,7 @@ fn internal_addresses_and_the_spire_socket_reach_proxies_and_the_api_alike() {
     let proxies = settings.proxies("cp", None).unwrap();
     assert_eq!(proxies.internal_addresses, view.internal_addresses);
     assert_eq!(proxies.spire_socket_path, view.spire_socket_path);
+    assert_eq!((proxies.virtual_ranges.len(), &proxies.virtual_ranges), (3, &view.virtual_ranges));
 }
 
 #[test]

@@ -3,13 +3,15 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Where clouds serve the credentials of a machine, beside link-local addresses.
-const METADATA_SERVICES: [IpAddr; 4] = [
+const METADATA_SERVICES: [IpAddr; 5] = [
     // AWS
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
     // Amazon EKS Pod Identity
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x23)),
     // Google Cloud
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
+    // Azure WireServer
+    IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)),
     // Alibaba Cloud
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
 ];

@@ -147,7 +147,7 @@ impl ProxyContext<'_> {
         let traits = self.class_traits();
         let affinity = Affinity::of(self);
         let labels = affinity.as_ref().map(|affinity| digest(affinity.key(self)));
-        let usable = (self.addresses_with_outbounds(), self.takes_ipv6_endpoints(), self.plain_text_scope());
+        let usable = (self.addresses_with_outbounds(), self.takes_ipv6_endpoints(), self.outbound_scope());
         let proxy = digest((self.outbounds.hash, usable, traits, self.proxy_read_for(Part::Endpoints), labels, limits));
         let key = digest((proxy, self.addresses_of_rules()));
         let part = self.view.cache.class(key, || {

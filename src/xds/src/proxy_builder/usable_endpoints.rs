@@ -4,8 +4,9 @@
 //!   Envoy connect to itself until it has no files left.
 //! - Other zones, if it has no identity. Their ingresses take only mTLS, and without TLS a zone could send requests of its
 //!   choice to any address that the caller reaches.
-//! - Loopback and link-local addresses, without TLS. Whoever calls through a gateway would reach what only its machine may
-//!   reach, such as the credentials of a cloud.
+//! - Loopback, link-local and virtual addresses. Whoever calls through a gateway would reach what only its machine may reach, such
+//!   as the credentials of a cloud. mTLS makes no exception: while a cluster changes to it, Envoy gives the new endpoints to the
+//!   former one too.
 //! - IPv6 addresses, if its machine has none. If the kernel has no IPv6, Envoy rejects all endpoints of a service for one of them.
 //! - Those that need too much of its memory.
 
@@ -15,7 +16,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use model::Kri;
-use model::address::{is_ipv6, is_remote};
+use model::address::is_ipv6;
 use model::kinds::target_ref::BackendRef;
 
 use super::context::ProxyContext;
@@ -26,12 +27,12 @@ use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{self, DestinationPort, Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
 use crate::policies::destinations::Destinations;
 use crate::proxy_config::PolicyFault;
-use crate::view::MeshView;
+use crate::view::{MeshView, ViewSettings};
 
 /// Where a proxy may send bytes that others choose.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) enum AddressScope {
-    /// See [`is_remote`].
+    /// Other machines.
     Remote,
     /// For a proxy on loopback, as in a mesh on one machine.
     RemoteAndLoopback,
@@ -40,10 +41,12 @@ pub(super) enum AddressScope {
 }
 
 impl AddressScope {
-    pub(super) fn contains(self, address: IpAddr) -> bool {
+    pub(super) fn contains(self, address: IpAddr, settings: &ViewSettings) -> bool {
         match self {
-            Self::Remote => is_remote(address),
-            Self::RemoteAndLoopback => is_remote(address) || address.is_loopback(),
+            Self::Remote => settings.is_remote(address),
+            Self::RemoteAndLoopback => {
+                settings.is_remote(address) || address.is_loopback() && !settings.is_virtual(address)
+            }
             Self::Any => true,
         }
     }
@@ -56,7 +59,7 @@ pub(super) struct UsableEndpoints<'a> {
     listeners: BTreeMap<u16, Vec<IpAddr>>,
     has_identity: bool,
     takes_ipv6: bool,
-    plain_text_scope: AddressScope,
+    scope: AddressScope,
     too_large: &'a LeftOut,
 }
 
@@ -87,8 +90,7 @@ impl ProxyContext<'_> {
         }
     }
 
-    /// Where its outbounds connect to without TLS.
-    pub(super) fn plain_text_scope(&self) -> AddressScope {
+    pub(super) fn outbound_scope(&self) -> AddressScope {
         self.address_scope([self.entry.spec.address()])
     }
 
@@ -113,7 +115,7 @@ impl ProxyContext<'_> {
             listeners,
             has_identity: self.identity.is_some(),
             takes_ipv6: self.takes_ipv6_endpoints(),
-            plain_text_scope: self.plain_text_scope(),
+            scope: self.outbound_scope(),
             too_large,
         }
     }
@@ -129,40 +131,38 @@ impl UsableEndpoints<'_> {
 
     /// A fault of the destination, if it loses endpoints because they are not on other machines.
     pub(super) fn fault(&self, destination: &Kri) -> Option<PolicyFault> {
-        const WHY: &str = "calls without mTLS go to no link-local address, and to loopback only from proxies on loopback: \
-            give its Dataplanes the addresses of their machines, or use a MeshIdentity";
-        let scope = self.scope(destination)?;
-        let mut of_zone = self.endpoints(destination).iter().filter(|endpoint| !is_in_other_zone(endpoint));
-        let service = self.view.destination(destination).filter(|_| !of_zone.all(|it| is_in_scope(scope, it)))?;
+        const WHY: &str = "callers connect to no link-local or virtual address, and to loopback only if they are on loopback \
+            themselves: give its Dataplanes the addresses of their machines";
+        let endpoints = &self.view.port(destination)?.endpoints;
+        let loses_one = !endpoints.are_remote && !endpoints.endpoints.iter().all(|endpoint| self.is_in_scope(endpoint));
+        let service = self.view.destination(destination).filter(|_| loses_one)?;
         Some(PolicyFault { key: service.key.clone(), message: WHY.to_owned() })
     }
 
-    /// `None` if no endpoint needs a check. With mTLS, only a server with an accepted identity gets a request.
-    fn scope(&self, destination: &Kri) -> Option<AddressScope> {
-        let port = self.view.port(destination)?;
-        let has_tls = self.has_identity && port.port.spiffe_ids.is_some();
-        (!has_tls && !port.endpoints.are_remote).then_some(self.plain_text_scope)
-    }
-
     fn unusable(&self, destination: &Kri) -> Vec<&Endpoint> {
-        let has_ipv6 = || self.view.port(destination).is_some_and(|port| port.endpoints.has_ipv6);
-        let scope = self.scope(destination);
-        if self.listeners.is_empty() && self.has_identity && scope.is_none() && (self.takes_ipv6 || !has_ipv6()) {
+        let Some(set) = self.view.port(destination).map(|port| &port.endpoints) else { return Vec::new() };
+        if self.listeners.is_empty() && self.has_identity && set.are_remote && (self.takes_ipv6 || !set.has_ipv6) {
             return Vec::new();
         }
-        self.endpoints(destination).iter().filter(|endpoint| !self.is_usable(endpoint, scope)).collect()
+        set.endpoints.iter().filter(|endpoint| !self.is_usable(endpoint, set.are_remote)).collect()
     }
 
     fn endpoints(&self, destination: &Kri) -> &[Endpoint] {
         self.view.port(destination).map_or(&[], |port| &port.endpoints.endpoints)
     }
 
-    fn is_usable(&self, endpoint: &Endpoint, scope: Option<AddressScope>) -> bool {
+    /// `is_remote` saves parsing its address.
+    fn is_usable(&self, endpoint: &Endpoint, is_remote: bool) -> bool {
         let has_usable_family = self.takes_ipv6 || !is_ipv6(&endpoint.address);
-        (self.has_identity || !is_in_other_zone(endpoint))
-            && has_usable_family
-            && scope.is_none_or(|scope| is_in_scope(scope, endpoint))
-            && !self.is_loop(endpoint)
+        let may_connect =
+            (self.has_identity || !is_in_other_zone(endpoint)) && (is_remote || self.is_in_scope(endpoint));
+        may_connect && has_usable_family && !self.is_loop(endpoint)
+    }
+
+    /// Another zone can be behind a tunnel on loopback. No cluster sends it plain text, see [`crate::policies::guards::other_zones`].
+    fn is_in_scope(&self, endpoint: &Endpoint) -> bool {
+        is_in_other_zone(endpoint)
+            || canonical_ip(&endpoint.address).is_some_and(|ip| self.scope.contains(ip, self.view.settings()))
     }
 
     fn is_loop(&self, endpoint: &Endpoint) -> bool {
@@ -197,8 +197,7 @@ impl Destinations for UsableEndpoints<'_> {
             }
             None => vec![self.endpoints(destination)],
         };
-        let scope = self.scope(destination);
-        let others = fitting.into_iter().flatten().filter(|endpoint| self.is_usable(endpoint, scope));
+        let others = fitting.into_iter().flatten().filter(|endpoint| self.is_usable(endpoint, false));
         let mut endpoints = outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>());
         if let Some(checked) = checked {
             check_only(&checked, &mut endpoints);
@@ -209,10 +208,6 @@ impl Destinations for UsableEndpoints<'_> {
 
 fn is_in_other_zone(endpoint: &Endpoint) -> bool {
     endpoint.locality.as_ref().is_some_and(|locality| locality.priority == OTHER_ZONE_PRIORITY)
-}
-
-fn is_in_scope(scope: AddressScope, endpoint: &Endpoint) -> bool {
-    canonical_ip(&endpoint.address).is_some_and(|address| scope.contains(address))
 }
 
 fn is_unspecified(address: &str) -> bool {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::address::{is_ipv6, is_remote};
+use model::address::is_ipv6;
 use model::kinds::data_source::{DataSourceType, SecureDataSource};
 use model::kinds::dataplane::Inbound;
 use model::kinds::mesh_external_service::MeshExternalService;
@@ -17,9 +17,9 @@ use model::kinds::references::Material;
 use model::{Kri, Labels};
 
 use self::members::Members;
-use super::MeshView;
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
+use super::{MeshView, ViewSettings};
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY};
 use crate::proxy_config::PolicyFault;
 use crate::proxy_config::digest::{InputsHash, digest};
@@ -50,21 +50,22 @@ pub struct EndpointSet {
     pub hash: InputsHash,
     /// Whether one of them has an IPv6 address.
     pub has_ipv6: bool,
-    /// Whether all of them can be on other machines, see [`is_remote`].
+    /// Whether all of them lead to other machines: none has a loopback, link-local or virtual address.
     pub are_remote: bool,
     /// The number of tags of all of them.
     pub tag_count: usize,
 }
 
 impl EndpointSet {
-    fn new(endpoints: Vec<Endpoint>) -> Arc<Self> {
+    fn new(endpoints: Vec<Endpoint>, settings: &ViewSettings) -> Arc<Self> {
         let hashes = endpoints.iter().map(digest).collect();
-        Self::hashed(endpoints, hashes)
+        Self::hashed(endpoints, hashes, settings)
     }
 
-    fn hashed(endpoints: Vec<Endpoint>, hashes: Vec<InputsHash>) -> Arc<Self> {
+    fn hashed(endpoints: Vec<Endpoint>, hashes: Vec<InputsHash>, settings: &ViewSettings) -> Arc<Self> {
         let has_ipv6 = endpoints.iter().any(|endpoint| is_ipv6(&endpoint.address));
-        let are_remote = endpoints.iter().all(|endpoint| endpoint.address.parse().is_ok_and(is_remote));
+        let are_remote =
+            endpoints.iter().all(|endpoint| endpoint.address.parse().is_ok_and(|ip| settings.is_remote(ip)));
         let tag_count = endpoints.iter().map(|endpoint| endpoint.tags.len()).sum();
         Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6, are_remote, tag_count })
     }
@@ -133,8 +134,8 @@ impl MeshView {
     /// Determines the endpoints of a destination. Those of the MeshServices in a MeshMultiZoneService
     /// must be current.
     pub(super) fn resolve_endpoints(&self, destination: &Destination) -> DestinationEndpoints {
-        let none = EndpointSet::new(Vec::new());
-        let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(destination)));
+        let none = EndpointSet::new(Vec::new(), &self.settings);
+        let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(destination), &self.settings));
         let members = Arc::new(Members::of(self, destination));
         let ports = destination.ports.iter().map(|port| {
             let kri = destination.port_kri(port);
@@ -151,13 +152,17 @@ impl MeshView {
                     let ids: BTreeSet<_> = self.zone_egresses.iter().filter_map(|e| e.spiffe_id.clone()).collect();
                     // Without an accepted ID no egress is called. It must not mean plain text.
                     let ids = (!self.zone_egresses.is_empty()).then(|| Arc::new(ids));
-                    (ids, EndpointSet::new(self.egress_endpoints(destination, spec)), Arc::clone(&none))
+                    (ids, EndpointSet::new(self.egress_endpoints(destination, spec), &self.settings), Arc::clone(&none))
                 }
                 Details::MultiZone(_) => {
                     let ports = members.ports(self, &port.section);
                     let endpoints = ports.iter().flat_map(|port| &port.endpoints.endpoints).cloned().collect();
                     let local = ports.iter().flat_map(|port| &port.local.endpoints).cloned().collect();
-                    (Some(Arc::clone(&members.spiffe_ids)), EndpointSet::new(endpoints), EndpointSet::new(local))
+                    (
+                        Some(Arc::clone(&members.spiffe_ids)),
+                        EndpointSet::new(endpoints, &self.settings),
+                        EndpointSet::new(local, &self.settings),
+                    )
                 }
             };
             let port = DestinationPort { kri, protocol: port.protocol, spiffe_ids };
@@ -168,7 +173,7 @@ impl MeshView {
 
     /// Ready inbounds of the dataplanes that a service selects.
     fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port, ports: usize) -> Arc<EndpointSet> {
-        let Some(target) = &port.target else { return EndpointSet::new(Vec::new()) };
+        let Some(target) = &port.target else { return EndpointSet::new(Vec::new(), &self.settings) };
         let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
             let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints);
             let ready = inbounds.filter(|(inbound, _)| inbound.is_ready() && inbound.is_target_port(target));
@@ -178,7 +183,7 @@ impl MeshView {
                 .map(|known| for_ports(known, ports))
         });
         let (endpoints, hashes): (Vec<_>, Vec<_>) = found.unzip();
-        EndpointSet::hashed(endpoints, hashes)
+        EndpointSet::hashed(endpoints, hashes, &self.settings)
     }
 
     pub(super) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {

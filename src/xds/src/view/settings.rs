@@ -1,9 +1,12 @@
 //! Settings of the control plane that affect the configuration of proxies.
 
+use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use model::Kri;
+use model::address::is_remote;
 use policy::backend::Referrer;
 
 use crate::generators::internal_addresses::InternalAddresses;
@@ -30,6 +33,8 @@ pub struct ViewSettings {
     pub internal_addresses: InternalAddresses,
     /// Socket of the SPIRE agent, unless a proxy sets its own.
     pub spire_socket_path: String,
+    /// `ipam.*.cidr`: the ranges of virtual addresses.
+    pub virtual_ranges: Vec<IpNet>,
     /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
     pub trusts_producers: bool,
     /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
@@ -44,6 +49,15 @@ impl ViewSettings {
     pub(crate) fn referrer<'a>(&self, namespace: &'a str, called: Option<&'a Kri>) -> Referrer<'a> {
         Referrer { namespace, called, anywhere: self.resolves_backends_anywhere }
     }
+
+    /// Whether an address leads to another machine. A virtual one leads into the outbounds of a transparent proxy.
+    pub(crate) fn is_remote(&self, address: IpAddr) -> bool {
+        is_remote(address) && !self.is_virtual(address)
+    }
+
+    pub(crate) fn is_virtual(&self, address: IpAddr) -> bool {
+        self.virtual_ranges.iter().any(|range| range.contains(&address.to_canonical()))
+    }
 }
 
 impl Default for ViewSettings {
@@ -53,6 +67,7 @@ impl Default for ViewSettings {
             mode: Mode::Zone,
             kubernetes: false,
             internal_addresses: InternalAddresses::default(),
+            virtual_ranges: Vec::new(),
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,

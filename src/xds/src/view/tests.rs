@@ -321,6 +321,7 @@ fn a_zone_ingress_leads_nobody_to_its_own_machine() {
         (&["10.9.0.1"], "::ffff:127.0.0.9", true, false),
         (&["10.9.0.1"], "::1", true, false),
         (&["10.9.0.1"], "169.254.169.254", true, false),
+        (&["10.9.0.1"], "241.0.0.7", true, false),
         (&["10.9.0.1"], "127.0.0.1", false, true),
         (&["127.0.0.1"], "127.0.0.1", true, true),
         (&["127.0.0.1"], "169.254.169.254", true, false),
@@ -330,7 +331,9 @@ fn a_zone_ingress_leads_nobody_to_its_own_machine() {
         let networking = json!({"address": own[0], "listeners": (10001..).zip(own).map(listener).collect::<Vec<_>>()});
         let ingress = json!({"type": "Dataplane", "name": "in", "spec": {"networking": networking}});
         let documents = [ingress, service("web", "web", "241.0.0.1"), identity()];
-        let mut world = World::with_settings(&documents, ViewSettings { hardens_listeners, ..ViewSettings::default() });
+        let virtual_ranges = vec!["241.0.0.0/8".parse().unwrap()];
+        let settings = ViewSettings { hardens_listeners, virtual_ranges, ..ViewSettings::default() };
+        let mut world = World::with_settings(&documents, settings);
         let endpoints = |world: &mut World| {
             let config = world.config("in").unwrap();
             let versions: Vec<_> = config.of(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect();

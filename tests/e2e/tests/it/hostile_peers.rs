@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use rustls::{ClientConfig, RootCertStore};
-use sandbox::{Proxy, ZoneProxyKind};
+use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, Upstream, ZoneProxyKind};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -138,4 +138,38 @@ async fn an_address_that_leads_back_to_a_zone_ingress_keeps_no_connections() -> 
         anyhow::Ok(())
     };
     timeout(SOON, is_idle).await?
+}
+
+#[tokio::test]
+async fn a_cluster_without_tls_sends_no_request_to_an_endpoint_of_another_zone() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let sandbox = Sandbox::new().await?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    control_plane.apply(&sandbox::resources::multi_zone_service("app", 80)).await?;
+    let settings = ProxySettings::service("default", "app", "app", application.port());
+    let server = Proxy::start(&sandbox, &control_plane, &settings).await?;
+    let to_all = Upstream { kind: "MeshMultiZoneService", name: "app".to_owned(), zone: None, port: 80 };
+    let settings = ProxySettings::client("default", "client", "client", vec![to_all]);
+    let client = Proxy::start(&sandbox, &control_plane, &settings).await?;
+    client.call_until(SOON, |status, _| status == 200).await?;
+
+    // Envoy has such endpoints only while the next cluster warms. A patch stands for that time.
+    for (zone, expected) in [("west", 503), ("default", 200)] {
+        let address = json!({"socketAddress": {"address": "127.0.0.1", "portValue": server.inbound_port()}});
+        let metadata = json!({"filterMetadata": {"envoy.transport_socket_match": {"kuma.io/zone": zone}}});
+        let endpoint = json!({"endpoint": {"address": address}, "metadata": metadata});
+        let endpoints = json!({"clusterName": "app", "endpoints": [{"lbEndpoints": [endpoint]}]});
+        let patches = json!([
+            {"op": "replace", "path": "/type", "value": "STATIC"},
+            {"op": "remove", "path": "/edsClusterConfig"},
+            {"op": "add", "path": "/loadAssignment", "value": endpoints},
+        ]);
+        let patch = json!({"cluster": {"operation": "Patch", "match": {"origin": "outbound"}, "jsonPatches": patches}});
+        let spec = json!({"default": {"appendModifications": [patch]}});
+        control_plane
+            .apply(&json!({"type": "MeshProxyPatch", "mesh": "default", "name": "zone", "spec": spec}))
+            .await?;
+        client.call_until(SOON, |status, _| status == expected).await?;
+    }
+    Ok(())
 }

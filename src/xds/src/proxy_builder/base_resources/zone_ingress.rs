@@ -23,30 +23,31 @@ use crate::proxy_builder::outbounds::envoy_memory::MemoryEstimate;
 use crate::proxy_builder::usable_endpoints::AddressScope;
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
-use crate::view::Details;
+use crate::view::{Details, ViewSettings};
 
 /// Why an ingress does not connect to an endpoint.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 enum Unusable {
-    #[error("it is loopback or link-local: give the Dataplane the address of its machine")]
+    #[error("it is loopback, link-local or virtual: give the Dataplane the address of its machine")]
     NotRemote,
     #[error("it is also that of a zone ingress, or of a MeshZoneAddress, and calls would go in a circle")]
     Ingress,
 }
 
 /// Where an ingress may connect to.
-struct UsableAddresses {
+struct UsableAddresses<'a> {
     of_ingresses: BTreeSet<(IpAddr, u16)>,
     scope: AddressScope,
+    settings: &'a ViewSettings,
 }
 
-impl UsableAddresses {
+impl UsableAddresses<'_> {
     fn check(&self, endpoint: &Endpoint) -> Result<(), Unusable> {
         let ip = canonical_ip(&endpoint.address).filter(|ip| !ip.is_unspecified()).ok_or(Unusable::NotRemote)?;
         if self.of_ingresses.contains(&(ip, endpoint.port)) {
             return Err(Unusable::Ingress);
         }
-        self.scope.contains(ip).then_some(()).ok_or(Unusable::NotRemote)
+        self.scope.contains(ip, self.settings).then_some(()).ok_or(Unusable::NotRemote)
     }
 }
 
@@ -74,7 +75,7 @@ impl ProxyContext<'_> {
         faults.extend(left_out.faults());
 
         let scope = self.address_scope(listeners.iter().map(|listener| listener.address.as_str()));
-        let usable = UsableAddresses { of_ingresses: self.ingress_addresses(), scope };
+        let usable = UsableAddresses { of_ingresses: self.ingress_addresses(), scope, settings: self.view.settings() };
         let (mut destinations, mut by_service) = (Vec::new(), BTreeMap::new());
         for port in ports.iter().filter(|port| !left_out.has(&port.port.kri)) {
             let kri = port.port.kri.clone();

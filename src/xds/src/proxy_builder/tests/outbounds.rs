@@ -154,8 +154,10 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
         ("127.0.0.1", "127.0.0.9", false),
     ] {
         let callers = [caller("same", listener, 8080), caller("other", listener, 8081)];
-        let others = [dataplane("api", endpoint), service("api", "api", "241.0.0.1"), identity()];
-        let mut world = World::new(&[&callers[..], &others].concat());
+        let others = [dataplane("api", endpoint), service("api", "api", "241.0.0.1")];
+        // Otherwise no loopback address would be used at all.
+        let settings = ViewSettings { hardens_listeners: false, ..ViewSettings::default() };
+        let mut world = World::with_settings(&[&callers[..], &others].concat(), settings);
         for _ in ["in parts", "as a whole"] {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
@@ -169,7 +171,7 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
 }
 
 #[test]
-fn no_plain_text_is_sent_to_what_only_the_machine_of_a_caller_reaches() {
+fn no_caller_connects_to_what_only_its_machine_reaches() {
     let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {"default": {"appendModifications": [
         {"cluster": {"operation": "Remove", "match": {"name": "none"}}}]}}});
     // The results are for a caller at 10.0.0.1, and for one on loopback.
@@ -178,7 +180,9 @@ fn no_plain_text_is_sent_to_what_only_the_machine_of_a_caller_reaches() {
         ("127.0.0.9", false, "NotReady", true, [false, true]),
         ("127.0.0.9", false, "Ready", true, [false, true]),
         ("127.0.0.9", true, "NotReady", true, [false, true]),
-        ("127.0.0.9", true, "Ready", true, [true, true]),
+        ("127.0.0.9", true, "Ready", true, [false, true]),
+        ("241.0.0.7", true, "Ready", true, [false, false]),
+        ("127.1.0.7", true, "Ready", true, [false, false]),
         ("127.0.0.9", false, "NotReady", false, [true, true]),
         ("169.254.169.254", false, "NotReady", true, [false, false]),
     ] {
@@ -187,7 +191,9 @@ fn no_plain_text_is_sent_to_what_only_the_machine_of_a_caller_reaches() {
         let mut documents =
             vec![dataplane("far", "10.0.0.1"), dataplane("near", "127.0.0.1"), dataplane("api", endpoint), api];
         documents.extend(has_identity.then(identity));
-        let mut world = World::with_settings(&documents, ViewSettings { hardens_listeners, ..ViewSettings::default() });
+        let virtual_ranges = ["241.0.0.0/8", "127.1.0.0/16"].map(|range| range.parse().unwrap()).into();
+        let settings = ViewSettings { hardens_listeners, virtual_ranges, ..ViewSettings::default() };
+        let mut world = World::with_settings(&documents, settings);
         for _ in ["in parts", "as a whole"] {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
@@ -222,6 +228,12 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
             sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("127.0.0.7"))
         };
         assert_eq!(["web", "plain"].map(has_endpoint), [true, false]);
+        let refuses_them = |proxy| {
+            let config = world.config(proxy).unwrap();
+            let mut clusters = config.of(ResourceType::Cluster).iter();
+            clusters.any(|cluster| String::from_utf8_lossy(&cluster.resource.body.bytes()).contains("other_zones"))
+        };
+        assert_eq!(["web", "plain"].map(refuses_them), [false, true]);
         world.put(&patch);
     }
 }
