@@ -8,9 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::kinds::mesh_trust::MeshTrust;
-use model::kinds::references::{
-    authority_secrets, has_private_key, secrets_read_for, source_fields, takes_stored_authority,
-};
+use model::kinds::references::{authority_secrets, secrets_read_for, source_fields, takes_stored_authority};
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
 
@@ -34,9 +32,9 @@ pub struct Restored {
     pub deleted: usize,
     /// Secrets, MeshTrusts and MeshIdentities that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<Key>,
-    /// The meshes that keep other certificate authorities than the backup has. Only the administrator knows whether he has made
-    /// that change, or an attacker.
-    pub replaced_authorities: Vec<String>,
+    /// The meshes whose trusted authorities, or identities with a provided one, were changed since the backup. Only the
+    /// administrator knows whether he has made that change, or an attacker.
+    pub changed_authorities: Vec<String>,
 }
 
 /// Why a backup was not restored.
@@ -82,7 +80,7 @@ impl RaftStore {
             let (txn, mut restored) = difference(&current, &wanted, &stays);
             restored.kept_secrets = differing_secrets(&whole, &wanted);
             if !with_secrets {
-                restored.replaced_authorities = meshes_with_other_authorities(&whole, &backup, &current);
+                restored.changed_authorities = meshes_with_changed_authorities(&whole, &current);
             }
             if txn.is_empty() {
                 return Ok(Restored { revision: current.revision(), ..restored });
@@ -130,7 +128,9 @@ fn with_current_copies(backup: &State, current: &State, is_of_others: &impl Fn(&
 
 /// The state that is made of a backup with the secrets of today, as far as it has their owners.
 fn with_current_secrets(state: &State, backup: &State, current: &State) -> State {
-    let meshes = meshes_with_a_replaced_authority(backup, current);
+    let mut meshes = meshes_with_a_changed_provided_identity(state, current);
+    // One without any identity would have no mTLS.
+    meshes.retain(|mesh| current.in_mesh(registry::MESH_IDENTITY, mesh).next().is_some());
     let is_kept = |key: &Key| {
         let is_replaced = key.kind == registry::MESH_IDENTITY && meshes.contains(&*key.mesh);
         is_credential(key) || is_replaced || would_take_secrets(key, backup, current)
@@ -141,38 +141,29 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
     State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
 }
 
-/// The meshes in which an identity of the backup has a provided authority that was replaced since. One that is not trusted any more, or
-/// has an inline key, may be stolen, and its identity would publish it again. An identity whose Secrets are deleted or changed would
-/// not be ready. So these meshes keep all identities of today. One without any is restored, because it would have no mTLS.
-fn meshes_with_a_replaced_authority<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
-    let sources = |identity: &Resource| -> Vec<_> {
-        source_fields(&identity.spec).into_iter().map(|field| field.source.clone()).collect()
+/// The meshes in which an identity whose authority is not generated was changed or deleted since the backup. That authority may be
+/// stolen, and the identity would publish it again. Or its Secrets are gone, and it would not be ready.
+fn meshes_with_a_changed_provided_identity<'a>(backup: &'a State, current: &State) -> BTreeSet<&'a str> {
+    let is_provided = |old: &&Arc<Resource>| {
+        let is_stored = |secret: &Key| current.get(secret).is_some_and(|secret| !secret.is_owned_by(&old.key));
+        !source_fields(&old.spec).is_empty() || secrets_read_for(old).iter().any(is_stored)
     };
-    let is_changed = |secret: &Key| current.get(secret).map(|new| &new.spec) != backup.get(secret).map(|old| &old.spec);
-    let is_replaced = |old: &&Arc<Resource>| {
-        let (mesh, provided) = (&old.key.mesh, sources(old));
-        let of_today: Vec<_> = current.in_mesh(registry::MESH_IDENTITY, mesh).map(|new| sources(new)).collect();
-        if provided.is_empty() || of_today.is_empty() {
-            return false;
-        }
-        let cannot_return = has_private_key(old.spec.json()) || secrets_read_for(old).iter().any(is_changed);
-        !trusted(backup, mesh).is_subset(&trusted(current, mesh)) || cannot_return && !of_today.contains(&provided)
+    let is_changed = |old: &&Arc<Resource>| {
+        let is_same = |new: &Arc<Resource>| new.spec == old.spec && secrets_read_for(new) == secrets_read_for(old);
+        !current.get(&old.key).is_some_and(is_same)
     };
-    backup.of_kind(registry::MESH_IDENTITY).filter(is_replaced).map(|old| &*old.key.mesh).collect()
+    backup.of_kind(registry::MESH_IDENTITY).filter(is_provided).filter(is_changed).map(|old| &*old.key.mesh).collect()
 }
 
-/// The certificate authorities in the MeshTrusts of a mesh, as PEM.
-fn trusted<'a>(state: &'a State, mesh: &'a str) -> BTreeSet<&'a str> {
-    let trusts = state.in_mesh(registry::MESH_TRUST, mesh).filter_map(|trust| trust.spec::<MeshTrust>());
-    trusts.flat_map(|trust| &trust.ca_bundles).filter_map(|bundle| Some(&*bundle.pem.as_ref()?.value)).collect()
-}
-
-/// The meshes that keep other authorities than the backup has, in their identities or in their own trusts. `whole` is the backup with the
-/// current copies of other control planes.
-fn meshes_with_other_authorities(whole: &State, backup: &State, current: &State) -> Vec<String> {
-    let mut meshes = meshes_with_a_replaced_authority(backup, current);
-    let of_both = whole.of_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());
-    meshes.extend(of_both.map(|mesh| &*mesh.key.name).filter(|mesh| trusted(whole, mesh) != trusted(current, mesh)));
+/// These meshes, and those whose MeshTrusts have other authorities than in the backup.
+fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<String> {
+    let trusted = |state: &State, mesh: &str| -> BTreeSet<String> {
+        let trusts = state.in_mesh(registry::MESH_TRUST, mesh).filter_map(|trust| trust.spec::<MeshTrust>());
+        trusts.flat_map(|trust| &trust.ca_bundles).filter_map(|bundle| Some(bundle.pem.clone()?.value)).collect()
+    };
+    let mut meshes = meshes_with_a_changed_provided_identity(backup, current);
+    let of_both = backup.of_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());
+    meshes.extend(of_both.map(|mesh| &*mesh.key.name).filter(|mesh| trusted(backup, mesh) != trusted(current, mesh)));
     meshes.into_iter().map(str::to_owned).collect()
 }
 

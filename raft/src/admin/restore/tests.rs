@@ -1,12 +1,13 @@
 //! What a restore changes, and what it leaves.
 
 use model::{Labels, Spec};
+use serde_json::{Value, json};
 use store::Op;
 
 use super::*;
 
 fn spec(text: &str) -> Spec {
-    Spec::of(serde_json::json!({ "config": text })).unwrap()
+    Spec::of(json!({ "config": text })).unwrap()
 }
 
 fn key(name: &str) -> Key {
@@ -37,12 +38,12 @@ fn a_restored_identity_takes_no_secret_that_was_stored_since() {
         Txn::new().put(Key::new(kind, "m", name), Labels::new(), kind.codec.admit(spec).unwrap())
     };
     let mesh = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
-    let bundled = serde_json::json!({"provider": {"type": "Bundled", "bundled": {"autogenerate": {"enabled": true}}}});
+    let bundled = json!({"provider": {"type": "Bundled", "bundled": {"autogenerate": {"enabled": true}}}});
     let identity = put(registry::MESH_IDENTITY, "corp", bundled.clone());
     let mut other = bundled;
-    other["spiffeID"] = serde_json::json!({"path": "/other"});
+    other["spiffeID"] = json!({"path": "/other"});
     let other = put(registry::MESH_IDENTITY, "corp", other);
-    let secret = put(registry::SECRET, "corp-private-key", serde_json::json!({"data": "YQ=="}));
+    let secret = put(registry::SECRET, "corp-private-key", json!({"data": "YQ=="}));
     let all = [mesh.clone(), identity, secret.clone()];
     let with_other = state(&[mesh.clone(), other, secret.clone()]);
     let key = Key::new(registry::MESH_IDENTITY, "m", "corp");
@@ -111,84 +112,60 @@ fn excluded_resources_are_only_created_if_missing() {
     assert_eq!(written, [true]);
 }
 
+/// A mesh with these identities and trusted authorities, and a stored Secret for the identity `stored`.
+fn mesh_with(identities: &[(&str, &Value)], authorities: &[&str]) -> State {
+    let put = |txn: Txn, kind: model::Kind, name: &str, spec: Value| {
+        txn.put(Key::new(kind, "m", name), Labels::new(), (kind.codec.restore)(&spec.to_string()).unwrap())
+    };
+    let bundles: Vec<_> = authorities.iter().map(|pem| json!({"type": "Pem", "pem": {"value": pem}})).collect();
+    let mut txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
+    txn = put(txn, registry::MESH_TRUST, "all", json!({"trustDomain": "m", "caBundles": bundles}));
+    txn = put(txn, registry::SECRET, "stored-private-key", json!({"data": "YQ=="}));
+    for (name, bundled) in identities {
+        txn = put(txn, registry::MESH_IDENTITY, name, json!({"provider": {"type": "Bundled", "bundled": bundled}}));
+    }
+    state(&[txn])
+}
+
 #[test]
-fn a_restore_brings_no_replaced_inline_key_back() {
-    let mesh = |identities: &[(&str, &str)]| {
-        let mut txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
-        for (name, key) in identities {
-            let inline = serde_json::json!({"type": "InsecureInline", "insecureInline": {"value": format!("PRIVATE KEY {key}")}});
-            let text = serde_json::json!({"provider": {"type": "Bundled", "bundled": {"ca": {"privateKey": inline}}}});
-            let spec = (registry::MESH_IDENTITY.codec.restore)(&text.to_string()).unwrap();
-            txn = txn.put(Key::new(registry::MESH_IDENTITY, "m", name), Labels::new(), spec);
+fn a_restore_brings_no_provided_authority_back() {
+    let generated = json!({"autogenerate": {"enabled": true}});
+    let with_key = |source: Value| json!({"ca": {"privateKey": source}});
+    for old in [
+        ("a", &with_key(json!({"type": "InsecureInline", "insecureInline": {"value": "PRIVATE KEY"}}))),
+        ("a", &with_key(json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": "key"}}))),
+        ("a", &with_key(json!({"type": "File", "file": {"path": "/key"}}))),
+        ("stored", &generated),
+    ] {
+        let mut unpublished = old.1.clone();
+        unpublished["meshTrustCreation"] = json!("Disabled");
+        let new = ("new", &generated);
+        // The identities of today, whether those of the backup are restored, and whether the mesh is named.
+        for (today, is_restored, is_named) in [
+            (&[new][..], false, true),
+            (&[new, ("copy", old.1)], false, true),
+            (&[new, (old.0, &unpublished)], false, true),
+            (&[new, old], true, false),
+            (&[], true, true),
+        ] {
+            // A zone can send a trust with any authority, so trusts prove nothing.
+            let (backup, current) = (mesh_with(&[old], &["old"]), mesh_with(today, &["old"]));
+            let expected = if is_restored { &backup } else { &current };
+            assert_eq!(contents(&with_current_secrets(&backup, &backup, &current)), contents(expected), "{today:?}");
+            assert_eq!(meshes_with_changed_authorities(&backup, &current) == ["m"], is_named, "{today:?}");
         }
-        state(&[txn])
-    };
-    let backup = mesh(&[("a", "old")]);
-    let cases: [(&[_], _); 4] =
-        [(&[("a", "new")], false), (&[("b", "new")], false), (&[("b", "old")], true), (&[], true)];
-    for (today, is_restored) in cases {
-        let current = mesh(today);
-        let expected = if is_restored { &backup } else { &current };
-        assert_eq!(contents(&with_current_secrets(&backup, &backup, &current)), contents(expected), "{today:?}");
     }
 }
 
 #[test]
-fn a_restore_replaces_no_identity_by_one_whose_secrets_are_gone() {
-    let mesh = |(identity, secret): (&str, &str), secrets: &[(&str, &str)]| {
-        let source = serde_json::json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": secret}});
-        let text = serde_json::json!({"provider": {"type": "Bundled", "bundled": {"ca": {"privateKey": source}}}});
-        let provided = (registry::MESH_IDENTITY.codec.restore)(&text.to_string()).unwrap();
-        let txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
-        let txn = txn.put(Key::new(registry::MESH_IDENTITY, "m", identity), Labels::new(), provided);
-        let add = |txn: Txn, (name, value): &(&str, &str)| {
-            txn.put(Key::new(registry::SECRET, "m", name), Labels::new(), spec(value))
-        };
-        state(&[secrets.iter().fold(txn, add)])
-    };
-    let backup = mesh(("a", "first"), &[("first", "old")]);
-    for (current, is_restored) in [
-        (mesh(("b", "second"), &[("second", "new")]), false),
-        (mesh(("b", "second"), &[("first", "new"), ("second", "new")]), false),
-        (mesh(("b", "second"), &[("first", "old"), ("second", "new")]), true),
-        (mesh(("b", "first"), &[("first", "new")]), true),
-    ] {
+fn a_restore_brings_a_generating_identity_back_and_names_other_trusts() {
+    let generated = json!({"autogenerate": {"enabled": true}});
+    let backup = mesh_with(&[("a", &generated)], &["old"]);
+    for (trusted, is_named) in [(&["old"][..], false), (&["old", "new"], true), (&["new"], true)] {
+        let current = mesh_with(&[("b", &generated)], trusted);
         let wanted = with_current_secrets(&backup, &backup, &current);
-        let names: Vec<_> = wanted.of_kind(registry::MESH_IDENTITY).map(|identity| &*identity.key.name).collect();
-        assert_eq!(names, [if is_restored { "a" } else { "b" }]);
-        assert_eq!(meshes_with_a_replaced_authority(&backup, &current).is_empty(), is_restored);
-    }
-}
-
-#[test]
-fn a_restore_trusts_no_withdrawn_authority_again_and_names_new_ones() {
-    let mesh = |identity: &str, provider: &serde_json::Value, authorities: &[&str]| {
-        let stored = |kind: model::Kind, spec: serde_json::Value| (kind.codec.restore)(&spec.to_string()).unwrap();
-        let bundles: Vec<_> =
-            authorities.iter().map(|pem| serde_json::json!({"type": "Pem", "pem": {"value": pem}})).collect();
-        let trust = stored(registry::MESH_TRUST, serde_json::json!({"trustDomain": "m", "caBundles": bundles}));
-        let provider = serde_json::json!({"provider": {"type": "Bundled", "bundled": provider}});
-        let txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), spec(""));
-        let txn = txn.put(Key::new(registry::MESH_TRUST, "m", "all"), Labels::new(), trust);
-        let key = Key::new(registry::MESH_IDENTITY, "m", identity);
-        state(&[txn.put(key, Labels::new(), stored(registry::MESH_IDENTITY, provider))])
-    };
-    let provided = serde_json::json!({"ca": {"privateKey": {"type": "File", "file": {"path": "/key"}}}});
-    let generated = serde_json::json!({"autogenerate": {"enabled": true}});
-    for (of_backup, trusted_today, is_restored, is_named) in [
-        (&provided, &["old"][..], true, false),
-        (&provided, &["old", "new"], true, true),
-        (&provided, &["new"], false, true),
-        (&generated, &["new"], true, true),
-    ] {
-        let (backup, current) = (mesh("a", of_backup, &["old"]), mesh("b", &provided, trusted_today));
-        let wanted = with_current_secrets(&backup, &backup, &current);
-        assert_eq!(
-            wanted.get(&Key::new(registry::MESH_IDENTITY, "m", "a")).is_some(),
-            is_restored,
-            "{trusted_today:?}"
-        );
-        assert_eq!(meshes_with_other_authorities(&backup, &backup, &current) == ["m"], is_named, "{trusted_today:?}");
+        assert_eq!(contents(&wanted), contents(&mesh_with(&[("a", &generated)], trusted)));
+        assert_eq!(meshes_with_changed_authorities(&backup, &current) == ["m"], is_named, "{trusted:?}");
     }
 }
 

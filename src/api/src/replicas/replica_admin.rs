@@ -78,8 +78,8 @@ pub struct RestoreSummary {
     pub deleted: usize,
     /// The secrets and MeshTrusts that differ from the backup, and were left as they are.
     pub kept_secrets: Vec<String>,
-    /// The meshes that keep other certificate authorities than the backup has.
-    pub replaced_authorities: Vec<String>,
+    /// The meshes whose trusted authorities, or identities with a provided one, were changed since the backup.
+    pub changed_authorities: Vec<String>,
 }
 
 /// An item of `GET /raft/vitals`: the state of one replica. If it did not answer, only its identity and the

@@ -146,7 +146,7 @@ async fn a_backup_is_restored_from_bytes_of_an_administrator() {
     let restored = post([127, 0, 0, 1], bytes, &[1; 20]).await;
     assert_eq!(server.local(&format!("GET {key}"), None).await.status, 200, "a mesh that comes back gets a key");
     let body =
-        json!({"revision": 9, "created": 20, "updated": 0, "deleted": 0, "keptSecrets": [], "replacedAuthorities": []});
+        json!({"revision": 9, "created": 20, "updated": 0, "deleted": 0, "keptSecrets": [], "changedAuthorities": []});
     assert_eq!((restored.status, restored.json()), (200, body));
     let refused = post([127, 0, 0, 1], bytes, &[]).await;
     assert_eq!((refused.status, &refused.json()["detail"]), (400, &json!("snapshot is cut off")));

@@ -94,10 +94,10 @@ impl Group for RaftGroup {
                 .restore_online(&path, stays, |it, backup| is_of_others(it, backup, &site), with_secrets, &author)
                 .await;
             tokio::fs::remove_file(&path).await.map_err(failed)?;
-            let raft::Restored { revision, created, updated, deleted, kept_secrets, replaced_authorities } =
+            let raft::Restored { revision, created, updated, deleted, kept_secrets, changed_authorities } =
                 restored.map_err(|error| not_restored(error, &path))?;
             let kept_secrets = kept_secrets.iter().map(Key::to_string).collect();
-            Ok(RestoreSummary { revision: revision.0, created, updated, deleted, kept_secrets, replaced_authorities })
+            Ok(RestoreSummary { revision: revision.0, created, updated, deleted, kept_secrets, changed_authorities })
         })
     }
 

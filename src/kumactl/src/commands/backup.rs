@@ -57,11 +57,10 @@ pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) ->
         );
         kept.iter().for_each(|secret| println!("  {secret}"));
     }
-    for mesh in names("replacedAuthorities") {
+    for mesh in names("changedAuthorities") {
         eprintln!(
-            "Warning: mesh {mesh:?} keeps other certificate authorities than the backup has. If you have not made that change, \
-             somebody else can issue its certificates. Check its MeshTrusts and MeshIdentities, and see \"The certificate authority of \
-             a mesh was stolen\" in docs/incidents.md."
+            "Warning: the certificate authorities of mesh {mesh:?}, or their MeshIdentities, were changed since the backup. Check \
+             its MeshTrusts and MeshIdentities now. If one has an authority that is stolen or not yours, see docs/incidents.md."
         );
     }
     Ok(())

@@ -123,7 +123,7 @@ async fn a_restore_warns_of_an_authority_that_it_leaves() -> Result<()> {
 
     control_plane.apply(&identity("second")).await?;
     let (code, _, warning) = kumactl.run(&["backup", "restore", &backup], "").await?;
-    ensure!(code == Some(0) && warning.contains("mesh \"shop\" keeps other certificate authorities"), "{warning}");
+    ensure!(code == Some(0) && warning.contains("certificate authorities of mesh \"shop\""), "{warning}");
     kumactl.ok(&["backup", "restore", "--with-secrets", &backup], "").await?;
     Ok(())
 }
