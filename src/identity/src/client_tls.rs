@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use limits::check_chain_length;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -53,16 +53,19 @@ pub fn client_config(trust: &Trust, client: Option<(&str, &str)>) -> Result<Clie
         .with_safe_default_protocol_versions()?
         .dangerous()
         .with_custom_certificate_verifier(verifier);
-    match client {
-        None => Ok(builder.with_no_client_auth()),
+    let mut config = match client {
+        None => builder.with_no_client_auth(),
         Some((chain, key)) => {
             let bad = |e: &dyn std::fmt::Display| ClientTlsError::BadClientCertificate(e.to_string());
             let chain =
                 CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<Vec<_>, _>>().map_err(|e| bad(&e))?;
             let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|e| bad(&e))?;
-            Ok(builder.with_client_auth_cert(chain, key)?)
+            builder.with_client_auth_cert(chain, key)?
         }
-    }
+    };
+    // A ticket goes unencrypted to the next address of its server. A proxy chooses both, and could so write commands to any port.
+    config.resumption = Resumption::disabled();
+    Ok(config)
 }
 
 /// The verifier of [`client_config`], for clients that make their own configuration.
@@ -204,6 +207,7 @@ mod tests {
     use std::io::{Read, Write};
 
     use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+    use rustls::HandshakeKind;
 
     use super::*;
 
@@ -216,6 +220,10 @@ mod tests {
 
     /// Runs a handshake in memory, and returns the result of the client.
     fn handshake(server: &(String, String), trust: &Trust, name: &'static str) -> Result<(), Error> {
+        connect(&server_config(server), &client_config(trust, None).unwrap(), name).map(drop)
+    }
+
+    fn server_config(server: &(String, String)) -> Arc<rustls::ServerConfig> {
         let chain = vec![CertificateDer::from_pem_slice(server.0.as_bytes()).unwrap()];
         let key = PrivateKeyDer::from_pem_slice(server.1.as_bytes()).unwrap();
         let server = rustls::ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
@@ -224,11 +232,18 @@ mod tests {
             .with_no_client_auth()
             .with_single_cert(chain, key)
             .unwrap();
-        let mut server = rustls::ServerConnection::new(Arc::new(server)).unwrap();
-        let config = client_config(trust, None).unwrap();
-        let mut client = rustls::ClientConnection::new(Arc::new(config), name.try_into().unwrap()).unwrap();
+        Arc::new(server)
+    }
+
+    fn connect(
+        server: &Arc<rustls::ServerConfig>,
+        client: &ClientConfig,
+        name: &'static str,
+    ) -> Result<Option<HandshakeKind>, Error> {
+        let mut server = rustls::ServerConnection::new(Arc::clone(server)).unwrap();
+        let mut client = rustls::ClientConnection::new(Arc::new(client.clone()), name.try_into().unwrap()).unwrap();
         let mut wire = Vec::new();
-        while client.is_handshaking() {
+        while server.is_handshaking() {
             wire.clear();
             client.write_tls(&mut wire as &mut dyn Write).unwrap();
             server.read_tls(&mut wire.as_slice() as &mut dyn Read).unwrap();
@@ -238,7 +253,16 @@ mod tests {
             client.read_tls(&mut wire.as_slice() as &mut dyn Read).unwrap();
             client.process_new_packets()?;
         }
-        Ok(())
+        Ok(client.handshake_kind())
+    }
+
+    #[test]
+    fn a_client_sends_no_session_ticket() {
+        let pair = self_signed_ca("localhost");
+        let (server, client) = (server_config(&pair), client_config(&Trust::Pem(pair.0), None).unwrap());
+        for _ in 0..2 {
+            assert_eq!(connect(&server, &client, "localhost"), Ok(Some(HandshakeKind::Full)));
+        }
     }
 
     #[test]

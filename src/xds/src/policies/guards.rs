@@ -29,8 +29,8 @@ use crate::envoy::hcm::http_connection_manager::ForwardClientCertDetails;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
-use crate::envoy::tls::DownstreamTlsContext;
 use crate::envoy::tls::downstream_tls_context::SessionTicketKeysType;
+use crate::envoy::tls::{DownstreamTlsContext, UpstreamTlsContext};
 use crate::envoy::{UInt32Value, matcher, pack, seconds, unpack};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
 use crate::generators::tls::MESH_ALPN;
@@ -196,6 +196,23 @@ pub(crate) fn refuse_resumption(set: &mut ResourceSet) {
             context.session_ticket_keys_type = Some(SessionTicketKeysType::DisableStatelessSessionResumption(true));
             context.disable_stateful_session_resumption = true;
             *config = pack(&context);
+        }
+    }
+}
+
+/// Envoy sends the session ticket of one endpoint, unencrypted, to the next endpoint of that cluster. A server chooses both the ticket and
+/// that address, and could so have Envoy write commands to any port.
+pub(crate) fn keep_no_session_tickets(set: &mut ResourceSet) {
+    for resource in set.clusters.values_mut().filter(|cluster| cluster.origin != Origin::ProxyTemplateModifications) {
+        let Cluster { transport_socket: own, transport_socket_matches: matches, .. } = &mut resource.cluster;
+        for socket in own.iter_mut().chain(matches.iter_mut().flat_map(|matched| &mut matched.transport_socket)) {
+            if let Some(transport_socket::ConfigType::TypedConfig(config)) = &mut socket.config_type
+                && let Some(mut context) = unpack::<UpstreamTlsContext>(config)
+                && context.max_session_keys.is_none()
+            {
+                context.max_session_keys = Some(UInt32Value { value: 0 });
+                *config = pack(&context);
+            }
         }
     }
 }

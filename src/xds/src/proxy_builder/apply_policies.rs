@@ -35,6 +35,7 @@ impl ProxyContext<'_> {
             guards::pace_accepts(set);
             guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
             guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);
+            guards::keep_no_session_tickets(set);
             guards::health_checks::read_in_turns(set);
             guards::health_checks::forget_removed_endpoints(set);
             if self.inputs.metadata.has_old_envoy() {

@@ -131,8 +131,8 @@ impl UsableEndpoints<'_> {
 
     /// A fault of the destination, if it loses endpoints because they are not on other machines.
     pub(super) fn fault(&self, destination: &Kri) -> Option<PolicyFault> {
-        const WHY: &str = "callers connect to no link-local or virtual address, and to loopback only if they are on loopback \
-            themselves: give its Dataplanes the addresses of their machines";
+        const WHY: &str = "callers connect to no link-local address, to none in ipam.*.cidr, and to loopback only if they are on \
+            loopback themselves: give its Dataplanes, or the MeshZoneAddress of its zone, other addresses";
         let endpoints = &self.view.port(destination)?.endpoints;
         let loses_one = !endpoints.are_remote && !endpoints.endpoints.iter().all(|endpoint| self.is_in_scope(endpoint));
         let service = self.view.destination(destination).filter(|_| loses_one)?;
@@ -159,10 +159,8 @@ impl UsableEndpoints<'_> {
         may_connect && has_usable_family && !self.is_loop(endpoint)
     }
 
-    /// Another zone can be behind a tunnel on loopback. No cluster sends it plain text, see [`crate::policies::guards::other_zones`].
     fn is_in_scope(&self, endpoint: &Endpoint) -> bool {
-        is_in_other_zone(endpoint)
-            || canonical_ip(&endpoint.address).is_some_and(|ip| self.scope.contains(ip, self.view.settings()))
+        canonical_ip(&endpoint.address).is_some_and(|ip| self.scope.contains(ip, self.view.settings()))
     }
 
     fn is_loop(&self, endpoint: &Endpoint) -> bool {

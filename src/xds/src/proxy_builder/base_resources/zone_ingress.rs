@@ -28,7 +28,7 @@ use crate::view::{Details, ViewSettings};
 /// Why an ingress does not connect to an endpoint.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 enum Unusable {
-    #[error("it is loopback, link-local or virtual: give the Dataplane the address of its machine")]
+    #[error("it is loopback, link-local or in ipam.*.cidr: give the Dataplane another address")]
     NotRemote,
     #[error("it is also that of a zone ingress, or of a MeshZoneAddress, and calls would go in a circle")]
     Ingress,

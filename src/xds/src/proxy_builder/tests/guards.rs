@@ -5,7 +5,10 @@ use serde_json::{Value, json};
 
 use crate::bootstrap::ProxyMetadata;
 use crate::envoy::cluster::Cluster;
+use crate::envoy::core::transport_socket::ConfigType;
 use crate::envoy::listener::Listener;
+use crate::envoy::tls::UpstreamTlsContext;
+use crate::envoy::unpack;
 use crate::names::{DYNAMIC_CONFIG, ENVOY_ADMIN, PROBE_READINESS};
 use crate::proxy_config::ResourceType;
 use crate::test_mesh::{World, dataplane, identity, service, trust};
@@ -129,4 +132,28 @@ fn a_machine_without_ipv6_gets_no_such_endpoints() {
         let mut sets = config.of(ResourceType::Endpoint).iter();
         assert_eq!(sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("fd00::1")), has_ipv6);
     }
+}
+
+#[test]
+fn no_cluster_keeps_the_session_tickets_of_its_servers() {
+    let listener = json!({"type": "ZoneEgress", "address": "10.0.0.3", "port": 10002});
+    let mut egress = dataplane("egress", "10.0.0.3");
+    egress["spec"]["networking"]["listeners"] = json!([listener]);
+    let external = json!({"type": "MeshExternalService", "name": "bank", "status": {"vip": {"ip": "242.0.0.1"}}, "spec": {
+        "match": {"type": "HostnameGenerator", "port": 80, "protocol": "http"},
+        "endpoints": [{"address": "bank.example", "port": 443}], "tls": {"enabled": true}}});
+    let mut world = World::new(&[egress, service("api", "api", "241.0.0.1"), external, identity()]);
+    let config = world.config("egress").unwrap();
+    let clusters = config.of(ResourceType::Cluster).iter();
+    let clusters = clusters.map(|cluster| Cluster::decode(&*cluster.resource.body.bytes()).unwrap());
+    let sockets = clusters.flat_map(|cluster| {
+        let matched = cluster.transport_socket_matches.into_iter().filter_map(|matched| matched.transport_socket);
+        matched.chain(cluster.transport_socket)
+    });
+    let contexts = sockets.filter_map(|socket| {
+        let ConfigType::TypedConfig(config) = socket.config_type?;
+        unpack::<UpstreamTlsContext>(&config)
+    });
+    let kept: Vec<_> = contexts.map(|context| context.max_session_keys.map(|keys| keys.value)).collect();
+    assert_eq!(kept, [Some(0); 2]);
 }

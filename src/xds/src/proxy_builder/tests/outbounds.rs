@@ -213,7 +213,7 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
     let of_west = json!({"kuma.io/origin": "global", "kuma.io/zone": "west"});
     let mut remote = service("api", "api", "241.0.0.1");
     remote["labels"] = of_west.clone();
-    let spec = json!({"address": "127.0.0.7", "port": 8080});
+    let spec = json!({"address": "10.9.0.7", "port": 8080});
     let ingress = json!({"type": "MeshZoneAddress", "name": "west", "labels": of_west, "spec": spec});
     let mut of_web = identity();
     of_web["spec"]["selector"] = json!({"dataplane": {"matchLabels": {"app": "web"}}});
@@ -225,7 +225,7 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
         let has_endpoint = |proxy| {
             let config = world.config(proxy).unwrap();
             let sets = config.of(ResourceType::Endpoint);
-            sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("127.0.0.7"))
+            sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("10.9.0.7"))
         };
         assert_eq!(["web", "plain"].map(has_endpoint), [true, false]);
         let refuses_them = |proxy| {
@@ -236,6 +236,12 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
         assert_eq!(["web", "plain"].map(refuses_them), [false, true]);
         world.put(&patch);
     }
+    let spec = json!({"address": "127.0.0.7", "port": 8080});
+    world.put(&json!({"type": "MeshZoneAddress", "name": "west", "labels": of_west, "spec": spec}));
+    let config = world.config("web").unwrap();
+    let mut sets = config.of(ResourceType::Endpoint).iter();
+    assert!(!sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("127.0.0.7")));
+    assert_eq!(config.faults.len(), 1);
 }
 
 #[test]
