@@ -57,8 +57,12 @@ impl Index {
     /// Indexes a state. Everything in it is added to the work set.
     pub fn of(state: &State, settings: &ControllerSettings, work_set: &mut WorkSet) -> Self {
         let generators = Arc::new(Generators::of(state, settings));
-        let mut index =
-            Self { generators, meshes: OrdMap::new(), allocated: AllocatedVips::default(), retiring: OrdSet::new() };
+        let mut index = Self {
+            generators,
+            meshes: OrdMap::new(),
+            allocated: AllocatedVips::new(settings),
+            retiring: OrdSet::new(),
+        };
         for resource in state.iter() {
             let created = Change { key: resource.key.clone(), before: None, after: Some(Arc::clone(resource)) };
             index.follow(&created, state, work_set);

@@ -40,15 +40,30 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, high: &mut Last
     }
 }
 
-/// Virtual addresses in use, and destinations without one, by kind.
-#[derive(Clone, Debug, Default)]
+/// Virtual addresses in use, and destinations without one in their block, by kind.
+#[derive(Clone, Debug)]
 pub struct AllocatedVips {
+    settings: Arc<ControllerSettings>,
     /// Number of destinations with each address.
     taken: OrdMap<Kind, OrdMap<Ipv4Addr, usize>>,
     without: OrdMap<Kind, OrdSet<Key>>,
 }
 
 impl AllocatedVips {
+    pub(super) fn new(settings: &ControllerSettings) -> Self {
+        Self { settings: Arc::new(settings.clone()), taken: OrdMap::new(), without: OrdMap::new() }
+    }
+
+    /// An address in a former block is replaced, because proxies may name it as an endpoint now. Kubernetes gives its services theirs.
+    fn needs_address(&self, destination: &Resource) -> bool {
+        let (settings, kind, own) = (&self.settings, destination.key.kind, vips(destination));
+        let is_of_kubernetes = settings.kubernetes && kind == MESH_SERVICE && destination.is_local();
+        let is_outside = |ip: &&str| {
+            settings.cidr(kind).zip(ip.parse::<Ipv4Addr>().ok()).is_some_and(|(block, ip)| !block.contains(&ip))
+        };
+        own.is_empty() || settings.hardens_listeners && !is_of_kubernetes && own.iter().any(is_outside)
+    }
+
     /// Applies a change of a destination.
     pub(super) fn follow(&mut self, change: &Change) {
         let kind = change.key.kind;
@@ -67,8 +82,9 @@ impl AllocatedVips {
         for ip in addresses(&change.after) {
             *taken.entry(ip).or_insert(0) += 1;
         }
+        let needs_address = change.after.as_ref().is_some_and(|after| self.needs_address(after));
         let without = self.without.entry(kind).or_default();
-        if change.after.as_ref().is_some_and(|after| vips(after).is_empty()) {
+        if needs_address {
             without.insert(change.key.clone());
         } else {
             without.remove(&change.key);
@@ -129,11 +145,11 @@ fn give(pass: &mut Pass, resource: &Arc<Resource>, ip: Ipv4Addr) {
     let key = &resource.key;
     if key.kind == MESH_SERVICE {
         let mut status = resource.status::<MeshServiceStatus>().cloned().unwrap_or_default();
-        status.vips.push(vip);
+        status.vips = vec![vip];
         pass.put_status(key, status);
     } else if key.kind == MESH_MULTI_ZONE_SERVICE {
         let mut status = resource.status::<MeshMultiZoneServiceStatus>().cloned().unwrap_or_default();
-        status.vips.push(vip);
+        status.vips = vec![vip];
         pass.put_status(key, status);
     } else {
         let mut status = resource.status::<MeshExternalServiceStatus>().cloned().unwrap_or_default();
@@ -144,7 +160,35 @@ fn give(pass: &mut Pass, resource: &Arc<Resource>, ip: Ipv4Addr) {
 
 #[cfg(test)]
 mod tests {
+    use model::{Meta, Timestamp};
+    use serde_json::json;
+    use store::{Revision, State};
+
     use super::*;
+    use crate::controllers::{Index, WorkSet};
+
+    #[test]
+    fn an_address_outside_of_its_block_is_replaced() {
+        for (ip, kubernetes, hardens_listeners, is_replaced) in [
+            ("241.0.0.7", false, true, false),
+            ("240.0.0.7", false, true, true),
+            ("240.0.0.7", false, false, false),
+            ("10.96.0.7", true, true, false),
+        ] {
+            let settings = ControllerSettings { kubernetes, hardens_listeners, ..ControllerSettings::default() };
+            let now = Timestamp::UNIX_EPOCH;
+            let key = Key::new(MESH_SERVICE, "m", "db");
+            let status = (MESH_SERVICE.codec.decode_status)(json!({"vips": [{"ip": ip}]})).unwrap();
+            let spec = MESH_SERVICE.codec.admit(json!({"selector": {}})).unwrap();
+            let service = Resource { key: key.clone(), meta: Meta::new(now), spec, status: Some(status) };
+            let state = State::restore(Revision::default(), [service]);
+            let mut work_set = WorkSet::default();
+            let index = Index::of(&state, &settings, &mut work_set);
+            let mut pass = Pass::new(Arc::new(state), index, work_set, now);
+            reconcile(&mut pass, &settings, &mut LastAllocated::default());
+            assert_eq!(vips(pass.state().get(&key).unwrap()), [if is_replaced { "241.0.0.0" } else { ip }]);
+        }
+    }
 
     #[test]
     fn addresses_of_deleted_services_are_used_last() {

@@ -37,9 +37,9 @@ const INBOUNDS_OF_PORT_MAX: usize = 4;
 const ZONE_ADDRESSES_MAX: usize = 64;
 
 /// The labels of one Dataplane are tags of its endpoint for each port of a service, in every client. Beyond so many bytes for
-/// all ports, only those are left that load balancing and retries usually read.
+/// all ports, only those are left that load balancing and retries usually read, and the mesh, which marks endpoints of this zone.
 const TAGS_LEN_MAX: usize = 64 << 10;
-const MAIN_TAGS: [&str; 4] = [ZONE, model::labels::WORKLOAD, model::labels::NAMESPACE, PROTOCOL];
+const MAIN_TAGS: [&str; 5] = [model::labels::MESH, ZONE, model::labels::WORKLOAD, model::labels::NAMESPACE, PROTOCOL];
 
 /// The endpoints of a destination port.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -154,9 +154,10 @@ async fn a_cluster_without_tls_sends_no_request_to_an_endpoint_of_another_zone()
     client.call_until(SOON, |status, _| status == 200).await?;
 
     // Envoy has such endpoints only while the next cluster warms. A patch stands for that time.
-    for (zone, expected) in [("west", 503), ("default", 200)] {
+    let of_renamed_zone = json!({"kuma.io/zone": "former", "kuma.io/mesh": "default"});
+    for (tags, expected) in [(json!({"kuma.io/zone": "west"}), 503), (of_renamed_zone, 200)] {
         let address = json!({"socketAddress": {"address": "127.0.0.1", "portValue": server.inbound_port()}});
-        let metadata = json!({"filterMetadata": {"envoy.transport_socket_match": {"kuma.io/zone": zone}}});
+        let metadata = json!({"filterMetadata": {"envoy.transport_socket_match": tags}});
         let endpoint = json!({"endpoint": {"address": address}, "metadata": metadata});
         let endpoints = json!({"clusterName": "app", "endpoints": [{"lbEndpoints": [endpoint]}]});
         let patches = json!([

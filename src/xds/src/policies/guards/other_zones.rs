@@ -4,7 +4,7 @@
 //! one too, which serves until the new one is warm. So the former one must be unable to use them.
 
 use envoy_types::pb::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
-use model::labels::ZONE;
+use model::labels::MESH;
 use model::{Kri, registry};
 
 use crate::envoy::cluster::cluster::TransportSocketMatch;
@@ -13,7 +13,7 @@ use crate::envoy::tls::common_tls_context::ValidationContextType;
 use crate::envoy::tls::{CertificateValidationContext, CommonTlsContext, UpstreamTlsContext};
 use crate::envoy::{pack, string_struct};
 use crate::generators::tls::transport_socket;
-use crate::resource_set::{Origin, ResourceSet};
+use crate::resource_set::{ClusterResource, Origin, ResourceSet};
 
 /// In a cluster without TLS that can get endpoints of other zones, only those of the proxy's own `zone` accept connections.
 pub(crate) fn refuse_plain_text(zone: &str, set: &mut ResourceSet) {
@@ -22,19 +22,20 @@ pub(crate) fn refuse_plain_text(zone: &str, set: &mut ResourceSet) {
         is_remote || kri.kind == registry::MESH_MULTI_ZONE_SERVICE
     };
     let outbounds = set.clusters.values_mut().filter(|resource| resource.origin == Origin::Outbound);
-    for resource in outbounds.filter(|resource| resource.destination.as_ref().is_some_and(spans_zones)) {
-        let cluster = &mut resource.cluster;
+    for ClusterResource { destination, cluster, .. } in outbounds {
+        let Some(destination) = destination.as_ref().filter(|kri| spans_zones(kri)) else { continue };
         if cluster.transport_socket.is_none() && cluster.transport_socket_matches.is_empty() {
-            cluster.transport_socket_matches = vec![plain_text_in(zone), refusing_all()];
+            cluster.transport_socket_matches = vec![plain_text_to_dataplanes(&destination.mesh), refusing_all()];
         }
     }
 }
 
-fn plain_text_in(zone: &str) -> TransportSocketMatch {
+/// Only endpoints that are Dataplanes have the tag of their mesh. That of their zone can be a former name.
+fn plain_text_to_dataplanes(mesh: &str) -> TransportSocketMatch {
     let config_type = Some(ConfigType::TypedConfig(pack(&RawBuffer::default())));
     TransportSocketMatch {
         name: "own_zone".to_owned(),
-        r#match: Some(string_struct([(ZONE, zone)])),
+        r#match: Some(string_struct([(MESH, mesh)])),
         transport_socket: Some(TransportSocket { name: "envoy.transport_sockets.raw_buffer".to_owned(), config_type }),
     }
 }
