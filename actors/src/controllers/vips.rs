@@ -29,12 +29,14 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, high: &mut Last
         let mut next = free_addresses(block, taken, *high.of(kind));
         for key in without {
             let Some(resource) = pass.state().get(&key).cloned() else { continue };
-            match next.next() {
-                Some(ip) => {
-                    *high.of(kind) = Some(ip);
-                    give(pass, &resource, ip);
-                }
+            let ip = next.next();
+            match ip {
+                Some(ip) => *high.of(kind) = Some(ip),
                 None => pass.fault(format!("{key}: no free address is left in {block}")),
+            }
+            // An address in a former block does not stay either.
+            if ip.is_some() || !vips(&resource).is_empty() {
+                give(pass, &resource, ip);
             }
         }
     }
@@ -140,20 +142,20 @@ pub fn vips(resource: &Resource) -> Vec<&str> {
     }
 }
 
-fn give(pass: &mut Pass, resource: &Arc<Resource>, ip: Ipv4Addr) {
-    let vip = Vip { ip: ip.to_string() };
+fn give(pass: &mut Pass, resource: &Arc<Resource>, ip: Option<Ipv4Addr>) {
+    let vip = ip.map(|ip| Vip { ip: ip.to_string() });
     let key = &resource.key;
     if key.kind == MESH_SERVICE {
         let mut status = resource.status::<MeshServiceStatus>().cloned().unwrap_or_default();
-        status.vips = vec![vip];
+        status.vips = vip.into_iter().collect();
         pass.put_status(key, status);
     } else if key.kind == MESH_MULTI_ZONE_SERVICE {
         let mut status = resource.status::<MeshMultiZoneServiceStatus>().cloned().unwrap_or_default();
-        status.vips = vec![vip];
+        status.vips = vip.into_iter().collect();
         pass.put_status(key, status);
     } else {
         let mut status = resource.status::<MeshExternalServiceStatus>().cloned().unwrap_or_default();
-        status.vip = vip;
+        status.vip = vip.unwrap_or_default();
         pass.put_status(key, status);
     }
 }
@@ -169,24 +171,33 @@ mod tests {
 
     #[test]
     fn an_address_outside_of_its_block_is_replaced() {
-        for (ip, kubernetes, hardens_listeners, is_replaced) in [
-            ("241.0.0.7", false, true, false),
-            ("240.0.0.7", false, true, true),
-            ("240.0.0.7", false, false, false),
-            ("10.96.0.7", true, true, false),
+        for (before, kubernetes, hardens_listeners, after) in [
+            (&["241.0.0.0"][..], false, true, &["241.0.0.0"][..]),
+            (&["240.0.0.7"], false, true, &["241.0.0.0"]),
+            (&["240.0.0.7", "240.0.0.8"], false, true, &["241.0.0.0"]),
+            (&["240.0.0.7"], false, false, &["240.0.0.7"]),
+            (&["10.96.0.7"], true, true, &["10.96.0.7"]),
         ] {
-            let settings = ControllerSettings { kubernetes, hardens_listeners, ..ControllerSettings::default() };
+            let mesh_service_cidr = "241.0.0.0/32".parse().unwrap();
+            let settings = ControllerSettings {
+                kubernetes,
+                hardens_listeners,
+                mesh_service_cidr,
+                ..ControllerSettings::default()
+            };
             let now = Timestamp::UNIX_EPOCH;
-            let key = Key::new(MESH_SERVICE, "m", "db");
-            let status = (MESH_SERVICE.codec.decode_status)(json!({"vips": [{"ip": ip}]})).unwrap();
-            let spec = MESH_SERVICE.codec.admit(json!({"selector": {}})).unwrap();
-            let service = Resource { key: key.clone(), meta: Meta::new(now), spec, status: Some(status) };
-            let state = State::restore(Revision::default(), [service]);
+            let service = |ip: &&str| Resource {
+                key: Key::new(MESH_SERVICE, "m", ip),
+                meta: Meta::new(now),
+                spec: MESH_SERVICE.codec.admit(json!({"selector": {}})).unwrap(),
+                status: Some((MESH_SERVICE.codec.decode_status)(json!({"vips": [{"ip": ip}]})).unwrap()),
+            };
+            let state = State::restore(Revision::default(), before.iter().map(service));
             let mut work_set = WorkSet::default();
             let index = Index::of(&state, &settings, &mut work_set);
             let mut pass = Pass::new(Arc::new(state), index, work_set, now);
             reconcile(&mut pass, &settings, &mut LastAllocated::default());
-            assert_eq!(vips(pass.state().get(&key).unwrap()), [if is_replaced { "241.0.0.0" } else { ip }]);
+            assert_eq!(pass.state().iter().flat_map(|service| vips(service)).collect::<Vec<_>>(), after);
         }
     }
 

@@ -155,11 +155,15 @@ fn meshes_with_a_changed_provided_identity<'a>(backup: &'a State, current: &Stat
     backup.of_kind(registry::MESH_IDENTITY).filter(is_provided).filter(is_changed).map(|old| &*old.key.mesh).collect()
 }
 
-/// These meshes, and those whose MeshTrusts have other authorities than in the backup.
+/// These meshes, and those whose MeshTrusts have other authorities for a domain than in the backup.
 fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<String> {
-    let trusted = |state: &State, mesh: &str| -> BTreeSet<String> {
-        let trusts = state.in_mesh(registry::MESH_TRUST, mesh).filter_map(|trust| trust.spec::<MeshTrust>());
-        trusts.flat_map(|trust| &trust.ca_bundles).filter_map(|bundle| Some(bundle.pem.clone()?.value)).collect()
+    let trusted = |state: &State, mesh: &str| {
+        let mut authorities = BTreeSet::new();
+        for trust in state.in_mesh(registry::MESH_TRUST, mesh).filter_map(|trust| trust.spec::<MeshTrust>()) {
+            let pems = trust.ca_bundles.iter().filter_map(|bundle| bundle.pem.as_ref());
+            authorities.extend(pems.map(|pem| (trust.trust_domain.clone(), pem.value.clone())));
+        }
+        authorities
     };
     let mut meshes = meshes_with_a_changed_provided_identity(backup, current);
     let of_both = backup.of_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());

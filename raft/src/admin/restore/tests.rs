@@ -167,6 +167,11 @@ fn a_restore_brings_a_generating_identity_back_and_names_other_trusts() {
         assert_eq!(contents(&wanted), contents(&mesh_with(&[("a", &generated)], trusted)));
         assert_eq!(meshes_with_changed_authorities(&backup, &current) == ["m"], is_named, "{trusted:?}");
     }
+    let (mut current, key) = (backup.clone(), Key::new(registry::MESH_TRUST, "m", "all"));
+    let trust = json!({"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": "old"}}]});
+    let trust = (registry::MESH_TRUST.codec.restore)(&trust.to_string()).unwrap();
+    current.apply(&Txn::new().put(key, Labels::new(), trust), Timestamp::UNIX_EPOCH, 1).unwrap();
+    assert_eq!(meshes_with_changed_authorities(&backup, &current), ["m"]);
 }
 
 #[test]

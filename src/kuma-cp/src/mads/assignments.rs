@@ -8,8 +8,8 @@ use model::labels::WORKLOAD;
 use model::registry::MESH_METRIC;
 use policy::Shadow;
 use serde_json::{Value, json};
-use xds::MeshView;
 use xds::view::DataplaneEntry;
+use xds::{MeshView, ViewSettings};
 
 /// The client if none is named or no policy knows the name.
 const DEFAULT_CLIENT: &str = "_kuma-default-client";
@@ -39,14 +39,15 @@ fn of_mesh(view: &MeshView, client: &str) -> Vec<Value> {
         own.map(|prometheus| assignment(view, entry, prometheus)).collect::<Vec<_>>()
     };
     let is_target = |entry: &&std::sync::Arc<DataplaneEntry>| {
-        !view.settings().hardens_listeners || may_be_scraped(entry.spec.address())
+        !view.settings().hardens_listeners || may_be_scraped(entry.spec.address(), view.settings())
     };
     view.dataplanes().filter(is_target).flat_map(of).collect()
 }
 
-/// A proxy must not lead Prometheus to the metadata service of a cloud. Loopback is for a mesh on one machine.
-fn may_be_scraped(address: &str) -> bool {
-    address.parse::<IpAddr>().ok().is_none_or(|ip| is_remote(ip) || ip.is_loopback())
+/// A proxy must not lead Prometheus to the metadata service of a cloud, or into a transparent proxy. Loopback is for a mesh on one
+/// machine.
+fn may_be_scraped(address: &str, settings: &ViewSettings) -> bool {
+    address.parse::<IpAddr>().ok().is_none_or(|ip| (is_remote(ip) || ip.is_loopback()) && !settings.is_virtual(ip))
 }
 
 fn assignment(view: &MeshView, entry: &DataplaneEntry, prometheus: &Prometheus) -> Value {
@@ -74,7 +75,6 @@ mod tests {
 
     use model::registry::{DATAPLANE, MESH};
     use model::{Key, Kind, Meta, Resource, Timestamp};
-    use xds::ViewSettings;
 
     use super::*;
 
@@ -92,15 +92,17 @@ mod tests {
                 "tls": {"mode": "ProvidedTLS"}}}]);
         let policy = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": "web"}},
             "default": {"backends": backends}});
-        let metadata = json!({"networking": {"address": "169.254.169.254", "inbound": [{"port": 80}]}});
+        let at = |address: &str| json!({"networking": {"address": address, "inbound": [{"port": 80}]}});
         let resources = [
-            resource(DATAPLANE, "default", "web-2", &[("app", "web")], metadata),
+            resource(DATAPLANE, "default", "web-2", &[("app", "web")], at("169.254.169.254")),
+            resource(DATAPLANE, "default", "web-3", &[("app", "web")], at("241.0.0.7")),
             resource(MESH, "", "default", &[], json!({})),
             resource(DATAPLANE, "default", "web-1", &[("app", "web"), (WORKLOAD, "web")], networking.clone()),
             resource(DATAPLANE, "default", "db-1", &[("app", "db")], networking),
             resource(MESH_METRIC, "default", "metrics", &[], policy),
         ];
-        MeshView::build("default", &resources, &Arc::new(ViewSettings::default()))
+        let settings = ViewSettings { virtual_ranges: vec!["241.0.0.0/8".parse().unwrap()], ..ViewSettings::default() };
+        MeshView::build("default", &resources, &Arc::new(settings))
     }
 
     #[test]

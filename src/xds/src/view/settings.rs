@@ -55,7 +55,8 @@ impl ViewSettings {
         is_remote(address) && !self.is_virtual(address)
     }
 
-    pub(crate) fn is_virtual(&self, address: IpAddr) -> bool {
+    /// Whether an address is in one of the ranges of virtual addresses.
+    pub fn is_virtual(&self, address: IpAddr) -> bool {
         self.virtual_ranges.iter().any(|range| range.contains(&address.to_canonical()))
     }
 }
