@@ -1,17 +1,122 @@
 #!/usr/bin/env bash
-# Builds everything and runs all tests, real Envoys included. Options go to the tests, as a name.
-set -euo pipefail
-cd "$(dirname "$0")"
-cargo build --workspace
-# Go builds the API server once. Beside running tests it would disturb those that measure time.
-target/debug/test-cluster --build || echo "tests that need a Kubernetes API server are skipped"
-status=0
-cargo test --workspace --no-fail-fast -- --nocapture --quiet "$@" || status=$?
-if [ $# -eq 0 ]; then
-    # The simulated groups, with all dice seeded: a failure says how to repeat it exactly. Their small
-    # files are synced often, so they are kept in memory where that is possible.
-    [ -w /dev/shm ] && export TMPDIR=/dev/shm
-    RUSTFLAGS="--cfg tokio_unstable" CARGO_TARGET_DIR=target/seeded RAFT_SIM_SEEDS=200 \
-        cargo test -p raft --lib -- --nocapture --quiet sim:: || status=$?
+# Installs the tools that tests need, builds everything and tests it. See docs/testing.md.
+set -uo pipefail
+cd "$(dirname "$0")" || exit
+
+usage() {
+    cat <<'EOF'
+usage: ./test.sh            the gate: format, lints and tests, with real Envoys and a Kubernetes API server
+       ./test.sh --all      the gate, and what takes long: real Pods, fleets, simulation, fuzzing
+       ./test.sh NAME...    only the tests whose names contain one of these words, long ones included
+EOF
+}
+case "$*" in
+    "") mode=gate ;;
+    --all) mode=all ;;
+    -h | --help) usage; exit ;;
+    -*) usage >&2; exit 2 ;;
+    *) mode=named ;;
+esac
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+log=$target/test.log
+export SKIPPED_TESTS=$target/skipped-tests.txt
+# Fixed seeds: a change is judged by what it changes.
+export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+mkdir -p "$target"
+: >"$log"
+: >"$SKIPPED_TESTS"
+times=()
+skipped_steps=()
+failed_steps=0
+
+# step NAME COMMAND...: runs the command, and records its time and result.
+step() {
+    local started=$SECONDS result=ok
+    printf '\n== %s ==\n' "$1"
+    "${@:2}" || { result=FAILED; failed_steps=$((failed_steps + 1)); }
+    times+=("$(printf '%5d s  %-14s %s' $((SECONDS - started)) "$1" $result)")
+    [ $result = ok ]
+}
+
+# skip_step NAME REASON
+skip_step() {
+    skipped_steps+=("$1: $2")
+    [ -z "${CI:-}" ] || failed_steps=$((failed_steps + 1))
+}
+
+# Installs Debian packages, which only root can. Tests that miss one are reported as skipped.
+install_packages() {
+    [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
+    dpkg --status "$@" >/dev/null 2>&1 ||
+        { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$@" >/dev/null; }
+}
+
+install_tools() {
+    local tools packages=(faketime strace iptables iproute2)
+    [ $mode != all ] || packages+=(containerd runc containernetworking-plugins)
+    tools=$(tests/tools.sh) || tools=$target/tools/bin
+    PATH=$tools:$PATH
+    command -v cargo-nextest >/dev/null || cargo install --locked --root "$target/tools" cargo-nextest@0.9.132 || return
+    install_packages "${packages[@]}"
+}
+
+run_tests() { cargo nextest run --workspace --cargo-quiet "$@" 2>&1 | tee -a "$log"; }
+
+simulate() {
+    # Simulated disks are synced often, so they are kept in memory.
+    TMPDIR=/dev/shm RAFT_SIM_SEEDS=1000 ZONE_SIM_SEEDS=1000 run_tests --profile long sim::no_promise sim::all_sides
+}
+
+run_fleets() {
+    "$target/debug/load" run --proxies 200 --services 20 >"$target/fleet.json" &&
+        "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
+}
+
+count() { grep -E '^ +Summary ' "$log" | grep -oE "[0-9]+ ($1)" | awk '{ sum += $1 } END { print sum + 0 }'; }
+
+finish() {
+    local skipped failed
+    skipped=$(cut -f1 "$SKIPPED_TESTS" | sort -u | wc -l)
+    failed=$(count 'failed|timed out')
+    printf '\n== summary ==\n'
+    printf '%s\n' "${times[@]}"
+    printf '%5d s  total\n' $SECONDS
+    sort -u "$SKIPPED_TESTS" | sed 's/^/skipped: /; s/\t/: /'
+    [ ${#skipped_steps[@]} = 0 ] || printf 'skipped: %s\n' "${skipped_steps[@]}"
+    # The test runner counts a test that skipped itself as passed.
+    echo "$(($(count passed) - skipped)) passed, $((failed > 0 ? failed : failed_steps)) failed," \
+        "$((skipped + ${#skipped_steps[@]})) skipped"
+    exit $((failed_steps > 0))
+}
+
+step tools install_tools || finish
+step build cargo build --workspace --all-targets --quiet || finish
+if [ $mode = named ]; then
+    step tests run_tests --profile long "$@"
+    finish
 fi
-exit "$status"
+
+step format cargo fmt --all --check
+step lints cargo clippy --workspace --all-targets --quiet -- -D warnings
+if command -v cargo-deny >/dev/null; then
+    step dependencies cargo-deny --log-level error check bans licenses sources
+else
+    skip_step dependencies "cargo-deny is not installed"
+fi
+step manifests tests/manifests.sh
+if [ $mode = gate ]; then
+    step tests run_tests
+    finish
+fi
+
+step tests run_tests --profile long
+step simulation simulate
+step fuzzing "$target/debug/fuzz" --seed 1 --inputs 15000
+step fleets run_fleets
+if [ "$(id -u)" = 0 ]; then
+    step "real Pods" "$target/debug/kubernetes-nodes"
+else
+    skip_step "real Pods" "needs root"
+fi
+finish

@@ -2,7 +2,7 @@
 //! checks what clients were told.
 //!
 //! Time is tokio's paused clock. Faults, clients, delays and election timeouts are drawn from one seed.
-//! With `--cfg tokio_unstable` the choices of the tokio runtime are too, and a seed repeats a run exactly.
+//! With `--cfg tokio_unstable`, which `.cargo/config.toml` sets, so are tokio's choices: a seed repeats a run exactly.
 //! Without it, a seed repeats the faults but not every interleaving. A failure prints its seed and the
 //! command to run it again. `RAFT_SIM_SEEDS=n` runs n seeds, `RAFT_SIM_SEED=m` starts with seed m.
 
@@ -29,9 +29,7 @@ fn seeds() -> std::ops::Range<u64> {
 
 /// The command that repeats a seed.
 fn replay(seed: u64) -> String {
-    let exactly =
-        if cfg!(tokio_unstable) { "RUSTFLAGS='--cfg tokio_unstable' CARGO_TARGET_DIR=target/seeded " } else { "" };
-    format!("{exactly}RAFT_SIM_SEED={seed} cargo test -p raft --lib sim::no_promise")
+    format!("RAFT_SIM_SEED={seed} ./test.sh sim::no_promise")
 }
 
 #[test]

@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn nothing_is_written_where_another_user_has_prepared_it() {
         if !geteuid().is_root() {
-            return println!("skipped: only root can make files of other users");
+            return test_support::skip("only root can make files of other users");
         }
         let shared = tempfile::tempdir().unwrap();
         let at = |name| shared.path().join(name);
@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn a_file_that_root_replaces_keeps_its_owner() {
         if !geteuid().is_root() {
-            return println!("skipped: only root can make files of other users");
+            return test_support::skip("only root can make files of other users");
         }
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// The folder of a family of cases; `None`, with a word on standard error, when `KUMA_CASES` is not set.
 pub fn family_dir(family: &str) -> Option<PathBuf> {
     let Some(root) = std::env::var_os("KUMA_CASES") else {
-        eprintln!("{family}: skipped, KUMA_CASES is not set");
+        test_support::skip_optional("KUMA_CASES is not set");
         return None;
     };
     let dir = Path::new(&root).join(family);

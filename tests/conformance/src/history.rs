@@ -7,7 +7,6 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use store::{CommitError, Event, KindFilter, Put, Snapshot, StatusChange, Store, Txn};
 
-use crate::Opened;
 use crate::fixture::{canonical, config, global, number, secret, status, trust};
 use crate::model::{Entry, Model};
 
@@ -84,18 +83,17 @@ fn entry(r: &Resource) -> Entry {
 ///
 /// # Panics
 /// When store and model part ways; proptest prints the shortest history that it finds.
-pub fn agrees_with_the_model<F>(cases: u32, open: impl Fn() -> F)
+pub fn agrees_with_the_model<F, S: Store, G>(cases: u32, open: impl Fn() -> F)
 where
-    F: Future<Output: Opened>,
+    F: Future<Output = (S, G)>,
 {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.expect("a runtime can be built");
     let config = Config { cases, failure_persistence: None, max_shrink_iters: 200, ..Config::default() };
     let result = TestRunner::new(config).run(&history(), |history| {
         runtime.block_on(async {
-            if let Some((store, _guard)) = open().await.opened() {
-                run(&store, &history).await;
-            }
+            let (store, _guard) = open().await;
+            run(&store, &history).await;
         });
         Ok(())
     });

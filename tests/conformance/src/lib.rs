@@ -4,8 +4,7 @@
 //! gives an empty store and whatever must outlive it (a temporary directory), and gets one test
 //! a rule. [`history::agrees_with_the_model`] runs random histories against a model of 50 lines.
 //!
-//! A store that mirrors another system says `suite_of_mirror!(open)`: that system sets the times of resources, and
-//! thousands of writes would take a minute. Where it may be missing, `open` gives `None`, and the tests are skipped.
+//! A store that mirrors another system calls `check_mirror!(open)` in one test, because that system is slow to start.
 
 pub mod concurrency;
 pub mod effects;
@@ -18,61 +17,42 @@ pub mod model;
 pub mod paging;
 pub mod times;
 
-/// What `open` gives: an empty store and what must outlive it, or nothing when it cannot be had here.
-pub trait Opened {
-    /// The store.
-    type Store: store::Store;
-    /// What must outlive it.
-    type Guard;
-
-    /// Both, if they are there.
-    fn opened(self) -> Option<(Self::Store, Self::Guard)>;
-}
-
-impl<S: store::Store, G> Opened for (S, G) {
-    type Store = S;
-    type Guard = G;
-
-    fn opened(self) -> Option<(S, G)> {
-        Some(self)
-    }
-}
-
-impl<S: store::Store, G> Opened for Option<(S, G)> {
-    type Store = S;
-    type Guard = G;
-
-    fn opened(self) -> Self {
-        self
-    }
-}
-
 /// One test for each rule, against the stores that `$open` gives.
 #[macro_export]
 macro_rules! suite {
     ($open:ident) => {
-        $crate::suite_of_mirror!($open);
-        $crate::suite_of_mirror!(@tests $open, times:
+        $crate::rules!(tests, $open);
+        $crate::rules!(@tests $open, times:
             times_are_those_of_transactions,
             times_of_a_copy_are_kept,
         );
-        $crate::suite_of_mirror!(@tests $open, far_behind:
+        $crate::rules!(@tests $open, far_behind:
             a_reader_too_far_behind_gets_a_snapshot_and_goes_on,
         );
     };
 }
 
-/// Like [`suite`], without the rules of [`times`] and [`far_behind`].
+/// Checks the rules one after another, without [`times`] and [`far_behind`]: the mirrored system sets the times of
+/// resources, and thousands of writes would take a minute.
 #[macro_export]
-macro_rules! suite_of_mirror {
+macro_rules! check_mirror {
     ($open:ident) => {
-        $crate::suite_of_mirror!(@tests $open, guards:
+        $crate::rules!(check, $open);
+    };
+}
+
+/// The rules for every store, as `tests` or as statements that `check` them.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! rules {
+    ($how:ident, $open:ident) => {
+        $crate::rules!(@$how $open, guards:
             failed_guard_writes_nothing,
             each_guard_says_why_it_failed,
             term_guard_fences_former_leaders,
             guards_are_checked_before_any_operation,
         );
-        $crate::suite_of_mirror!(@tests $open, effects:
+        $crate::rules!(@$how $open, effects:
             all_operations_of_a_transaction_share_one_revision,
             an_operation_that_fails_undoes_the_ones_before_it,
             deleting_an_owner_deletes_all_that_it_owns,
@@ -83,7 +63,7 @@ macro_rules! suite_of_mirror {
             deleting_nothing_is_no_error,
             a_large_resource_is_kept_whole,
         );
-        $crate::suite_of_mirror!(@tests $open, feed:
+        $crate::rules!(@$how $open, feed:
             a_reader_from_the_start_sees_every_revision_once,
             a_reader_without_cursor_gets_a_snapshot_first,
             a_reader_ahead_of_the_store_gets_a_snapshot,
@@ -92,25 +72,31 @@ macro_rules! suite_of_mirror {
             a_reader_wakes_for_a_write,
             a_commit_is_visible_when_it_returns,
         );
-        $crate::suite_of_mirror!(@tests $open, concurrency:
+        $crate::rules!(@$how $open, concurrency:
             optimistic_locks_lose_no_increment,
             of_many_creators_one_wins,
             concurrent_writers_make_one_gapless_feed,
             the_only_replica_leads,
         );
-        $crate::suite_of_mirror!(@tests $open, paging:
+        $crate::rules!(@$how $open, paging:
             pages_cover_the_list_in_order,
             lists_are_by_mesh_and_filter,
         );
+    };
+    (@check $open:ident, $module:ident: $($rule:ident,)*) => {
+        $({
+            println!(stringify!($rule));
+            let (store, _guard) = Box::pin($open()).await;
+            Box::pin($crate::$module::$rule(&store)).await;
+        })*
     };
     (@tests $open:ident, $module:ident: $($rule:ident,)*) => {
         mod $module {
             $(
                 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
                 async fn $rule() {
-                    if let Some((store, _guard)) = $crate::Opened::opened(super::$open().await) {
-                        $crate::$module::$rule(&store).await;
-                    }
+                    let (store, _guard) = super::$open().await;
+                    $crate::$module::$rule(&store).await;
                 }
             )*
         }

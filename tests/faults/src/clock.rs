@@ -92,7 +92,7 @@ mod tests {
     fn a_process_goes_by_its_clock() {
         let library = match library() {
             Ok(library) => library,
-            Err(why) => return println!("skipped: {why}"),
+            Err(why) => return test_support::skip(why),
         };
         let dir = tempfile::tempdir().unwrap();
         let clock = Clock::right(dir.path().join("clock"), library).unwrap();

@@ -166,7 +166,7 @@ fn refused(victim: Listener, attack: fn(&mut Network) -> Option<Listener>) {
     let run =
         |settings| std::thread::spawn(move || Network::new(settings).map(|mut it| attack(&mut it))).join().unwrap();
     let Some(with_kumas) = run(json!({"trustConntrack": true, "acceptRoutedTraffic": true})) else {
-        return println!("skipped: needs root, network namespaces and iptables");
+        return test_support::skip("needs root, network namespaces and iptables");
     };
     assert_eq!(with_kumas, Some(victim), "with Kuma's rules");
     assert_eq!(run(json!({})).expect("our rules can be installed"), None);

@@ -1,4 +1,4 @@
-//! One API server for all tests of this process, which take turns.
+//! The API server of a test.
 
 use std::time::Duration;
 
@@ -7,36 +7,26 @@ use kubernetes_api::KubernetesApi;
 use kubernetes_store::{ElectionSettings, KubernetesStore};
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
-use tokio::sync::{Mutex, MutexGuard, OnceCell};
 
 /// The namespace of the control plane.
 pub(crate) const SYSTEM: &str = "kuma-system";
 
-/// The one who has the cluster for himself. He finds it without resources.
-pub(crate) struct Turn {
-    pub(crate) cluster: &'static TestCluster,
-    _turn: MutexGuard<'static, ()>,
+/// An API server with the system namespace and the CRDs.
+pub(crate) struct Fixture {
+    pub(crate) cluster: TestCluster,
 }
 
-/// Waits for a turn; `None` when there is no API server here.
-pub(crate) async fn turn() -> Option<Turn> {
-    static CLUSTER: OnceCell<Option<TestCluster>> = OnceCell::const_new();
-    static TURN: Mutex<()> = Mutex::const_new(());
-    let cluster = CLUSTER.get_or_init(start).await.as_ref()?;
-    let turn = Turn { cluster, _turn: TURN.lock().await };
-    turn.clean().await;
-    Some(turn)
-}
+impl Fixture {
+    /// `None` if the test is skipped.
+    pub(crate) async fn start() -> Option<Self> {
+        let cluster = TestCluster::start_or_skip().await?;
+        cluster.create_namespace(SYSTEM, json!({})).await.unwrap();
+        cluster.install_definitions().await.unwrap();
+        Some(Self { cluster })
+    }
 
-async fn start() -> Option<TestCluster> {
-    let cluster = TestCluster::start_or_skip().await?;
-    cluster.create_namespace(SYSTEM, json!({})).await.unwrap();
-    cluster.install_definitions().await.unwrap();
-    Some(cluster)
-}
-
-impl Turn {
-    async fn clean(&self) {
+    /// Deletes the resources that tests create.
+    pub(crate) async fn clean(&self) {
         let custom = ["meshes", "meshtrusts", "dataplanes", "dataplaneinsights", "meshtimeouts"];
         let custom = custom.map(|plural| format!("/apis/kuma.io/v1alpha1/{plural}"));
         let core = ["secrets", "configmaps"].map(|plural| format!("/api/v1/namespaces/{SYSTEM}/{plural}"));

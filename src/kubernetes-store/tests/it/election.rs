@@ -9,7 +9,7 @@ use model::{Key, Labels, Spec};
 use serde_json::json;
 use store::{CommitError, GuardFailure, Leadership, Store, Txn};
 
-use crate::cluster::turn;
+use crate::cluster::Fixture;
 
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kuma-system/leases/cp-leader-lease";
 
@@ -21,26 +21,26 @@ async fn until(store: &KubernetesStore, leads: bool) -> Leadership {
 
 #[tokio::test]
 async fn one_leads_and_another_follows_when_it_ends() {
-    let Some(turn) = turn().await else { return };
-    let first = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let first = fixture.open("test").await;
     let term = until(&first, true).await.term;
-    let second = turn.open("second").await;
+    let second = fixture.open("second").await;
     assert_eq!(*second.leadership().borrow(), Leadership { term, leads: false });
     first.close().await;
     assert!(!first.leadership().borrow().leads);
     assert!(until(&second, true).await.term > term);
-    let lease = turn.get(LEASE).await;
+    let lease = fixture.get(LEASE).await;
     assert_eq!(lease["spec"]["holderIdentity"], "second");
     second.close().await;
 }
 
 #[tokio::test]
 async fn a_leader_that_lost_the_lease_writes_nothing_any_more() {
-    let Some(turn) = turn().await else { return };
-    let store = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let store = fixture.open("test").await;
     let term = until(&store, true).await.term;
     // Somebody who does not renew it either.
-    turn.request(Method::PATCH, LEASE, json!({"spec": {"holderIdentity": "thief", "leaseTransitions": term}})).await;
+    fixture.request(Method::PATCH, LEASE, json!({"spec": {"holderIdentity": "thief", "leaseTransitions": term}})).await;
     until(&store, false).await;
     let spec = Spec::of(json!({"config": "x"})).unwrap();
     let txn = Txn::new().require_term(term).put(Key::global(CONFIG, "c"), Labels::new(), spec);

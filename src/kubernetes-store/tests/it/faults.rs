@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use store::{CommitError, Event, GuardFailure, KindFilter, Store, Txn};
 use test_cluster::TestCluster;
 
-use crate::cluster::{SYSTEM, election, turn};
+use crate::cluster::{Fixture, SYSTEM, election};
 
 fn config(name: &str, text: &str) -> Txn {
     Txn::new().put(Key::global(CONFIG, name), Labels::new(), Spec::of(json!({"config": text})).unwrap())
@@ -18,8 +18,8 @@ fn config(name: &str, text: &str) -> Txn {
 
 #[tokio::test]
 async fn of_two_processes_each_notices_what_the_other_wrote() {
-    let Some(turn) = turn().await else { return };
-    let (one, two) = (turn.open("test").await, turn.open("second").await);
+    let Some(fixture) = Fixture::start().await else { return };
+    let (one, two) = (fixture.open("test").await, fixture.open("second").await);
     let c = Key::global(CONFIG, "c");
     one.commit(config("c", "1")).await.unwrap();
     // The second one may not know it yet, and learns it from the refusal.
@@ -38,7 +38,7 @@ async fn of_two_processes_each_notices_what_the_other_wrote() {
     // Without a guard the last one wins.
     two.commit(config("c", "5")).await.unwrap();
     one.commit(config("c", "6")).await.unwrap();
-    assert_eq!(turn.get("/api/v1/namespaces/kuma-system/configmaps/c").await["data"]["config"], "6");
+    assert_eq!(fixture.get("/api/v1/namespaces/kuma-system/configmaps/c").await["data"]["config"], "6");
 }
 
 #[tokio::test]
@@ -68,8 +68,8 @@ async fn the_store_outlives_its_api_server() {
 
 #[tokio::test]
 async fn missing_definitions_and_rights_are_named_with_what_mends_them() {
-    let Some(turn) = turn().await else { return };
-    let config = turn.cluster.config_of("system:serviceaccount:kuma-system:nobody", &["system:authenticated"]).await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let config = fixture.cluster.config_of("system:serviceaccount:kuma-system:nobody", &["system:authenticated"]).await;
     let api = kubernetes_api::connect(Some(config.unwrap())).await.unwrap();
     let error = KubernetesStore::open(api, SYSTEM, election("nobody")).await.err().unwrap();
     assert!(matches!(&error, KubernetesStoreError::MissingRights(missing) if missing.len() > 30), "{error}");
@@ -77,12 +77,12 @@ async fn missing_definitions_and_rights_are_named_with_what_mends_them() {
     assert!(text.contains("list meshes") && text.contains("kumactl install control-plane"), "{text}");
 
     const DEFINITION: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/workloads.kuma.io";
-    turn.request(Method::DELETE, DEFINITION, Value::Null).await;
+    fixture.request(Method::DELETE, DEFINITION, Value::Null).await;
     let error = test_cluster::eventually("the definition is gone", async || {
-        turn.cluster.request(Method::GET, DEFINITION, &Value::Null).await.is_err()
+        fixture.cluster.request(Method::GET, DEFINITION, &Value::Null).await.is_err()
     });
     error.await.unwrap();
-    let error = KubernetesStore::open(turn.api().await, SYSTEM, election("test")).await.err().unwrap().to_string();
-    turn.cluster.install_definitions().await.unwrap();
+    let error = KubernetesStore::open(fixture.api().await, SYSTEM, election("test")).await.err().unwrap().to_string();
+    fixture.cluster.install_definitions().await.unwrap();
     assert!(error.contains("workloads.kuma.io") && error.contains("kumactl install crds"), "{error}");
 }

@@ -10,7 +10,7 @@ use model::{Key, Labels, Spec};
 use serde_json::{Value, json};
 use store::{CommitError, Event, KindFilter, Store, Txn, Watch};
 
-use crate::cluster::turn;
+use crate::cluster::Fixture;
 
 const TIMEOUTS: &str = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshtimeouts";
 
@@ -27,8 +27,8 @@ async fn next_change(watch: &mut Watch) -> store::Change {
 
 #[tokio::test]
 async fn resources_are_stored_as_kuma_stores_them() {
-    let Some(turn) = turn().await else { return };
-    let store = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let store = fixture.open("test").await;
     let mesh = Key::global(MESH, "default");
     let dataplane = Key::new(DATAPLANE, "default", "web.1.kuma-system");
     let timeout = Key::new(MESH_TIMEOUT, "default", "slow.kuma-system");
@@ -48,23 +48,23 @@ async fn resources_are_stored_as_kuma_stores_them() {
         .put(Key::global(CONFIG, "c"), Labels::new(), spec(CONFIG, json!({"config": "x"})));
     store.commit(txn).await.unwrap();
 
-    let object = turn.get("/apis/kuma.io/v1alpha1/namespaces/kuma-system/dataplanes/web.1").await;
+    let object = fixture.get("/apis/kuma.io/v1alpha1/namespaces/kuma-system/dataplanes/web.1").await;
     let metadata = &object["metadata"];
     assert_eq!((&object["mesh"], &metadata["labels"]), (&json!("default"), &json!({"team": "a"})));
     assert_eq!(metadata["annotations"], json!({"kuma.io/display-name": "web.1", "kuma.io/workload": "w"}));
     assert_eq!(object["spec"], json!({"networking": {"address": "10.0.0.1"}}));
-    let stored_mesh = turn.get("/apis/kuma.io/v1alpha1/meshes/default").await;
+    let stored_mesh = fixture.get("/apis/kuma.io/v1alpha1/meshes/default").await;
     let owner = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "name": "default", "uid": stored_mesh["metadata"]["uid"]});
     assert_eq!(metadata["ownerReferences"], json!([owner]));
-    let object = turn.get(&format!("{TIMEOUTS}/slow")).await;
+    let object = fixture.get(&format!("{TIMEOUTS}/slow")).await;
     assert_eq!(object["metadata"]["labels"], json!({"kuma.io/mesh": "default"}));
-    let secret = turn.get("/api/v1/namespaces/kuma-system/secrets/s").await;
+    let secret = fixture.get("/api/v1/namespaces/kuma-system/secrets/s").await;
     assert_eq!((&secret["type"], &secret["data"]), (&json!("system.kuma.io/secret"), &json!({"value": "eA=="})));
     assert_eq!(secret["metadata"]["labels"], json!({"kuma.io/mesh": "default"}));
-    assert_eq!(turn.get("/api/v1/namespaces/kuma-system/configmaps/c").await["data"], json!({"config": "x"}));
+    assert_eq!(fixture.get("/api/v1/namespaces/kuma-system/configmaps/c").await["data"], json!({"config": "x"}));
 
     // Another process reads the same.
-    let other = turn.open("other").await;
+    let other = fixture.open("other").await;
     let (state, here) = (other.snapshot(), store.snapshot());
     assert_eq!(state.len(), 5);
     for resource in state.iter() {
@@ -79,48 +79,49 @@ async fn resources_are_stored_as_kuma_stores_them() {
 
 #[tokio::test]
 async fn what_others_write_arrives_by_itself() {
-    let Some(turn) = turn().await else { return };
-    let store = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let store = fixture.open("test").await;
     let mut watch = store.watch(Some(store.snapshot().revision()), KindFilter::All);
     let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTimeout", "metadata": {"name": "t"},
         "spec": {"to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "3s"}}]}});
-    turn.request(Method::POST, TIMEOUTS, object).await;
+    fixture.request(Method::POST, TIMEOUTS, object).await;
     let created = next_change(&mut watch).await;
     assert_eq!((created.before, created.key.clone()), (None, Key::new(MESH_TIMEOUT, "default", "t.kuma-system")));
     // Its mesh is a label, so that it can move.
     let path = format!("{TIMEOUTS}/t");
-    turn.request(Method::PATCH, &path, json!({"metadata": {"labels": {"kuma.io/mesh": "other"}}})).await;
+    fixture.request(Method::PATCH, &path, json!({"metadata": {"labels": {"kuma.io/mesh": "other"}}})).await;
     next_change(&mut watch).await;
     let state = store.snapshot();
     assert_eq!((state.count(MESH_TIMEOUT), state.in_mesh(MESH_TIMEOUT, "other").count()), (1, 1));
-    turn.request(Method::DELETE, &path, Value::Null).await;
+    fixture.request(Method::DELETE, &path, Value::Null).await;
     assert_eq!(next_change(&mut watch).await.after, None);
     // ConfigMaps of others are none of Kuma's.
     let others = json!({"metadata": {"name": "kube-root-ca.crt"}, "data": {"ca.crt": ""}});
-    turn.request(Method::POST, "/api/v1/namespaces/kuma-system/configmaps", others).await;
-    turn.request(
-        Method::POST,
-        "/api/v1/namespaces/kuma-system/configmaps",
-        json!({"metadata": {"name": "own"}, "data": {"config": ""}}),
-    )
-    .await;
+    fixture.request(Method::POST, "/api/v1/namespaces/kuma-system/configmaps", others).await;
+    fixture
+        .request(
+            Method::POST,
+            "/api/v1/namespaces/kuma-system/configmaps",
+            json!({"metadata": {"name": "own"}, "data": {"config": ""}}),
+        )
+        .await;
     assert_eq!(&*next_change(&mut watch).await.key.name, "own");
 }
 
 #[tokio::test]
 async fn what_only_a_newer_version_knows_survives_a_write() {
-    let Some(turn) = turn().await else { return };
-    let store = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let store = fixture.open("test").await;
     let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "spec": {"new": 1},
         "metadata": {"name": "m", "annotations": {"own": "x"}, "finalizers": ["example.com/f"]}});
-    turn.request(Method::POST, "/apis/kuma.io/v1alpha1/meshes", object).await;
+    fixture.request(Method::POST, "/apis/kuma.io/v1alpha1/meshes", object).await;
     let key = Key::global(MESH, "m");
     let mut state = store.consistent().await.unwrap();
     let stored = std::sync::Arc::clone(state.get(&key).unwrap());
     let mut labels = stored.meta.labels.clone();
     labels.insert("team".to_owned(), "a".to_owned());
     store.commit(Txn::new().put(key.clone(), labels, stored.spec.clone())).await.unwrap();
-    let object = turn.get("/apis/kuma.io/v1alpha1/meshes/m").await;
+    let object = fixture.get("/apis/kuma.io/v1alpha1/meshes/m").await;
     assert_eq!((&object["spec"]["new"], &object["metadata"]["annotations"]["own"]), (&json!(1), &json!("x")));
     assert_eq!(object["metadata"]["labels"], json!({"team": "a"}));
     // Who has put a finalizer there must clean up first.
@@ -128,21 +129,21 @@ async fn what_only_a_newer_version_knows_survives_a_write() {
     state = store.snapshot();
     assert!(state.get(&key).is_some());
     let mut watch = store.watch(Some(state.revision()), KindFilter::All);
-    turn.request(Method::PATCH, "/apis/kuma.io/v1alpha1/meshes/m", json!({"metadata": {"finalizers": null}})).await;
+    fixture.request(Method::PATCH, "/apis/kuma.io/v1alpha1/meshes/m", json!({"metadata": {"finalizers": null}})).await;
     assert_eq!(next_change(&mut watch).await.after, None);
 }
 
 #[tokio::test]
 async fn what_kubernetes_cannot_store_is_refused_with_the_reason() {
-    let Some(turn) = turn().await else { return };
-    let store = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let store = fixture.open("test").await;
     let timeout = |name: &str| {
         Txn::new().put(Key::new(MESH_TIMEOUT, "default", name), Labels::new(), spec(MESH_TIMEOUT, json!({})))
     };
     let secret = |mesh: &str| Txn::new().put(Key::new(SECRET, mesh, "s"), Labels::new(), spec(SECRET, json!({})));
     store.commit(secret("a")).await.unwrap();
     let foreign = json!({"metadata": {"name": "tls"}, "type": "Opaque"});
-    turn.request(Method::POST, "/api/v1/namespaces/kuma-system/secrets", foreign).await;
+    fixture.request(Method::POST, "/api/v1/namespaces/kuma-system/secrets", foreign).await;
     let tls = Txn::new().put(Key::new(SECRET, "a", "tls"), Labels::new(), spec(SECRET, json!({})));
     for (txn, reason) in [
         (timeout("t"), "must include namespace after the dot, ex. \"name.namespace\""),
@@ -160,8 +161,8 @@ async fn what_kubernetes_cannot_store_is_refused_with_the_reason() {
 
 #[tokio::test]
 async fn a_name_moves_to_another_mesh_in_one_transaction() {
-    let Some(turn) = turn().await else { return };
-    let store = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let store = fixture.open("test").await;
     let key = |mesh| Key::new(MESH_TIMEOUT, mesh, "t.kuma-system");
     let put = |mesh| Txn::new().put(key(mesh), Labels::new(), spec(MESH_TIMEOUT, json!({})));
     store.commit(put("b")).await.unwrap();
@@ -171,15 +172,15 @@ async fn a_name_moves_to_another_mesh_in_one_transaction() {
 
 #[tokio::test]
 async fn a_dataplane_keeps_its_registration_and_loses_removed_labels() {
-    let Some(turn) = turn().await else { return };
-    let store = turn.open("test").await;
+    let Some(fixture) = Fixture::start().await else { return };
+    let store = fixture.open("test").await;
     let (mesh, key) = (Key::global(MESH, "default"), Key::new(DATAPLANE, "default", "web.kuma-system"));
     let put = |txn: Txn, labels: Labels| {
         txn.put(key.clone(), labels, spec(DATAPLANE, json!({"networking": {"address": "10.0.0.1"}})))
     };
     let registration = |token: &str| Registration { claimed_labels: ["app".into()].into(), token_id: token.into() };
     let register = |txn: Txn, token: &str| txn.put_status(key.clone(), Spec::of(registration(token)).unwrap());
-    let read_by_another = async || turn.open("other").await.snapshot().get(&key).unwrap().clone();
+    let read_by_another = async || fixture.open("other").await.snapshot().get(&key).unwrap().clone();
     let with_mesh = Txn::new().put(mesh, Labels::new(), Spec::of(Mesh::default()).unwrap());
     let workload = [("kuma.io/workload".into(), "w".into())].into();
     store.commit(register(put(with_mesh, workload), "first")).await.unwrap();

@@ -37,7 +37,7 @@ impl PodNetwork {
                 return Some(Self(process));
             }
         }
-        println!("skipped: network namespaces need root, and the rules need iptables");
+        test_support::skip("network namespaces need root, and the rules need iptables");
         None
     }
 

@@ -1,4 +1,4 @@
-//! The program, beside a real API server. Without Go, by which that is built, this is skipped.
+//! The program, beside a real API server.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

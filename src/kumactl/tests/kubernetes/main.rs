@@ -1,5 +1,5 @@
 //! What `kumactl install control-plane` prints, applied to a real API server, with the webhooks of a control plane behind
-//! it. Without Go, by which the API server is built, these tests are skipped.
+//! it.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

@@ -71,7 +71,7 @@ fn is_possible() -> bool {
 #[tokio::test]
 async fn the_stateful_set_founds_a_group_and_a_pod_comes_back_with_another_address() -> Result<()> {
     if !is_possible() {
-        println!("skipped: no namespaces for this user");
+        test_support::skip("no namespaces for this user");
         return Ok(());
     }
     let mut pods = Pods::new().await?;

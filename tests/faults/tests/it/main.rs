@@ -10,6 +10,7 @@ async fn bear(plan: Plan, again: &str) -> anyhow::Result<()> {
     let replay = format!("cargo run -p faults -- {again} --seed {seed}");
     assert_eq!(report.wrong, Vec::<String>::new(), "{replay}");
     assert_eq!(report.failed_calls, Vec::<String>::new(), "{replay}");
+    report.skipped.iter().for_each(test_support::skip);
     Ok(())
 }
 
@@ -21,7 +22,7 @@ async fn no_promise_is_broken_under_one_fault_of_each_sort() -> anyhow::Result<(
 #[tokio::test(flavor = "multi_thread")]
 async fn no_promise_is_broken_when_what_is_cut_is_lost_without_a_word() -> anyhow::Result<()> {
     if let Err(why) = faults::namespaces_are_possible() {
-        println!("faults between namespaces: skipped: {why:#}");
+        test_support::skip(format!("{why:#}"));
         return Ok(());
     }
     let faults = vec![Fault::KillLeader, Fault::IsolateLeader, Fault::HalfWires, Fault::Snapshot];
@@ -32,7 +33,7 @@ async fn no_promise_is_broken_when_what_is_cut_is_lost_without_a_word() -> anyho
     .await
 }
 
-#[ignore = "takes up to four minutes on a loaded machine: cargo test -p faults -- --ignored --nocapture"]
+/// Takes minutes, so only `./test.sh --all` runs it.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_promise_is_broken_under_all_faults() -> anyhow::Result<()> {
     bear(Plan::long(0, rand::random()), "--more 0").await

@@ -4,7 +4,7 @@
 //! service account of a namespace, and what an owner leaves behind stays. A test plays those parts itself.
 
 mod credentials;
-mod program;
+mod programs;
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
@@ -18,15 +18,15 @@ use sandbox::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-pub use program::{find_or_build, find_or_build_in};
+pub use programs::programs;
 
 /// How long a server may take to start. It takes a few seconds on a machine that does nothing else.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A running API server. It ends when it is dropped, and with the process that started it.
+/// A running API server. It is killed when it is dropped.
 pub struct TestCluster {
     folder: TempDir,
-    program: PathBuf,
+    programs: PathBuf,
     etcd_url: String,
     address: SocketAddrV4,
     authority: String,
@@ -36,38 +36,28 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts one with nothing in it. `None` when its program cannot be built here: the test is skipped then, and this
-    /// says why.
+    /// Starts an empty cluster. `None` if Kubernetes cannot be installed here: the test is then reported as skipped.
     ///
     /// # Panics
-    /// When the program is there and does not start.
+    /// When a server does not start, and in CI when Kubernetes cannot be installed.
     pub async fn start_or_skip() -> Option<Self> {
-        match tokio::task::spawn_blocking(find_or_build).await {
-            Ok(Ok(program)) => match Self::start(program).await {
-                Ok(cluster) => Some(cluster),
-                Err(error) => panic!("the API server does not start: {error:#}"),
-            },
-            Ok(Err(error)) => {
-                println!("skipped, there is no Kubernetes API server: {error:#}");
-                None
-            }
-            Err(error) => panic!("the build of the API server panicked: {error}"),
-        }
+        let programs = programs().await.inspect_err(|error| test_support::skip(format!("{error:#}"))).ok()?;
+        Some(Self::start(programs).await.unwrap_or_else(|error| panic!("the API server does not start: {error:#}")))
     }
 
-    /// Starts one with nothing in it, from the program that [`find_or_build`] gives.
+    /// Starts an empty cluster from the directory that [`programs`] returns.
     ///
     /// # Errors
     /// When a server does not start; with the end of its log.
-    pub async fn start(program: PathBuf) -> Result<Self> {
-        Self::start_at(program, Ipv4Addr::LOCALHOST).await
+    pub async fn start(programs: PathBuf) -> Result<Self> {
+        Self::start_at(programs, Ipv4Addr::LOCALHOST).await
     }
 
     /// The same at another address of this machine than loopback, from which nodes and Pods reach it as well.
     ///
     /// # Errors
     /// When a server does not start; with the end of its log.
-    pub async fn start_at(program: PathBuf, address: Ipv4Addr) -> Result<Self> {
+    pub async fn start_at(programs: PathBuf, address: Ipv4Addr) -> Result<Self> {
         // An error says that this process has chosen its TLS implementation before.
         rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
         let folder = tempfile::Builder::new().prefix("kuma-cluster-").tempdir().context("could not make a folder")?;
@@ -75,7 +65,6 @@ impl TestCluster {
         let [client_port, peer_port, port] = sandbox::free_ports()?;
         let [etcd_url, peer_url] = [client_port, peer_port].map(|port| format!("http://127.0.0.1:{port}"));
         let arguments = [
-            "etcd".to_owned(),
             format!("--data-dir={}", folder.path().join("etcd").display()),
             format!("--listen-client-urls={etcd_url}"),
             format!("--advertise-client-urls={etcd_url}"),
@@ -84,10 +73,10 @@ impl TestCluster {
             format!("--initial-cluster=default={peer_url}"),
             "--unsafe-no-fsync".to_owned(),
         ];
-        let etcd = process(&program, folder.path(), &arguments)?;
+        let etcd = process(&programs, "etcd", folder.path(), &arguments)?;
         let address = SocketAddrV4::new(address, port);
-        let api_server = start_api_server(&program, folder.path(), &etcd_url, address)?;
-        let mut cluster = Self { folder, program, etcd_url, address, authority, api_server, _etcd: etcd };
+        let api_server = start_api_server(&programs, folder.path(), &etcd_url, address)?;
+        let mut cluster = Self { folder, programs, etcd_url, address, authority, api_server, _etcd: etcd };
         cluster.wait_until_ready().await?;
         Ok(cluster)
     }
@@ -194,7 +183,7 @@ impl TestCluster {
     /// # Errors
     /// When it does not start; with the end of its log.
     pub async fn restart_api_server(&mut self) -> Result<()> {
-        self.api_server = start_api_server(&self.program, self.folder.path(), &self.etcd_url, self.address)?;
+        self.api_server = start_api_server(&self.programs, self.folder.path(), &self.etcd_url, self.address)?;
         self.wait_until_ready().await
     }
 
@@ -223,16 +212,13 @@ pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Res
     Ok(())
 }
 
-fn process(program: &Path, folder: &Path, arguments: &[String]) -> Result<Process> {
-    let name = arguments.first().map_or("", String::as_str);
-    let variables = [("CLUSTER_FOLDER", folder.display().to_string())];
-    Process::start(name, program, arguments, &variables, folder.join(format!("{name}.log")))
+fn process(programs: &Path, name: &str, folder: &Path, arguments: &[String]) -> Result<Process> {
+    Process::start(name, &programs.join(name), arguments, &[], folder.join(format!("{name}.log")))
 }
 
-fn start_api_server(program: &Path, folder: &Path, etcd_url: &str, address: SocketAddrV4) -> Result<Process> {
+fn start_api_server(programs: &Path, folder: &Path, etcd_url: &str, address: SocketAddrV4) -> Result<Process> {
     let file = |name: &str| folder.join(name).display().to_string();
     let mut arguments = vec![
-        "kube-apiserver".to_owned(),
         format!("--etcd-servers={etcd_url}"),
         format!("--bind-address={}", address.ip()),
         format!("--secure-port={}", address.port()),
@@ -251,7 +237,7 @@ fn start_api_server(program: &Path, folder: &Path, etcd_url: &str, address: Sock
         // No Pod could use it.
         arguments.push("--endpoint-reconciler-type=none".to_owned());
     }
-    process(program, folder, &arguments)
+    process(programs, "kube-apiserver", folder, &arguments)
 }
 
 fn kubeconfig(address: SocketAddrV4, authority: &str, other_user: Value) -> Value {

@@ -11,13 +11,6 @@ use nix::unistd::Uid;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The programs that are built from source, by the folder that they are in; one can be several.
-const PROGRAMS: [(&str, &[&str]); 3] = [
-    ("node", &["cluster", "kube-controller-manager", "kube-proxy", "kube-scheduler", "kubectl", "kubelet"]),
-    ("coredns", &["coredns"]),
-    ("helm", &["helm"]),
-];
-
 /// Debian packages with the other programs of a node, and a file of each.
 const PACKAGES: [(&str, &str); 4] = [
     ("containerd", "/usr/bin/containerd"),
@@ -36,7 +29,8 @@ pub(crate) async fn run(keep: bool) -> Result<()> {
         PACKAGES.iter().filter(|(_, file)| !Path::new(file).exists()).map(|(name, _)| *name).collect();
     ensure!(missing.is_empty(), "a node of a cluster needs more programs: apt-get install {}", missing.join(" "));
     let folder = tempfile::Builder::new().prefix("kuma-nodes-").tempdir().context("could not make a folder")?;
-    write_programs(folder.path()).await?;
+    std::os::unix::fs::symlink(test_cluster::programs().await?, folder.path().join("bin"))
+        .context("could not link the programs")?;
     write_images(folder.path()).await?;
     for group in cgroups(folder.path()) {
         fs::create_dir(&group).with_context(|| format!("could not make {}", group.display()))?;
@@ -69,24 +63,6 @@ async fn run_inside(folder: &Path, keep: bool) -> Result<()> {
         _ = terminate.recv() => {}
     }
     child.kill().await.context("could not end the cluster")
-}
-
-/// Builds the programs that are missing, and links them under their names.
-async fn write_programs(folder: &Path) -> Result<()> {
-    let bin = folder.join("bin");
-    let write = move || {
-        fs::create_dir(&bin).context("could not make a folder for programs")?;
-        let link = |program: &Path, name: &str| {
-            std::os::unix::fs::symlink(program, bin.join(name)).with_context(|| format!("could not link {name}"))
-        };
-        for (program, names) in PROGRAMS {
-            let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("programs").join(program);
-            let built = test_cluster::find_or_build_in(&sources, program)?;
-            names.iter().try_for_each(|name| link(&built, name))?;
-        }
-        Ok(())
-    };
-    tokio::task::spawn_blocking(write).await.context("could not build programs")?
 }
 
 /// Writes the images of the project, and those of the tests.

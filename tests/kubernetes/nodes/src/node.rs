@@ -39,7 +39,7 @@ impl Node {
     /// # Errors
     /// When a part does not start; with the end of its log.
     pub(crate) async fn start(folder: &Path) -> Result<Self> {
-        let api = TestCluster::start_at(folder.join("bin/cluster"), ADDRESS).await?;
+        let api = TestCluster::start_at(folder.join("bin"), ADDRESS).await?;
         let kubeconfig = folder.join("kubeconfig");
         fs::copy(api.kubeconfig()?, &kubeconfig).context("could not write the kubeconfig")?;
         let mut node = Self { api, folder: folder.to_owned(), _processes: Vec::new() };
@@ -81,8 +81,10 @@ impl Node {
                 "--conntrack-tcp-timeout-close-wait=0",
             ],
         )?;
-        let names =
-            format!(".:53 {{\n errors\n kubernetes cluster.local {{\n  kubeconfig {}\n }}\n}}\n", kubeconfig.display());
+        let names = format!(
+            ".:53 {{\n errors\n kubernetes cluster.local {{\n  kubeconfig {} test\n }}\n}}\n",
+            kubeconfig.display()
+        );
         let names = node.write("Corefile", &names)?;
         node.run("coredns", &["-conf", &names])?;
         node.until("the node is ready", &format!("/api/v1/nodes/{NAME}"), |node| is(node, "Ready")).await?;

@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# Validates the manifests that we ship against the schemas of Kubernetes. Needs a built kumactl, and no cluster.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+target=${CARGO_TARGET_DIR:-target}
+
+schemas=$target/tools/kubernetes-validate
+if [ ! -d "$schemas" ]; then
+    python3 -m pip install --quiet --disable-pip-version-check --target "$schemas" kubernetes-validate==1.37.0
+fi
+manifests=$target/tools/manifests
+mkdir -p "$manifests"
+install() { "$target/debug/kumactl" install control-plane --skip-crds "${@:2}" >"$manifests/$1.yaml"; }
+install zone --set injector.enabled=true \
+    --set 'meshes[0].name=default,meshes[0].ingress.enabled=true,meshes[0].egress.enabled=true'
+install global --set controlPlane.environment=universal --mode global --set controlPlane.replicas=3 \
+    --tls-general-secret tls --set controlPlane.raft.secretName=group
+install cni --cni-enabled --cni-chained --cni-net-dir /etc/cni/net.d --cni-bin-dir /opt/cni/bin
+"$target/debug/kumactl" install demo >"$manifests/demo.yaml"
+PYTHONPATH=$schemas python3 -m kubernetes_validate --strict --quiet deploy/kubernetes/*.yaml "$manifests"/*.yaml
