@@ -86,6 +86,13 @@ impl ControlPlane {
         self.shared.publishers().iter().flat_map(|publisher| publisher.connected()).collect()
     }
 
+    /// The resources of all meshes that are not in effect, whichever proxies are connected.
+    pub fn unapplied(&self) -> Vec<model::Unapplied> {
+        let state = self.shared.store.snapshot();
+        let views = state.of_kind(MESH).filter_map(|mesh| self.shared.existing_publisher(&mesh.key.name)?.newest());
+        views.flat_map(|published| published.unapplied().to_vec()).collect()
+    }
+
     /// Which of the proxies connected to this process run `revision`.
     pub fn propagation(&self, revision: Revision) -> Propagation {
         self.ask(RevisionQuery::Exactly(revision))

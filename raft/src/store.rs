@@ -192,7 +192,7 @@ impl RaftStore {
     /// Logs the author of a write, on the replica that proposed it.
     pub(crate) fn log_author(&self, author: Option<&str>, revision: Revision) {
         if let Some(author) = author {
-            tracing::info!(author, %revision, "committed");
+            tracing::info!(author, revision = revision.0, "committed");
         }
     }
 
@@ -275,7 +275,7 @@ impl Store for RaftStore {
     }
 
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {
-        self.write(txn).await
+        store::in_commit_span(self.write(txn)).await
     }
 
     fn watch(&self, from: Option<Revision>, filter: KindFilter) -> Watch {

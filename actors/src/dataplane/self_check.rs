@@ -97,6 +97,7 @@ mod tests {
     fn view_that_changes_a_proxy_that_it_does_not_touch_is_told() {
         let (former, config) = (Arc::new(ProxyConfig::default()), with_other(&ProxyConfig::default()));
         let published = |number: u64, touched: Touched| PublishedView {
+            unapplied: Default::default(),
             view: Arc::new(view()),
             with_host_names: Default::default(),
             rebuilt: None,

@@ -107,6 +107,7 @@ impl MeshActor {
             committed_at: folded.committed_at,
             identity_epoch: self.identity_epoch,
             folded_at: Instant::now(),
+            unapplied: Default::default(),
             propagation: metrics::histogram!(crate::metrics::PROPAGATION, "kind" => folded.kind),
         });
         let touched = self.publisher.publish(&published, &folded.changes);
@@ -114,7 +115,7 @@ impl MeshActor {
         metrics::histogram!(crate::metrics::PROPAGATION_HOP, "hop" => "fold")
             .record(folded.began_at.elapsed().as_secs_f64());
         metrics::counter!(crate::metrics::REGENERATED, "mesh" => self.mesh.to_string()).increment(touched as u64);
-        debug!(mesh = %self.mesh, revision = %folded.changes.revision, touched, "published a view");
+        debug!(mesh = %self.mesh, revision = folded.changes.revision.0, touched, "published a view");
     }
 
     /// The view built from scratch from the same resources. A difference is a bug in the incremental

@@ -1,11 +1,11 @@
 //! Publishes the newest view of a mesh to the connected proxies.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use imbl::OrdMap;
-use model::{Key, Resource, Timestamp};
+use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
@@ -37,9 +37,21 @@ pub(crate) struct PublishedView {
     pub(crate) folded_at: Instant,
     /// The time from commit to ACK, for the kind of the changed resource; `Mesh` when the whole mesh was read again.
     pub(crate) propagation: metrics::Histogram,
+    /// Computed on first use.
+    pub(crate) unapplied: OnceLock<Vec<Unapplied>>,
 }
 
 impl PublishedView {
+    /// The resources of the mesh that are not in effect.
+    pub(crate) fn unapplied(&self) -> &[Unapplied] {
+        const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
+        self.unapplied.get_or_init(|| {
+            let unresolved = self.with_host_names.keys().filter(|key| self.view.resource(key).is_none());
+            let unresolved = unresolved.map(|key| Unapplied::new(key, UnappliedReason::UnresolvedHostname, WHY));
+            unresolved.chain(self.view.unapplied()).collect()
+        })
+    }
+
     /// A resource of the view, as it is stored.
     pub(crate) fn stored<'a>(&'a self, resource: &'a Resource) -> &'a Resource {
         self.with_host_names.get(&resource.key).map_or(resource, Arc::as_ref)

@@ -1,13 +1,14 @@
 //! What the API needs from the running control plane. Tests and tools serve the API from a store without one.
 
-mod reports;
+pub(crate) mod reports;
 
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use model::Key;
+use actors::ConnectedProxy;
+use model::{Key, Unapplied, UnappliedReason, registry};
 use serde::{Deserialize, Serialize};
 use store::Revision;
 use tokio::sync::OwnedSemaphorePermit;
@@ -25,32 +26,53 @@ pub trait RunningControlPlane: Send + Sync + 'static {
     /// Waits until every connected proxy that a revision affects has answered, or one has rejected it.
     fn settled(&self, revision: Option<Revision>) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
-    /// What could not be applied to connected proxies, and what Envoy rejected.
-    fn faults(&self) -> Vec<ProxyFault>;
+    /// The connected proxies, with what could not be applied to them.
+    fn proxies(&self) -> Vec<ConnectedProxy>;
+
+    /// The resources that are not in effect, whichever proxies are connected.
+    fn unapplied(&self) -> Vec<Unapplied>;
 }
 
-/// A part of a proxy's configuration that is not in force.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ProxyFault {
-    /// Its zone; only a global control plane tells it.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+/// Something that is not in effect: an item of `GET /faults`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct UnappliedStatus {
+    /// The zone; only set by a global control plane.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub zone: String,
+    /// Empty for resources of global scope.
     pub mesh: String,
+    /// The proxy; empty if it does not depend on one.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub dataplane: String,
+    /// The cause, for programs.
+    pub reason: UnappliedReason,
     /// The policies or other resources that could not be applied. For a rejection by Envoy: those that caused
     /// it, as far as known.
-    pub origins: Vec<FaultOrigin>,
+    pub origins: Vec<NamedResource>,
     /// The Envoy resource that was rejected; absent if nothing was sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub envoy_resource: Option<String>,
-    /// The reason.
+    /// The cause, for people.
     pub message: String,
 }
 
-/// The resource that a fault comes from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultOrigin {
+impl From<&Unapplied> for UnappliedStatus {
+    fn from(Unapplied { key, reason, message }: &Unapplied) -> Self {
+        Self {
+            mesh: key.mesh.to_string(),
+            dataplane: if key.kind == registry::DATAPLANE { key.name.to_string() } else { String::new() },
+            reason: *reason,
+            origins: vec![key.into()],
+            message: message.clone(),
+            ..Self::default()
+        }
+    }
+}
+
+/// The key of a resource, as the API shows it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct NamedResource {
     #[serde(rename = "type")]
     pub kind: String,
     /// Empty for kinds of global scope.
@@ -58,13 +80,18 @@ pub struct FaultOrigin {
     pub name: String,
 }
 
-impl From<&Key> for FaultOrigin {
+impl From<&Key> for NamedResource {
     fn from(key: &Key) -> Self {
         Self { kind: key.kind.name.to_owned(), mesh: key.mesh.to_string(), name: key.name.to_string() }
     }
 }
 
-impl FaultOrigin {
+impl NamedResource {
+    /// Its key; `None` if the kind is unknown.
+    pub fn key(&self) -> Option<Key> {
+        Some(Key::new(registry::by_name(&self.kind)?, &self.mesh, &self.name))
+    }
+
     /// Whether it refers to the resource with this key.
     pub fn is(&self, key: &Key) -> bool {
         self.kind == key.kind.name && self.mesh == *key.mesh && self.name == *key.name
@@ -114,7 +141,7 @@ pub struct RejectingProxyStatus {
     /// Envoy's error message.
     pub message: String,
     /// The policies and other resources that caused it, as far as known.
-    pub origins: Vec<FaultOrigin>,
+    pub origins: Vec<NamedResource>,
 }
 
 impl RunningControlPlane for actors::ControlPlane {
@@ -134,8 +161,12 @@ impl RunningControlPlane for actors::ControlPlane {
         Box::pin(async move { actors::ControlPlane::settled(&control_plane, revision).await })
     }
 
-    fn faults(&self) -> Vec<ProxyFault> {
-        reports::faults(&self.proxies())
+    fn proxies(&self) -> Vec<ConnectedProxy> {
+        actors::ControlPlane::proxies(self)
+    }
+
+    fn unapplied(&self) -> Vec<Unapplied> {
+        actors::ControlPlane::unapplied(self)
     }
 }
 

@@ -3,7 +3,6 @@
 pub(crate) mod config;
 pub(crate) mod config_thread;
 mod dataplane_view;
-pub(crate) mod faults;
 mod hostnames;
 pub(crate) mod insights;
 mod layout;

@@ -14,14 +14,16 @@ mod resources;
 mod response;
 mod server;
 mod settings;
+mod status;
 mod tokens;
 mod zones;
 
 pub use envoy_admin::direct_admin::DirectAdmin;
 pub use http_server::Connection;
 pub use replicas::replica_admin;
-pub use replicas::replica_question::answer_replica;
+pub use replicas::replica_question::{ReplicaPeers, answer_replica};
 pub use request::auth::administrators_only;
 pub use server::router::router;
 pub use settings::{ApiState, GuiSettings, Settings};
+pub use status::list::{UnappliedList, UnappliedSource};
 pub use zones::{zone_answers, zone_question};

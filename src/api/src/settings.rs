@@ -13,6 +13,8 @@ use xds::view::Mode;
 
 use crate::control_plane::{EnvoyAdmin, RunningControlPlane};
 use crate::replicas::replica_admin::Group;
+use crate::replicas::replica_question::ReplicaPeers;
+use crate::status::list::UnappliedSource;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]
@@ -137,6 +139,10 @@ pub struct ApiState {
     pub zones: Option<Arc<dyn ZoneConnections>>,
     /// The Raft group that keeps the store; `None` for other stores.
     pub group: Option<Arc<dyn Group>>,
+    /// The other replicas of this control plane; `None` if the store cannot be shared.
+    pub peers: Option<Arc<dyn ReplicaPeers>>,
+    /// Further components that know of resources that are not in effect.
+    pub unapplied_sources: Vec<UnappliedSource>,
 }
 
 impl ApiState {
@@ -149,6 +155,16 @@ impl ApiState {
             }
         };
         let view_settings = Arc::new(view_settings);
-        Self { store, settings, view_settings, running: None, envoy_admin: None, zones: None, group: None }
+        Self {
+            store,
+            settings,
+            view_settings,
+            running: None,
+            envoy_admin: None,
+            zones: None,
+            group: None,
+            peers: None,
+            unapplied_sources: Vec::new(),
+        }
     }
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use kubernetes_api::{ObjectList, Sight};
 use model::registry::{GLOBAL_SECRET, SECRET};
-use model::{Key, Kind, Resource};
-use store::{Observation, State};
+use model::{Key, Kind, Resource, Unapplied, UnappliedReason};
+use store::{Observation, ReadPosition, State};
 
-use crate::location::{Locations, ObjectId};
+use crate::location::{Locations, ObjectId, is_builtin};
 use crate::object::StoredObject;
 use crate::progress::Progress;
 
@@ -37,6 +37,8 @@ pub(crate) struct KnownObjects {
     /// Those that a list did not have in the meantime, with the version of that list.
     unlisted: BTreeMap<ObjectId, u64>,
     progress: BTreeMap<Kind, Progress>,
+    /// Objects that are ignored, with the reason.
+    invalid: BTreeMap<ObjectId, Unapplied>,
 }
 
 impl KnownObjects {
@@ -49,6 +51,7 @@ impl KnownObjects {
             waiting: Vec::new(),
             unlisted: BTreeMap::new(),
             progress: BTreeMap::new(),
+            invalid: BTreeMap::new(),
         }
     }
 
@@ -58,6 +61,28 @@ impl KnownObjects {
 
     pub(crate) fn progress(&mut self, kind: Kind) -> &mut Progress {
         self.progress.entry(kind).or_default()
+    }
+
+    pub(crate) fn position(&self) -> ReadPosition {
+        self.progress.iter().map(|(kind, progress)| (kind.name.to_owned(), progress.last_change)).collect()
+    }
+
+    /// Whether all changes up to the position were received, and none of them is still buffered.
+    pub(crate) fn has_reached(&self, position: &ReadPosition) -> bool {
+        let wanted = |kind: &Kind| position.get(kind.name).copied().unwrap_or_default();
+        let is_buffered = self.waiting.iter().any(|(kind, event)| {
+            matches!(event, Sight::Changed(object) | Sight::Gone(object) if version(object) <= wanted(kind))
+        });
+        !is_buffered && self.progress.iter().all(|(kind, progress)| progress.covers(wanted(kind)))
+    }
+
+    pub(crate) fn ignored(&self) -> Vec<Unapplied> {
+        self.invalid.values().cloned().collect()
+    }
+
+    fn note_change(&mut self, kind: Kind, object: &StoredObject) {
+        let last = &mut self.progress(kind).last_change;
+        *last = object.metadata.resource_version.parse::<u64>().unwrap_or_default().max(*last);
     }
 
     /// Takes what a list or a watch tells, and gives what is new in it.
@@ -70,6 +95,7 @@ impl KnownObjects {
                     self.waiting.push((kind, Sight::Changed(object)));
                     return Vec::new();
                 }
+                self.note_change(kind, &object);
                 let is_news = !self.deleted.contains_key(&object.metadata.uid)
                     && self.objects.get(&id).is_none_or(|known| known.version < version(&object));
                 if is_news { self.take(Some(state), id, object) } else { Vec::new() }
@@ -80,6 +106,8 @@ impl KnownObjects {
                     self.waiting.push((kind, Sight::Gone(object)));
                     return Vec::new();
                 }
+                self.note_change(kind, &object);
+                self.invalid.remove(&id);
                 self.deleted.remove(&object.metadata.uid);
                 let is_known = self.objects.get(&id).is_some_and(|known| known.uid == object.metadata.uid);
                 if is_known { self.forget(&id) } else { Vec::new() }
@@ -95,6 +123,7 @@ impl KnownObjects {
         };
         let gone = self.objects.iter().filter(|(id, known)| is_gone(id, known) && !self.writing.contains(id));
         let gone: Vec<_> = gone.map(|(id, _)| id.clone()).collect();
+        self.invalid.retain(|id, _| id.kind != kind);
         self.deleted.retain(|uid, of| *of != kind || listed.contains(uid));
         let mut news: Vec<_> = gone.iter().flat_map(|id| self.forget(id)).collect();
         self.unlisted.extend(self.writing.iter().filter(|id| id.kind == kind).map(|id| (id.clone(), listed_at)));
@@ -132,6 +161,7 @@ impl KnownObjects {
 
     /// Takes the answer to a request of this process, which is always news.
     pub(crate) fn answered(&mut self, id: ObjectId, object: StoredObject) -> Vec<Observation> {
+        self.note_change(id.kind, &object);
         self.take(None, id, object)
     }
 
@@ -150,16 +180,23 @@ impl KnownObjects {
 
     /// Takes the newest state of an object. Given a state, what it has already is no news.
     fn take(&mut self, state: Option<&State>, id: ObjectId, object: StoredObject) -> Vec<Observation> {
+        self.invalid.remove(&id);
         if !object.is_resource(id.kind) {
             return self.forget(&id);
         }
         let owner = object.owner(&self.locations);
         let (uid, version) = (object.metadata.uid.clone(), version(&object));
         let has_annotations = object.metadata.annotations.is_some();
+        let key = Key::new(id.kind, &object.mesh(id.kind), &id.name);
         let mut resource = match object.into_resource(&id, &self.locations) {
             Ok(resource) => resource,
             Err(error) => {
                 tracing::warn!(object = %id, %error, "an object is invalid and is ignored");
+                // Anonymous clients can read the report. They must not learn about Secrets.
+                if !is_builtin(id.kind) {
+                    let message = model::shortened(format!("the object is ignored: {error}"));
+                    self.invalid.insert(id.clone(), Unapplied::new(&key, UnappliedReason::InvalidResource, message));
+                }
                 return self.forget(&id);
             }
         };

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kubernetes_api::{ObjectList, Sight};
 use model::{Key, Kind, Timestamp};
-use store::{ChangeBatch, Feed, Guard, GuardFailure, Observation, Op, Revision, State, Txn};
+use store::{ChangeBatch, Feed, Guard, GuardFailure, Observation, Op, ReadPosition, Revision, State, Txn};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
@@ -19,6 +19,8 @@ pub(crate) struct Mirror {
     pub(crate) feed: Feed,
     known: Mutex<KnownObjects>,
     released: Notify,
+    /// Notified after each list or event, even if it changes no resource.
+    advanced: Notify,
     locations: Locations,
 }
 
@@ -42,6 +44,7 @@ impl Mirror {
             feed: Feed::new(State::restore(revision, resources)),
             known: Mutex::new(known),
             released: Notify::new(),
+            advanced: Notify::new(),
             locations,
         }
     }
@@ -68,6 +71,27 @@ impl Mirror {
         if !news.is_empty() {
             self.publish(&state, news, Timestamp::now());
         }
+        self.advanced.notify_waiters();
+    }
+
+    pub(crate) fn position(&self) -> ReadPosition {
+        self.known().position()
+    }
+
+    /// Waits until all changes up to the position are published.
+    pub(crate) async fn reach(&self, position: &ReadPosition) {
+        loop {
+            let advanced = self.advanced.notified();
+            if self.known().has_reached(position) {
+                return;
+            }
+            advanced.await;
+        }
+    }
+
+    /// The objects that are invalid.
+    pub(crate) fn ignored(&self) -> Vec<model::Unapplied> {
+        self.known().ignored()
     }
 
     /// Begins a transaction, which has no objects yet.

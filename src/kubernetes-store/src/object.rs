@@ -150,7 +150,7 @@ impl StoredObject {
         })
     }
 
-    fn mesh(&self, kind: Kind) -> String {
+    pub(crate) fn mesh(&self, kind: Kind) -> String {
         let labelled = || self.metadata.labels.get(labels::MESH).cloned().unwrap_or_else(|| "default".to_owned());
         match (kind.scope, kind.form) {
             (Scope::Global, _) => String::new(),

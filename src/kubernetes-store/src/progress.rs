@@ -11,6 +11,8 @@ pub(crate) struct Progress {
     watched: u64,
     /// By a list that was not made by the watcher.
     listed: u64,
+    /// The version of the last change of an object. Other processes get an event with it, but not with that of a list.
+    pub(crate) last_change: u64,
 }
 
 impl Progress {
@@ -24,9 +26,14 @@ impl Progress {
         self.watched = version;
         // Its own list always counts, because the cluster may have been restored from a backup. All later events follow it.
         if is_list {
-            self.listed = 0;
+            (self.listed, self.last_change) = (0, 0);
         }
         is_list || version > self.listed
+    }
+
+    /// Whether all changes up to this version were received.
+    pub(crate) fn covers(&self, version: u64) -> bool {
+        self.watched.max(self.listed) >= version
     }
 
     /// Whether another list with this resource version has to be taken.

@@ -8,7 +8,8 @@ use kubernetes_api::{KubernetesApi, Watcher};
 use model::Kind;
 use model::registry::KINDS;
 use store::{
-    Atomicity, CommitError, Committed, KindFilter, Leadership, ReadError, Revision, Snapshot, Store, Txn, Watch,
+    Atomicity, CommitError, Committed, KindFilter, Leadership, ReadError, ReadPosition, Revision, Snapshot, Store, Txn,
+    Watch,
 };
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -128,15 +129,15 @@ impl Store for KubernetesStore {
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {
         let inner = Arc::clone(&self.inner);
         // In a task of its own: what has begun is brought to an end, even if the caller does not wait for it.
-        let written = tokio::spawn(async move {
+        let written = tokio::spawn(store::in_commit_span(async move {
             let author = txn.author.clone();
             let Inner { api, mirror, locations, leadership, .. } = &*inner;
             let committed = Writer { api, mirror, locations, leadership }.commit(txn).await?;
             if let Some(author) = author {
-                tracing::info!(%author, revision = %committed.revision, "committed");
+                tracing::info!(%author, revision = committed.revision.0, "committed");
             }
             Ok(committed)
-        });
+        }));
         written.await.unwrap_or_else(|error| Err(CommitError::Stopped(error.to_string())))
     }
 
@@ -158,5 +159,17 @@ impl Store for KubernetesStore {
 
     fn epoch(&self) -> Option<&str> {
         Some(&self.inner.epoch)
+    }
+
+    fn position(&self) -> Option<ReadPosition> {
+        Some(self.inner.mirror.position())
+    }
+
+    async fn reach(&self, position: &ReadPosition) {
+        self.inner.mirror.reach(position).await;
+    }
+
+    fn ignored(&self) -> Vec<model::Unapplied> {
+        self.inner.mirror.ignored()
     }
 }

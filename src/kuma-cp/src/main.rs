@@ -9,6 +9,7 @@ mod log;
 mod log_levels;
 mod mads;
 mod metrics;
+mod peers;
 mod readiness;
 mod replica;
 mod run;

@@ -55,3 +55,21 @@ pub(crate) async fn run(store: Arc<dyn Store>, instance_id: String, stop: Cancel
         }
     }
 }
+
+/// Keeps the gauge `unapplied_resources` up to date. A resource counts once for each reason, however many proxies lack it.
+pub(crate) async fn count_unapplied(api: Arc<api::ApiState>) {
+    const INTERVAL: Duration = Duration::from_secs(5);
+    loop {
+        let api = Arc::clone(&api);
+        if let Ok(list) = tokio::task::spawn_blocking(move || api::UnappliedList::of_this_replica(&api)).await {
+            for reason in model::UnappliedReason::ALL {
+                let items = list.items.iter().chain(&list.warnings).filter(|item| item.reason == *reason);
+                let resources: std::collections::BTreeSet<_> = items.map(|item| &item.origins).collect();
+                let severity = if reason.is_warning() { "warning" } else { "error" };
+                gauge!("unapplied_resources", "reason" => reason.name(), "severity" => severity)
+                    .set(resources.len() as f64);
+            }
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}

@@ -7,6 +7,8 @@ use anyhow::{Context, Result, bail};
 use api::{ApiState, DirectAdmin};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use zones::zone::GlobalStatus;
 
 use crate::log_levels::LogLevels;
 use crate::readiness::Part;
@@ -19,7 +21,7 @@ use crate::settings::{Loaded, Mode, Settings};
 use crate::version::VERSION;
 use crate::zones::gone_instances::close_gone;
 use crate::zones::{connections, zone_connection};
-use crate::{defaults, metrics, server};
+use crate::{defaults, kubernetes, metrics, peers, server};
 
 /// Bounds of the buckets of all histograms, in seconds.
 const BUCKETS: &[f64] = &[0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
@@ -55,9 +57,11 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     context.tasks.spawn(metrics::keep_histograms(recorder.clone(), context.drain.clone()));
     let default_resources = context.readiness.register("default resources");
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
-    let api = Arc::new(api_state(&settings, &open, proxies.as_ref(), &context));
+    let global_status = watch::Sender::new(GlobalStatus::default());
+    let api = api_state(&settings, &open, proxies.as_ref(), &context, global_status.subscribe());
+    let api = start_status(&settings, &open, api, &mut context);
     let mut servers = server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
-    zone_connection::start(&settings, &context.instance_id, &api, &context.tasks, context.drain.clone());
+    zone_connection::start(&settings, &context.instance_id, &api, global_status, &context.tasks, context.drain.clone());
     let diagnostics = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context);
     servers.push(diagnostics.await?);
     start_controllers(&settings, &open, &context, keys, default_resources)?;
@@ -100,10 +104,17 @@ fn api_state(
     open: &OpenStore,
     proxies: Option<&ControlPlane>,
     context: &ServerContext,
+    global_status: watch::Receiver<GlobalStatus>,
 ) -> ApiState {
     let store = &open.store;
     let mut state = ApiState::new(Arc::clone(store), settings.api(&context.instance_id, &hostname()));
-    state.group = open.group.clone();
+    if let Some(group) = &open.group {
+        state.group = Some(group.clone());
+        state.peers = Some(group.clone());
+    }
+    if let Some(zone) = state.settings.zone().filter(|_| settings.is_federated_zone()) {
+        state.unapplied_sources.push(zone_connection::unapplied(zone, Arc::clone(store), global_status));
+    }
     if settings.zone_server.is_some() {
         let (store, zones) = (Arc::clone(store), context.zones.clone());
         state.zones = Some(Arc::new(connections::Connections { store, zones }));
@@ -114,6 +125,26 @@ fn api_state(
         state.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));
     }
     state
+}
+
+/// Starts what reports unapplied resources: the gauge, and on Kubernetes the link between replicas and events.
+fn start_status(
+    settings: &Arc<Settings>,
+    open: &OpenStore,
+    api: ApiState,
+    context: &mut ServerContext,
+) -> Arc<ApiState> {
+    let api = match &open.cluster {
+        Some(cluster) => {
+            let api = peers::start(settings, api, context);
+            let events = kubernetes::events::run(cluster.api.clone(), Arc::clone(&api));
+            context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(events));
+            api
+        }
+        None => Arc::new(api),
+    };
+    context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(metrics::count_unapplied(Arc::clone(&api))));
+    api
 }
 
 /// Starts the part that serves proxies. A global control plane has none.

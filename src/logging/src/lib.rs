@@ -3,6 +3,7 @@
 mod line;
 mod rate;
 mod rotate;
+mod spans;
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -23,7 +24,9 @@ pub use rotate::{Limits, RotatingFile};
 /// If it was started before.
 pub fn start(filter: impl Layer<Registry> + Send + Sync, writer: BoxMakeWriter) -> Result<()> {
     let lines = tracing_subscriber::fmt::layer().with_writer(writer).event_format(LimitedLines::default());
-    let subscriber = tracing_subscriber::registry().with(filter).with(lines);
+    // `SpanFields` keeps the fields of spans, so they need not be formatted as text too.
+    let lines = lines.fmt_fields(tracing_subscriber::fmt::format::debug_fn(|_, _, _| Ok(())));
+    let subscriber = tracing_subscriber::registry().with(filter).with(spans::SpanFields).with(lines);
     subscriber.try_init().context("logging was started twice")
 }
 

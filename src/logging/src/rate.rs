@@ -64,8 +64,9 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
 {
-    fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+    fn format_event(&self, context: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
         let mut fields = Fields::of(event);
+        crate::spans::add(&mut fields, context.event_scope());
         if *event.metadata().level() >= Level::DEBUG || fields.rest.contains_key(AUTHOR) {
             return fields.write_line(event, &mut out);
         }

@@ -24,6 +24,7 @@ pub mod registry;
 pub mod resource;
 pub mod schema;
 mod templates;
+mod unapplied;
 pub mod violation;
 pub mod yaml;
 
@@ -36,4 +37,5 @@ pub use key::Key;
 pub use meta::{Labels, Meta};
 pub use resource::{Change, Resource, Spec};
 pub use templates::{go_template, mustache};
+pub use unapplied::{Unapplied, UnappliedReason};
 pub use violation::{VIOLATIONS_MAX, Violation, Violations, shortened};

@@ -259,6 +259,14 @@ impl<'a> Named<'a> {
     }
 }
 
+/// What an item of `to` refers to; `None` for the whole mesh.
+pub fn targets_of(policy: &Policy, target: &TargetRef, all: &PolicyTargets) -> Option<Vec<Arc<PolicyTarget>>> {
+    match resolve(policy, target, all) {
+        Resolved::Mesh => None,
+        Resolved::Destinations(found, _) => Some(found),
+    }
+}
+
 fn resolve(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> Resolved {
     let section: Arc<str> = target.section().unwrap_or_default().into();
     let kind = match &target.kind {

@@ -42,6 +42,10 @@ impl History {
         self.batches.push_back((batch, bytes));
     }
 
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Arc<ChangeBatch>> {
+        self.batches.iter().rev().map(|(batch, _)| batch)
+    }
+
     /// The newest batches, oldest first; `None` if fewer are kept.
     pub(crate) fn last(&self, count: usize) -> Option<impl Iterator<Item = &Arc<ChangeBatch>>> {
         let start = self.batches.len().checked_sub(count)?;

@@ -9,6 +9,7 @@ mod feed;
 mod history;
 mod memory;
 mod query;
+mod span;
 mod state;
 mod txn;
 
@@ -19,8 +20,13 @@ pub use history::memory_of;
 pub use memory::MemoryStore;
 pub use model::Change;
 pub use query::{Page, Query};
+pub use span::in_commit_span;
 pub use state::{Observation, Revision, Snapshot, State};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
+
+/// How far a process has read the system that keeps the resources: the version of the last change, by kind. Unlike a
+/// revision, it means the same in every [`Store::epoch`].
+pub type ReadPosition = std::collections::BTreeMap<String, u64>;
 
 /// A committed transaction.
 #[derive(Clone, Debug)]
@@ -141,5 +147,18 @@ pub trait Store: Send + Sync + 'static {
     /// another epoch means nothing.
     fn epoch(&self) -> Option<&str> {
         None
+    }
+
+    /// What this process has read so far; `None` if all processes share their revisions.
+    fn position(&self) -> Option<ReadPosition> {
+        None
+    }
+
+    /// Waits until this process has read everything that another one had read at its [`Store::position`].
+    async fn reach(&self, _position: &ReadPosition) {}
+
+    /// Stored objects that are missing from the state, because they are invalid.
+    fn ignored(&self) -> Vec<model::Unapplied> {
+        Vec::new()
     }
 }

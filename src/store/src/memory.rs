@@ -68,7 +68,7 @@ impl Store for MemoryStore {
     }
 
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {
-        self.commit_at(&txn, Timestamp::now())
+        crate::in_commit_span(async { self.commit_at(&txn, Timestamp::now()) }).await
     }
 
     fn watch(&self, from: Option<Revision>, filter: KindFilter) -> Watch {

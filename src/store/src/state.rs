@@ -122,6 +122,11 @@ impl State {
         self.history.last(behind)
     }
 
+    /// The batches that are still kept, newest first.
+    pub fn recent_batches(&self) -> impl Iterator<Item = &Arc<ChangeBatch>> {
+        self.history.newest_first()
+    }
+
     /// The same resources without former versions, for a reader that keeps a state for long.
     #[must_use]
     pub fn without_history(&self) -> Self {

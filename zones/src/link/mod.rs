@@ -21,7 +21,7 @@ pub use inbox::{Inbox, InboxError};
 pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 pub use outbox::Outbox;
 pub(crate) use position::{Caller, is_same_store};
-pub use position::{Position, PositionError, store_id};
+pub use position::{Position, PositionError, refused_by_zone, store_id};
 pub use quota::ZoneSize;
 pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;

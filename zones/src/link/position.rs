@@ -114,6 +114,11 @@ impl Position {
     }
 }
 
+/// The resources of the global control plane that the zone with this state refused.
+pub fn refused_by_zone(state: &State) -> Vec<RefusedResource> {
+    ExchangeState::read(state, None).refused
+}
+
 impl ExchangeState {
     /// Reads it. What cannot be read counts as nothing: everything is sent again.
     pub(super) fn read(state: &State, zone: Option<&str>) -> Self {

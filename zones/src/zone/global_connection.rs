@@ -26,6 +26,8 @@ pub struct GlobalStatus {
     pub connected: bool,
     /// Why the last try failed.
     pub error: Option<String>,
+    /// Resources of this zone that the global control plane refused.
+    pub refused: Vec<crate::link::RefusedResource>,
 }
 
 /// Keeps the connection until `stop`, whenever this replica leads.
@@ -87,7 +89,7 @@ async fn keep_connected(
         } else {
             tracing::warn!(global, error, "not connected to the global control plane, will try again");
         }
-        status.send_replace(GlobalStatus { connected: false, error: Some(error) });
+        status.send_replace(GlobalStatus { connected: false, error: Some(error), refused: Vec::new() });
         tokio::time::sleep(pause).await;
         backoff = (backoff * 2).min(settings.backoff_max);
     }

@@ -58,7 +58,7 @@ pub(super) async fn run(
     };
     let ended = tokio::select! {
         ended = session.receive(status) => ended,
-        ended = session.send() => ended,
+        ended = session.send(status) => ended,
         ended = session.check_health() => ended,
         ended = session.answer(answers, async |mut client, request| client.stream_xds_configs(request).await) => ended,
         ended = session.answer(answers, async |mut client, request| client.stream_stats(request).await) => ended,
@@ -122,7 +122,7 @@ impl<'a> Session<'a> {
         // The call returns when the first response comes, so it is made when the first requests are there.
         let responses = async {
             let responses = self.sync.clone().global_to_zone_sync(request).await?.into_inner();
-            status.send_replace(GlobalStatus { connected: true, error: None });
+            status.send_modify(|status| (status.connected, status.error) = (true, None));
             tracing::info!(global = global_address, "connected to a global control plane of Kuma");
             Ok(responses)
         };
@@ -132,7 +132,7 @@ impl<'a> Session<'a> {
     }
 
     /// Sends the resources of the zone.
-    async fn send(&self) -> Ended {
+    async fn send(&self, status: &watch::Sender<GlobalStatus>) -> Ended {
         let (responses, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         let request = self.request(ReceiverStream::new(receiver));
         let requests = self.sync.clone().zone_to_global_sync(request).await.map_err(LinkError::Refused)?;
@@ -149,7 +149,12 @@ impl<'a> Session<'a> {
             }
         });
         let note = |exchanged| {
-            if let Exchanged::Answered(Answered { kind, refused: Some(reason) }) = exchanged {
+            let Exchanged::Answered(Answered { kind, refused }) = exchanged else { return };
+            status.send_modify(|status| {
+                status.refused.retain(|known| known.kind != kind.name);
+                status.refused.extend(refused.iter().map(|reason| crate::link::RefusedResource::of_kind(kind, reason)));
+            });
+            if let Some(reason) = refused {
                 tracing::warn!(%kind, reason, "the global control plane did not take all resources");
             }
         };

@@ -85,14 +85,13 @@ pub(super) async fn run(
         Ok(session) => session,
         Err(error) => return error,
     };
-    status.send_replace(GlobalStatus { connected: true, error: None });
+    status.send_replace(GlobalStatus { connected: true, ..GlobalStatus::default() });
     tracing::info!(global = settings.global_address, "connected to the global control plane");
     let Session { inbox, outbox, messages, outgoing, received } = session;
     // Says what was refused before, which may be long ago.
     outgoing.received.send_replace(Some(inbox.answer(received)));
     let brought = watch::Sender::new(Brought::after(received));
-    let reader =
-        Reader { inbox, answers, outgoing: &outgoing, brought: &brought, refused: Vec::new(), synced_at: None };
+    let reader = Reader { inbox, answers, outgoing: &outgoing, brought: &brought, status, synced_at: None };
     // All at the same time, so that neither side waits for the other to read.
     tokio::select! {
         ended = reader.read(messages, &**store, changes) => ended,
@@ -229,8 +228,7 @@ struct Reader<'a> {
     answers: &'a Arc<dyn ZoneAnswers>,
     outgoing: &'a Outgoing,
     brought: &'a watch::Sender<Brought>,
-    /// What the global control plane did not take.
-    refused: Vec<RefusedResource>,
+    status: &'a watch::Sender<GlobalStatus>,
     /// When all that the global control plane had at the start was stored.
     synced_at: Option<Instant>,
 }
@@ -285,7 +283,7 @@ impl Reader<'_> {
                 tokio::spawn(replies::reply(Arc::clone(self.answers), question, self.brought.subscribe(), changes));
             }
             global_message::Message::Received(Received { refused, .. }) => {
-                self.refused = RefusedResource::read_all(&refused, "global", &self.refused);
+                self.status.send_modify(|it| it.refused = RefusedResource::read_all(&refused, "global", &it.refused));
             }
             global_message::Message::Hello(_) => {}
         }

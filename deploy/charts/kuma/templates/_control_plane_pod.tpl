@@ -82,6 +82,7 @@ spec:
         - {name: kds, containerPort: 5685}
         {{- end }}
         {{- else }}
+        - {name: inter-cp, containerPort: 5683}
         - {name: admission, containerPort: {{ $cp.admissionServerPort }}}
         {{- end }}
       livenessProbe:

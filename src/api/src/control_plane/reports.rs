@@ -1,14 +1,15 @@
-//! The lists of faults and of proxies that one replica reports. Every proxy can reject every resource, so long lists are shortened.
+//! The lists of unapplied resources and of proxies that one replica reports. Every proxy can reject every resource, so long lists are shortened.
 
 use std::collections::BTreeSet;
 
 use actors::ConnectedProxy;
+use model::UnappliedReason;
 
-use super::{FaultOrigin, PendingProxyStatus, PropagationStatus, ProxyFault, RejectingProxyStatus};
+use super::{NamedResource, PendingProxyStatus, PropagationStatus, RejectingProxyStatus, UnappliedStatus};
 
-/// The proxies with faults share so many bytes equally. The first fault of each is always shown.
-const FAULTS_BYTES: usize = 4 << 20;
-/// What a fault or an origin needs beside its texts, as parsed JSON.
+/// The size of the list, shared equally by its proxies. The first item of each is always shown.
+const LIST_BYTES: usize = 4 << 20;
+/// The memory of an item or origin without its texts, as parsed JSON.
 const OBJECT_BYTES: usize = 512;
 /// The most causes that are shown for one rejection.
 const ORIGINS_MAX: usize = 32;
@@ -17,43 +18,45 @@ const ORIGINS_MAX: usize = 32;
 const DETAILED_REJECTIONS: usize = 8;
 const DETAILED_PROXIES: usize = 32;
 
-pub(super) fn faults(proxies: &[ConnectedProxy]) -> Vec<ProxyFault> {
-    let count = |proxy: &ConnectedProxy| proxy.faults.len() + proxy.rejections.len();
-    let share = FAULTS_BYTES / proxies.iter().filter(|proxy| count(proxy) > 0).count().max(1);
-    proxies.iter().flat_map(|proxy| shortened(faults_of(proxy), count(proxy), share)).collect()
+/// What is not in effect on these proxies. Each resource is listed with each of its reasons at least once.
+pub(crate) fn unapplied(proxies: &[ConnectedProxy]) -> Vec<UnappliedStatus> {
+    let has_any = |proxy: &&ConnectedProxy| !proxy.unapplied.is_empty() || !proxy.rejections.is_empty();
+    let share = LIST_BYTES / proxies.iter().filter(has_any).count().max(1);
+    let mut listed = BTreeSet::new();
+    proxies.iter().flat_map(|proxy| shortened(unapplied_on(proxy), share, &mut listed)).collect()
 }
 
-fn faults_of(proxy: &ConnectedProxy) -> impl Iterator<Item = ProxyFault> {
-    let fault = |origins, envoy_resource, message: &str| ProxyFault {
-        zone: String::new(),
-        mesh: proxy.id.mesh.to_string(),
-        dataplane: proxy.id.name.to_string(),
-        origins,
-        envoy_resource,
-        message: message.to_owned(),
-    };
-    let not_applied =
-        proxy.faults.iter().map(move |found| fault(vec![FaultOrigin::from(&found.key)], None, &found.message));
-    let refused = proxy.rejections.iter().map(move |refused| {
-        let origins = refused.causes.iter().take(ORIGINS_MAX).map(FaultOrigin::from).collect();
-        let message = format!("{}{}", refused.rejection.message, and_more_causes(refused.causes.len()));
-        fault(origins, Some(refused.rejection.name.to_string()), &message)
+fn unapplied_on(proxy: &ConnectedProxy) -> impl Iterator<Item = UnappliedStatus> {
+    let rejected = proxy.rejections.iter().map(|rejected| UnappliedStatus {
+        reason: UnappliedReason::RejectedByEnvoy,
+        origins: rejected.causes.iter().take(ORIGINS_MAX).map(NamedResource::from).collect(),
+        envoy_resource: Some(rejected.rejection.name.to_string()),
+        message: format!("{}{}", rejected.rejection.message, and_more_causes(rejected.causes.len())),
+        ..UnappliedStatus::default()
     });
     // Rejections come first, because one can keep a permission from taking effect.
-    refused.chain(not_applied)
+    let all = rejected.chain(proxy.unapplied.iter().map(UnappliedStatus::from));
+    all.map(|item| UnappliedStatus { mesh: proxy.id.mesh.to_string(), dataplane: proxy.id.name.to_string(), ..item })
 }
 
-/// The first of `count` faults, until they have `bytes_max`. The last one says how many more there are.
-fn shortened(faults: impl Iterator<Item = ProxyFault>, count: usize, bytes_max: usize) -> Vec<ProxyFault> {
-    let (mut shown, mut bytes) = (Vec::new(), 0);
-    for mut fault in faults {
-        bytes += fault.message.len() + OBJECT_BYTES * (1 + fault.origins.len());
-        if bytes >= bytes_max {
-            fault.message += &and_more(count - shown.len() - 1);
-            shown.push(fault);
-            break;
+/// The items of a proxy up to `bytes_max`, and beyond that those whose cause is not `listed` yet. The last one says how many
+/// were omitted.
+fn shortened(
+    items: impl Iterator<Item = UnappliedStatus>,
+    bytes_max: usize,
+    listed: &mut BTreeSet<(UnappliedReason, Vec<NamedResource>)>,
+) -> Vec<UnappliedStatus> {
+    let (mut shown, mut bytes, mut omitted) = (Vec::new(), 0, 0);
+    for item in items {
+        if listed.insert((item.reason, item.origins.clone())) || bytes <= bytes_max {
+            bytes += item.message.len() + OBJECT_BYTES * (1 + item.origins.len());
+            shown.push(item);
+        } else {
+            omitted += 1;
         }
-        shown.push(fault);
+    }
+    if let Some(last) = shown.last_mut() {
+        last.message += &and_more(omitted);
     }
     shown
 }
@@ -84,7 +87,7 @@ impl From<actors::Propagation> for PropagationStatus {
             let causes: BTreeSet<_> = shown().flat_map(|refused| refused.causes.iter()).collect();
             RejectingProxyStatus {
                 zone: String::new(),
-                origins: causes.into_iter().take(origins_max).map(FaultOrigin::from).collect(),
+                origins: causes.into_iter().take(origins_max).map(NamedResource::from).collect(),
                 mesh: proxy.mesh.to_string(),
                 name: proxy.name.to_string(),
                 message: said + &and_more(proxy.rejections.len().saturating_sub(rejections_max)),
@@ -109,7 +112,7 @@ mod tests {
     #[test]
     fn a_proxy_with_many_faults_gets_its_share_of_the_list() {
         let fault = json!({"mesh": "default", "dataplane": "web", "origins": [], "message": "no"});
-        let fault: ProxyFault = serde_json::from_value(fault).unwrap();
+        let fault: UnappliedStatus = serde_json::from_value(fault).unwrap();
         for (count, bytes_max, expected) in [
             (0, 0, &[][..]),
             (1, 0, &["no"]),
@@ -117,8 +120,11 @@ mod tests {
             (9000, 0, &["no (and 8999 more of this proxy)"]),
             (9000, 1000, &["no", "no (and 8998 more of this proxy)"]),
         ] {
-            let shown = shortened(std::iter::repeat_n(fault.clone(), count), count, bytes_max);
+            let shown = shortened(std::iter::repeat_n(fault.clone(), count), bytes_max, &mut BTreeSet::new());
             assert_eq!(shown.iter().map(|fault| &fault.message).collect::<Vec<_>>(), expected);
         }
+        let other = UnappliedStatus { reason: UnappliedReason::MissingSecret, ..fault.clone() };
+        let shown = shortened(std::iter::repeat_n(fault, 9).chain([other]), 0, &mut BTreeSet::new());
+        assert_eq!(shown[1].reason, UnappliedReason::MissingSecret, "no cause is omitted");
     }
 }

@@ -1,4 +1,4 @@
-//! The Raft group that keeps the store: its members, its backups, and which proxies of all replicas run a revision.
+//! The replicas of a control plane: what they ask each other, which of their proxies run a revision, and their Raft group.
 
 pub(crate) mod propagation;
 pub(crate) mod propagation_query;

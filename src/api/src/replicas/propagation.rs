@@ -1,18 +1,18 @@
-//! `GET /propagation?revision=R[&wait=5s]`: which proxies run a revision. It covers the proxies of all
-//! replicas, and those of all zones on a global control plane. Who does not answer is listed, and the result is
-//! then never complete.
+//! `GET /propagation`: whether a write is in effect. It covers the proxies of all replicas, and those of all zones on
+//! a global control plane. Who does not answer is listed, and the result is then never complete.
 
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use model::kinds::duration::GoDuration;
+use model::{Key, registry};
 use store::Revision;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
-use crate::control_plane::{PropagationStatus, RunningControlPlane};
-use crate::replicas::propagation_query::{PropagationQuery, PropagationReport, WAIT_MAX};
+use crate::control_plane::RunningControlPlane;
+use crate::replicas::propagation_query::{Awaited, PropagationQuery, PropagationReport, WAIT_MAX, until_revision};
 use crate::replicas::propagation_total::PropagationTotal;
 use crate::replicas::replica_admin::ReplicaReply;
 use crate::replicas::replica_question::ReplicaQuestion;
@@ -21,10 +21,11 @@ use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
 use crate::settings::ApiState;
+use crate::status::list::REPLICA_TIMEOUT;
+use crate::status::written;
 use crate::zones::propagation::of_all_zones;
 
-/// How long another replica may take to answer.
-const TELL_MAX: Duration = Duration::from_secs(1);
+const TITLE: &str = "Could not retrieve propagation";
 
 /// Pause before a replica that did not answer is asked again.
 const AGAIN_PAUSE: Duration = Duration::from_millis(250);
@@ -36,98 +37,107 @@ fn wait(call: &Call) -> Result<Duration, Problem> {
     Ok(wait.to_std().min(WAIT_MAX))
 }
 
-/// The requested revision.
-fn revision(call: &Call) -> Result<Option<Revision>, Problem> {
-    let Some(text) = call.query.get("revision").filter(|text| !text.is_empty()) else { return Ok(None) };
-    let number =
-        text.parse().map_err(|_| Problem::bad_request(format_args!("revision: expected a number, got {text:?}")))?;
-    Ok(Some(Revision(number)))
+/// The write that the client asks about: by `revision`, or by `type`, `mesh` and `name`.
+async fn awaited(call: &Call) -> Result<Awaited, Problem> {
+    let param = |name| call.query.get(name).filter(|text| !text.is_empty());
+    if let Some(text) = param("revision") {
+        let invalid = |_| Problem::bad_request(format_args!("revision: expected a number, got {text:?}"));
+        return Ok(Awaited::Revision(Revision(text.parse().map_err(invalid)?)));
+    }
+    let Some(kind) = param("type") else { return Ok(Awaited::Newest) };
+    let kind = registry::by_name(kind).filter(|kind| crate::meta::served().any(|served| served == *kind));
+    let kind = kind.ok_or_else(|| Problem::bad_request("type: expected a type of resource, such as MeshTimeout"))?;
+    call.may_access(kind)?;
+    let key = Key::new(kind, param("mesh").unwrap_or_default(), param("name").unwrap_or_default());
+    // Another replica may have stored the write.
+    let store = &call.api.store;
+    let state = store.caught_up().await.map_err(|error| Problem::from_read(&error))?;
+    if state.get(&key).is_none() && !store.ignored().iter().any(|ignored| ignored.key == key) {
+        return Err(Problem::not_found_because(TITLE, format!("{key} does not exist")));
+    }
+    let revision = written::last_change(&state, &key, state.revision()).map_or(state.revision(), |(at, _)| at);
+    Ok(Awaited::Resource(key, revision))
 }
 
-/// `GET /propagation`. Without `revision` it reports on the newest one. With `wait` it answers as soon as
-/// nothing is pending or a proxy has rejected something, and at the latest after that time.
+/// `GET /propagation`. Without a revision or resource it reports on the newest configuration. With `wait` it answers as
+/// soon as nothing is pending or a proxy has rejected something, and at the latest after that time.
 pub(crate) async fn propagation(call: Call) -> Answer {
-    let (revision, wait) = (revision(&call)?, wait(&call)?);
-    let newest = call.api.store.snapshot().revision();
-    if let Some(revision) = revision.filter(|revision| *revision > newest && wait.is_zero()) {
-        return Err(unknown(revision, newest));
+    let (api, deadline) = (&call.api, Instant::now() + wait(&call)?);
+    let awaited = awaited(&call).await?;
+    if let Some(revision) = awaited.revision()
+        && timeout_at(deadline, until_revision(&*api.store, revision)).await.is_err()
+    {
+        let newest = api.store.snapshot().revision();
+        let why = format!("revision {revision} is not known here, the newest is {newest}");
+        return Err(Problem::not_found_because(TITLE, why));
     }
-    let (body, _memory) = match (&call.api.running, &call.api.zones) {
-        (Some(running), _) => (of_all_replicas(&call.api, &**running, revision, wait).await, Vec::new()),
-        (None, Some(_)) => of_all_zones(&call.api, revision, wait).await,
+    let wait = deadline.saturating_duration_since(Instant::now());
+    let mut total = match (&api.running, &api.zones) {
+        (Some(running), _) => of_all_replicas(api, &**running, &awaited, wait).await,
+        (None, Some(_)) => of_all_zones(api, &awaited, wait).await,
         (None, None) => return Err(Problem::unavailable("this control plane serves no proxies")),
     };
-    if body.revision > body.current {
-        return Err(unknown(Revision(body.revision), Revision(body.current)));
-    }
-    Ok(json::response(&body))
+    total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
+    Ok(json::response(&total))
 }
 
-/// Which proxies of all replicas run a revision, or the newest one. Returns as soon as nothing is pending or a
-/// proxy has rejected something, and at the latest after `wait`.
+/// Which proxies of all replicas run a write. Returns as soon as nothing is pending or a proxy has rejected something,
+/// and at the latest after `wait`.
 pub(crate) async fn of_all_replicas(
     api: &ApiState,
     running: &dyn RunningControlPlane,
-    revision: Option<Revision>,
+    awaited: &Awaited,
     wait: Duration,
 ) -> PropagationTotal {
-    let current = || api.store.snapshot().revision();
-    let asked = PropagationQuery { revision: revision.map(|revision| revision.0), newest: current().0, wait_ms: 0 };
     if !wait.is_zero() {
-        let deadline = Instant::now() + wait;
         // After a timeout the current state is reported.
-        drop(tokio::time::timeout_at(deadline, until_settled(api, running, asked, deadline)).await);
+        is_settled(api, running, awaited, wait).await;
     }
-    let current = current();
-    // All replicas are asked at about the same moment, because proxies may have moved between them during the
-    // wait.
-    let asked = PropagationQuery { newest: current.0, ..asked };
-    let others = futures::future::join_all(others(api, asked, TELL_MAX)).await;
-    let own = asked.now(running, &*api.store);
-    PropagationTotal::of_replicas(revision.unwrap_or(current), current, own, others)
+    // All replicas are asked again at the same time, because proxies may have moved between them during the wait.
+    let query = PropagationQuery { with_impact: true, ..PropagationQuery::new(&*api.store, awaited) };
+    let (current, others) = (Revision(query.newest), others(api, &query));
+    let (others, own) = futures::join!(join_all(others), query.answer(api, running));
+    PropagationTotal::of_replicas(awaited.revision().unwrap_or(current), current, own, others)
 }
 
 /// The reports of the other replicas, if there are any.
-fn others(
+fn others(api: &ApiState, query: &PropagationQuery) -> Vec<BoxFuture<'static, ReplicaReply<PropagationReport>>> {
+    let timeout = Duration::from_millis(query.wait_ms) + REPLICA_TIMEOUT;
+    ReplicaQuestion::Propagation(PropagationQuery { position: api.store.position(), ..query.clone() }).ask(api, timeout)
+}
+
+/// Waits until the proxies of all replicas have answered, or one has rejected something. Returns whether that happened in
+/// time. Replicas that do not answer are asked again.
+pub(crate) async fn is_settled(
     api: &ApiState,
-    asked: PropagationQuery,
-    patience: Duration,
-) -> Vec<BoxFuture<'static, ReplicaReply<PropagationReport>>> {
-    ReplicaQuestion::Propagation(asked).ask(api, patience)
-}
-
-/// Waits until the proxies of all replicas have answered, or one has rejected something. Replicas that do not
-/// answer are asked again.
-async fn until_settled(api: &ApiState, running: &dyn RunningControlPlane, asked: PropagationQuery, deadline: Instant) {
-    loop {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        let mut answers = FuturesUnordered::<BoxFuture<'_, Option<PropagationStatus>>>::new();
-        answers.push(Box::pin(async {
-            asked.settled(running).await;
-            Some(asked.now(running, &*api.store).propagation)
-        }));
-        for other in others(api, PropagationQuery { wait_ms, ..asked }, left + TELL_MAX) {
-            answers.push(Box::pin(async { other.await.answer.ok().map(|told| told.propagation) }));
-        }
-        let mut is_silent = false;
-        while let Some(answer) = answers.next().await {
-            match answer {
-                Some(told) if !told.rejected.is_empty() => return,
-                Some(_) => {}
-                None => is_silent = true,
+    running: &dyn RunningControlPlane,
+    awaited: &Awaited,
+    wait: Duration,
+) -> bool {
+    let (deadline, mut query) = (Instant::now() + wait, PropagationQuery::new(&*api.store, awaited));
+    let settled = async {
+        loop {
+            // Longer than the own deadline, so that a replica answers in time only if it is settled.
+            let left = deadline.saturating_duration_since(Instant::now()) + AGAIN_PAUSE;
+            query.wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+            let mut reports = FuturesUnordered::new();
+            reports.push(query.clone().answer(api, running).map(Some).boxed());
+            for reply in others(api, &query) {
+                reports.push(reply.map(|reply| reply.answer.ok()).boxed());
             }
+            let mut all_answered = true;
+            while let Some(report) = reports.next().await {
+                match report {
+                    Some(report) if !report.propagation.rejected.is_empty() => return,
+                    Some(_) => {}
+                    None => all_answered = false,
+                }
+            }
+            if all_answered {
+                return;
+            }
+            tokio::time::sleep(AGAIN_PAUSE).await;
         }
-        if !is_silent {
-            return;
-        }
-        tokio::time::sleep(AGAIN_PAUSE).await;
-    }
-}
-
-fn unknown(revision: Revision, newest: Revision) -> Problem {
-    Problem::not_found_because(
-        "Could not retrieve propagation",
-        format!("revision {revision} is not known here, the newest is {newest}"),
-    )
+    };
+    timeout_at(deadline, settled).await.is_ok()
 }

@@ -2,70 +2,136 @@
 
 use std::time::Duration;
 
+use model::Key;
 use serde::{Deserialize, Serialize};
-use store::{Revision, Store};
+use store::{KindFilter, ReadPosition, Revision, Store};
+use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::control_plane::{PropagationStatus, RunningControlPlane};
+use crate::control_plane::{NamedResource, PropagationStatus, RunningControlPlane};
+use crate::settings::ApiState;
+use crate::status::impact::Impact;
+use crate::status::written;
 
 /// Longest wait for an answer.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(25);
 
-/// A question to another replica.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// How long a replica waits at least for changes that the asking one already has.
+const CATCH_UP_MIN: Duration = Duration::from_millis(500);
+
+/// A write of more resources counts as one of all resources.
+const RESOURCES_MAX: usize = 256;
+
+/// What a client waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    /// The newest configuration.
+    Newest,
+    /// The write with this revision.
+    Revision(Revision),
+    /// The last change of a resource, with its revision.
+    Resource(Key, Revision),
+}
+
+impl Awaited {
+    pub(crate) fn revision(&self) -> Option<Revision> {
+        match self {
+            Self::Newest => None,
+            Self::Revision(revision) | Self::Resource(_, revision) => Some(*revision),
+        }
+    }
+
+    /// The written resources, and the revision that proxies must acknowledge for them. No resources stand for all.
+    pub(crate) fn resolve(&self, store: &dyn Store) -> (Vec<Key>, Option<Revision>) {
+        match self {
+            Self::Newest => (Vec::new(), None),
+            Self::Resource(key, revision) => (vec![key.clone()], Some(*revision)),
+            Self::Revision(revision) => {
+                let state = store.snapshot();
+                let keys = written::keys(&state, *revision);
+                let changed_at = match &keys[..] {
+                    // It may be a revision of another replica, which means nothing here.
+                    [] if store.epoch().is_some() => None,
+                    [key] => Some(written::last_change(&state, key, *revision).map_or(*revision, |(at, _)| at)),
+                    _ => Some(*revision),
+                };
+                (if keys.len() <= RESOURCES_MAX { keys } else { Vec::new() }, changed_at)
+            }
+        }
+    }
+}
+
+/// A question to a replica.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct PropagationQuery {
     /// The revision; `None` means the newest configuration.
     pub(crate) revision: Option<u64>,
+    /// The resources that it wrote.
+    pub(crate) resources: Vec<NamedResource>,
     /// The newest revision of the replica that asks. A replica with an older one is not done.
     pub(crate) newest: u64,
+    /// Replaces both revisions if each replica counts its own.
+    pub(crate) position: Option<ReadPosition>,
     /// How long to wait for proxies, in milliseconds.
     pub(crate) wait_ms: u64,
+    /// Whether to report the [`Impact`], which visits the whole mesh.
+    pub(crate) with_impact: bool,
 }
 
 /// The answer of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct PropagationReport {
-    #[serde(flatten)]
     pub(crate) propagation: PropagationStatus,
+    pub(crate) impact: Impact,
 }
 
 impl PropagationQuery {
-    /// Answers another replica: at once, or when its proxies have answered or the wait is over.
-    pub(crate) async fn answer(self, running: &dyn RunningControlPlane, store: &dyn Store) -> PropagationReport {
-        let wait = Duration::from_millis(self.wait_ms).min(WAIT_MAX);
+    pub(super) fn new(store: &dyn Store, awaited: &Awaited) -> Self {
+        let (keys, revision) = awaited.resolve(store);
+        Self {
+            revision: revision.map(|revision| revision.0),
+            resources: keys.iter().map(NamedResource::from).collect(),
+            newest: store.snapshot().revision().0,
+            ..Self::default()
+        }
+    }
+
+    /// Answers when the proxies of this replica have answered, one has rejected something, or the wait is over.
+    pub(crate) async fn answer(self, api: &ApiState, running: &dyn RunningControlPlane) -> PropagationReport {
+        let wait = Duration::from_millis(self.wait_ms).min(2 * WAIT_MAX);
+        let deadline = Instant::now() + wait;
+        let keys: Vec<_> = self.resources.iter().filter_map(NamedResource::key).collect();
+        let caught_up = timeout(wait.max(CATCH_UP_MIN), self.own_revision(&*api.store, &keys)).await;
+        let revision = caught_up.as_ref().map_or(self.revision.map(Revision), |revision| *revision);
         if !wait.is_zero() {
-            drop(tokio::time::timeout(wait, self.settled(running)).await);
+            drop(timeout_at(deadline, running.settled(revision)).await);
         }
-        self.now(running, store)
+        let mut propagation = running.propagation(revision);
+        propagation.folded &=
+            caught_up.is_ok() && !keys.iter().any(|key| written::awaits_status(&api.store.snapshot(), key));
+        let impact = if self.with_impact { Impact::of(api, running, &keys) } else { Impact::default() };
+        PropagationReport { propagation, impact }
     }
 
-    /// Waits until the proxies of this replica have answered, or one has rejected something.
-    pub(super) async fn settled(self, running: &dyn RunningControlPlane) {
-        if self.revision.is_none() {
-            running.settled(Some(Revision(self.newest))).await;
-        }
-        running.settled(self.revision.map(Revision)).await;
-    }
-
-    pub(super) fn now(self, running: &dyn RunningControlPlane, store: &dyn Store) -> PropagationReport {
-        let mut propagation = running.propagation(self.revision.map(Revision));
-        propagation.folded &= store.snapshot().revision().0 >= self.revision.unwrap_or(self.newest);
-        PropagationReport { propagation }
+    /// Waits until this replica has the write, and returns its revision here.
+    async fn own_revision(&self, store: &dyn Store, keys: &[Key]) -> Option<Revision> {
+        let Some(position) = &self.position else {
+            until_revision(store, Revision(self.revision.unwrap_or(self.newest))).await;
+            return self.revision.map(Revision);
+        };
+        store.reach(position).await;
+        // Several resources arrive here in several revisions. The newest configuration has them all.
+        let ([key], state) = (keys, store.snapshot()) else { return None };
+        written::last_change(&state, key, state.revision()).map(|(revision, _)| revision)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_replicas_ask_and_tell_travels_as_json() {
-        let asked = PropagationQuery { revision: Some(7), newest: 9, wait_ms: 5 };
-        assert_eq!(serde_json::from_value::<PropagationQuery>(serde_json::to_value(asked).unwrap()).unwrap(), asked);
-        let propagation =
-            PropagationStatus { folded: true, concerned: 3, acknowledged: 2, ..PropagationStatus::default() };
-        let told = PropagationReport { propagation };
-        assert_eq!(serde_json::from_value::<PropagationReport>(serde_json::to_value(&told).unwrap()).unwrap(), told);
+/// Waits until the store has applied a revision; forever if it has stopped.
+pub(super) async fn until_revision(store: &dyn Store, revision: Revision) {
+    let mut changes = store.watch(None, KindFilter::All);
+    while store.snapshot().revision() < revision {
+        if changes.next().await.is_none() {
+            std::future::pending::<()>().await;
+        }
     }
 }

@@ -7,6 +7,7 @@ use crate::control_plane::PropagationStatus;
 use crate::replicas::propagation_query::PropagationReport;
 use crate::replicas::replica_admin::ReplicaReply;
 use crate::response::silent::Silent;
+use crate::status::impact::Impact;
 use crate::zones::zone_question::ZoneRefusal;
 
 /// Which proxies run a revision, over all replicas and zones.
@@ -17,11 +18,14 @@ pub(crate) struct PropagationTotal {
     pub(crate) revision: u64,
     /// The newest revision that this replica has.
     pub(crate) current: u64,
-    /// Whether everybody answered, and every connected proxy that the revision affects runs it.
+    /// Whether everybody answered, and every connected proxy that the revision affects runs it. Clients that ask about
+    /// one write also get `false` unless [`Impact::is_applied`].
     pub(crate) complete: bool,
     /// Sums over all replicas that answered.
     #[serde(flatten)]
     pub(crate) propagation: PropagationStatus,
+    #[serde(flatten)]
+    pub(crate) impact: Impact,
     /// Number of replicas that answered.
     pub(crate) replicas: usize,
     /// Number of zones that answered; absent if this is not a global control plane.
@@ -50,11 +54,13 @@ impl PropagationTotal {
         own: PropagationReport,
         others: Vec<ReplicaReply<PropagationReport>>,
     ) -> Self {
-        let mut total = Self { propagation: own.propagation, replicas: 1, ..Self::empty(asked, current) };
+        let mut total =
+            Self { propagation: own.propagation, impact: own.impact, replicas: 1, ..Self::empty(asked, current) };
         for ReplicaReply { id, address, answer } in others {
             match answer {
                 Ok(told) => {
                     total.add(told.propagation);
+                    total.impact.add_replica(told.impact);
                     total.replicas += 1;
                 }
                 Err(why) => total.unknown.push(Silent::Replica { zone: String::new(), id, address, why }),
@@ -79,6 +85,7 @@ impl PropagationTotal {
                     total.unknown.extend(told.unknown.into_iter().map(|silent| silent.in_zone(&zone)));
                     total.add(in_zone(told.propagation, &zone));
                     total.replicas = total.replicas.saturating_add(told.replicas);
+                    total.impact.add_zone(&zone, told.impact);
                     zones += 1;
                 }
                 Err(why) => total.unknown.push(Silent::Zone { zone, why }),
@@ -96,6 +103,7 @@ impl PropagationTotal {
             current: current.0,
             complete: true,
             propagation: PropagationStatus { folded: true, ..PropagationStatus::default() },
+            impact: Impact::default(),
             replicas: 0,
             zones: None,
             refused_by_zones: Vec::new(),
@@ -145,6 +153,7 @@ mod tests {
             PendingProxyStatus { zone: String::new(), mesh: "m".to_owned(), name: "web".to_owned(), for_ms: 3 };
         let pending = vec![pending; concerned - acknowledged];
         PropagationReport {
+            impact: Impact::default(),
             propagation: PropagationStatus {
                 folded: true,
                 concerned,

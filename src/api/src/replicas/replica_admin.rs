@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 /// The Raft group, as seen by one of its replicas.
 pub trait Group: Send + Sync + 'static {
@@ -21,9 +20,6 @@ pub trait Group: Send + Sync + 'static {
 
     /// Asks every replica for its state.
     fn vitals(&self) -> BoxFuture<'static, Vec<ReplicaVitals>>;
-
-    /// Sends a question to the other replicas, each with the timeout `patience`. The answers arrive independently.
-    fn ask(&self, question: &Value, patience: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>>;
 
     /// Restores the resources of a backup in one transaction. Without `with_secrets`, secrets stay as they are.
     fn restore(

@@ -12,23 +12,27 @@ use crate::replicas::propagation_query::PropagationQuery;
 use crate::replicas::replica_admin::ReplicaReply;
 use crate::response::silent::not_understood;
 use crate::settings::ApiState;
+use crate::status::list::UnappliedList;
 use crate::zones::list_memory::ask_here;
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
 
-/// A question to the other replicas.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub(crate) enum ReplicaQuestion {
-    Named(NamedQuestion),
-    /// Which of its proxies run a revision. It has no name, because older versions know no other question.
-    Propagation(PropagationQuery),
+/// The other replicas of this control plane. They answer with [`answer_replica`].
+pub trait ReplicaPeers: Send + Sync + 'static {
+    /// Sends a question to each of them. The replies arrive independently, at the latest after `timeout`.
+    fn ask(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>>;
+
+    /// The number of replicas, including this one.
+    fn count(&self) -> usize;
 }
 
+/// A question to the other replicas.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum NamedQuestion {
-    /// What could not be applied to its proxies, and what their Envoys rejected.
-    Faults,
+pub(crate) enum ReplicaQuestion {
+    /// Which of its proxies run a revision.
+    Propagation(PropagationQuery),
+    /// What is not in effect there.
+    Unapplied,
     /// A question to a zone, in case that it is connected there.
     Zone { zone: String, question: ZoneQuestion },
     /// How the zones do that are connected there.
@@ -42,12 +46,12 @@ impl ReplicaQuestion {
         api: &ApiState,
         patience: Duration,
     ) -> Vec<BoxFuture<'static, ReplicaReply<A>>> {
-        let Some(group) = &api.group else { return Vec::new() };
+        let Some(peers) = &api.peers else { return Vec::new() };
         let question = serde_json::to_value(self).unwrap_or_else(|error| {
             tracing::error!(%error, "could not write a question to the other replicas");
             Value::Null
         });
-        group.ask(&question, patience).into_iter().map(|reply| reply.map(read).boxed()).collect()
+        peers.ask(&question, patience).into_iter().map(|reply| reply.map(read).boxed()).collect()
     }
 }
 
@@ -72,42 +76,15 @@ pub async fn answer_replica(api: &ApiState, message: &Value) -> Value {
 async fn answer(api: &ApiState, question: ReplicaQuestion) -> Result<Value, serde_json::Error> {
     match (question, &api.running, &api.zones) {
         (ReplicaQuestion::Propagation(asked), Some(running), _) => {
-            serde_json::to_value(asked.answer(&**running, &*api.store).await)
+            serde_json::to_value(asked.answer(api, &**running).await)
         }
-        (ReplicaQuestion::Named(NamedQuestion::Faults), Some(running), _) => serde_json::to_value(running.faults()),
-        (ReplicaQuestion::Named(NamedQuestion::Zone { zone, question }), _, Some(zones)) => {
+        (ReplicaQuestion::Unapplied, _, _) => serde_json::to_value(UnappliedList::of_this_replica(api)),
+        (ReplicaQuestion::Zone { zone, question }, _, Some(zones)) => {
             serde_json::to_value(ask_here(&**zones, &zone, question).await)
         }
-        (ReplicaQuestion::Named(NamedQuestion::Zone { .. }), _, None) => serde_json::to_value(ZoneReply::NotConnected),
-        (ReplicaQuestion::Named(NamedQuestion::Zones), _, Some(zones)) => serde_json::to_value(zones.vitals()),
+        (ReplicaQuestion::Zone { .. }, _, None) => serde_json::to_value(ZoneReply::NotConnected),
+        (ReplicaQuestion::Zones, _, Some(zones)) => serde_json::to_value(zones.vitals()),
         // It serves no proxies, or has no zones.
         (_, None, _) | (_, _, None) => Ok(Value::Null),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn older_versions_understand_the_question_for_a_revision() {
-        let asked = PropagationQuery { revision: Some(7), newest: 9, wait_ms: 5 };
-        let message = serde_json::to_value(ReplicaQuestion::Propagation(asked)).unwrap();
-        assert_eq!(message, json!({"revision": 7, "newest": 9, "waitMs": 5}));
-        assert_eq!(ReplicaQuestion::deserialize(&message).unwrap(), ReplicaQuestion::Propagation(asked));
-    }
-
-    #[test]
-    fn questions_are_read_as_they_are_written() {
-        let question = ZoneQuestion::Propagation { revision: 7, newest: false, wait_ms: 5 };
-        for question in
-            [NamedQuestion::Faults, NamedQuestion::Zones, NamedQuestion::Zone { zone: "east".to_owned(), question }]
-        {
-            let question = ReplicaQuestion::Named(question);
-            let message = serde_json::to_value(&question).unwrap();
-            assert_eq!(ReplicaQuestion::deserialize(&message).unwrap(), question, "{message}");
-        }
     }
 }

@@ -3,7 +3,7 @@
 use axum::routing::MethodFilter;
 use model::{Kind, Scope, registry};
 
-use crate::inspect::{faults, insights};
+use crate::inspect::insights;
 use crate::replicas::{propagation, raft_routes};
 use crate::request::body::Takes;
 use crate::request::routes::Routes;
@@ -33,7 +33,7 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     routes.get("/zones/_vitals", zone_vitals::zone_vitals);
     inspect::add(&mut routes);
     raft_routes::add(&mut routes);
-    faults::add(&mut routes, meta::served());
+    crate::status::routes::add(&mut routes, meta::served());
     for kind in meta::served() {
         for path in [kind.path, kind.alt_path].into_iter().filter(|path| !path.is_empty()) {
             kind_routes(&mut routes, kind, path, settings);

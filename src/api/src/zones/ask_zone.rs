@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use crate::envoy_admin::direct_admin::answer::Memory;
-use crate::replicas::replica_question::{NamedQuestion, ReplicaQuestion};
+use crate::replicas::replica_question::ReplicaQuestion;
 use crate::settings::ApiState;
 use crate::zones::list_memory::{self, ListMemory, ask_here};
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
@@ -72,7 +72,7 @@ async fn ask_wherever_it_is(
     }
     let turn = timeout(patience, turn_to_forward(zone, question.is_page().into())).await;
     let _turn = turn.map_err(|_| NoAnswer::Refused("too many pages are asked for at the same time".to_owned()))?;
-    let forwarded = ReplicaQuestion::Named(NamedQuestion::Zone { zone: zone.to_owned(), question });
+    let forwarded = ReplicaQuestion::Zone { zone: zone.to_owned(), question };
     let mut replies: FuturesUnordered<_> = forwarded.ask::<ZoneReply>(api, patience).into_iter().collect();
     let mut silent = Vec::new();
     while let Some(reply) = replies.next().await {

@@ -7,14 +7,14 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::{Key, Resource, registry};
 use store::{Revision, State};
 
-use crate::control_plane::{AdminRequest, FaultOrigin};
+use crate::control_plane::{AdminRequest, NamedResource, UnappliedStatus};
 use crate::envoy_admin::pages;
 use crate::inspect::config::{self, ConfigOptions};
 use crate::inspect::config_thread::Reader;
-use crate::inspect::faults;
 use crate::replicas::propagation::of_all_replicas;
-use crate::replicas::propagation_query::WAIT_MAX;
+use crate::replicas::propagation_query::{Awaited, WAIT_MAX};
 use crate::settings::ApiState;
+use crate::status::list::UnappliedList;
 
 /// Gives the name that a resource of this zone has at the global control plane.
 pub type NameAtGlobal = dyn Fn(&Resource) -> String + Send + Sync;
@@ -48,15 +48,11 @@ pub async fn config(
 /// What could not be applied to proxies of the zone, and what their Envoys rejected, as JSON.
 ///
 /// # Errors
-/// When this control plane serves no proxies.
+/// When the list cannot be encoded.
 pub async fn faults(api: &ApiState, name_at_global: &NameAtGlobal) -> Result<Vec<u8>, String> {
-    let running = api.running.as_ref().ok_or("this control plane serves no proxies")?;
-    let mut list = faults::of_all_replicas(api, &**running).await;
+    let mut list = UnappliedList::of_all_replicas(api).await;
     let names = GlobalNames { state: &api.store.snapshot(), name_at_global };
-    for fault in &mut list.items {
-        names.replace_proxy(&fault.mesh, &mut fault.dataplane);
-        fault.origins.iter_mut().for_each(|origin| names.replace_origin(origin));
-    }
+    list.all_mut().for_each(|item| *item = names.replace_item(std::mem::take(item)));
     serde_json::to_vec(&list).map_err(|error| error.to_string())
 }
 
@@ -71,7 +67,9 @@ pub async fn propagation(
     name_at_global: &NameAtGlobal,
 ) -> Result<Vec<u8>, String> {
     let running = api.running.as_ref().ok_or("this control plane serves no proxies")?;
-    let mut total = of_all_replicas(api, &**running, revision, wait.min(WAIT_MAX)).await;
+    let mut total =
+        of_all_replicas(api, &**running, &revision.map_or(Awaited::Newest, Awaited::Revision), wait.min(WAIT_MAX))
+            .await;
     let names = GlobalNames { state: &api.store.snapshot(), name_at_global };
     for proxy in &mut total.propagation.pending {
         names.replace_proxy(&proxy.mesh, &mut proxy.name);
@@ -79,6 +77,13 @@ pub async fn propagation(
     for proxy in &mut total.propagation.rejected {
         names.replace_proxy(&proxy.mesh, &mut proxy.name);
         proxy.origins.iter_mut().for_each(|origin| names.replace_origin(origin));
+    }
+    for items in [&mut total.impact.unapplied, &mut total.impact.warnings] {
+        *items = std::mem::take(items).into_iter().map(|item| names.replace_item(item)).collect();
+    }
+    for mut proxy in std::mem::take(&mut total.impact.offline) {
+        names.replace_proxy(&proxy.mesh, &mut proxy.name);
+        total.impact.offline.insert(proxy);
     }
     serde_json::to_vec(&total).map_err(|error| error.to_string())
 }
@@ -90,11 +95,17 @@ struct GlobalNames<'a> {
 }
 
 impl GlobalNames<'_> {
+    fn replace_item(&self, mut item: UnappliedStatus) -> UnappliedStatus {
+        self.replace_proxy(&item.mesh, &mut item.dataplane);
+        item.origins.iter_mut().for_each(|origin| self.replace_origin(origin));
+        item
+    }
+
     fn replace_proxy(&self, mesh: &str, name: &mut String) {
         self.replace(&Key::new(registry::DATAPLANE, mesh, name), name);
     }
 
-    fn replace_origin(&self, origin: &mut FaultOrigin) {
+    fn replace_origin(&self, origin: &mut NamedResource) {
         if let Some(kind) = registry::by_name(&origin.kind) {
             self.replace(&Key::new(kind, &origin.mesh, &origin.name), &mut origin.name);
         }
@@ -111,13 +122,12 @@ impl GlobalNames<'_> {
 /// happened in time.
 pub async fn is_settled(api: &ApiState, wait: Duration) -> bool {
     let Some(running) = &api.running else { return true };
-    let total = of_all_replicas(api, &**running, None, wait).await;
-    total.is_settled()
+    crate::replicas::propagation::is_settled(api, &**running, &Awaited::Newest, wait).await
 }
 
 /// The number of replicas, and of proxies connected to them.
 pub fn facts(api: &ApiState) -> (usize, usize) {
-    let replicas = api.group.as_ref().map_or(1, |group| group.status().replicas.len().max(1));
+    let replicas = api.peers.as_ref().map_or(1, |peers| peers.count());
     let state = api.store.snapshot();
     let insights = state.of_kind(registry::DATAPLANE_INSIGHT).filter_map(|insight| insight.spec::<DataplaneInsight>());
     (replicas, insights.filter(|insight| insight.is_online()).count())

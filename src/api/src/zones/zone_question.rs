@@ -6,7 +6,7 @@ use std::fmt;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use crate::control_plane::{AdminRequest, FaultOrigin};
+use crate::control_plane::{AdminRequest, NamedResource};
 
 /// The zones that are connected to this replica of a global control plane.
 pub trait ZoneConnections: Send + Sync + 'static {
@@ -103,7 +103,7 @@ pub struct ZoneVitals {
 pub struct ZoneRefusal {
     /// The resource.
     #[serde(flatten)]
-    pub resource: FaultOrigin,
+    pub resource: NamedResource,
     /// Why it was not taken.
     pub reason: String,
 }

@@ -10,7 +10,7 @@ use model::registry;
 use serde::Serialize;
 
 use crate::replicas::replica_admin::ReplicaReply;
-use crate::replicas::replica_question::{NamedQuestion, ReplicaQuestion};
+use crate::replicas::replica_question::ReplicaQuestion;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
@@ -34,7 +34,7 @@ pub(crate) struct VitalsOfAll {
 /// Asks all replicas for the zones that are connected to them.
 pub(crate) async fn vitals_of_all(api: &ApiState) -> VitalsOfAll {
     let mut all = VitalsOfAll::default();
-    let question = ReplicaQuestion::Named(NamedQuestion::Zones);
+    let question = ReplicaQuestion::Zones;
     for ReplicaReply { id, address, answer } in join_all(question.ask::<BTreeMap<_, _>>(api, TELL_MAX)).await {
         match answer {
             Ok(zones) => all.zones.extend(zones),

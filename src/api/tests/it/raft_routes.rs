@@ -30,6 +30,24 @@ impl Noted {
     }
 }
 
+impl api::ReplicaPeers for Noted {
+    fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
+        let ask = |other: &Arc<ApiState>| {
+            let (other, question) = (Arc::clone(other), question.clone());
+            let reply = async move {
+                let answer = Ok(api::answer_replica(&other, &question).await);
+                ReplicaReply { id: 8, address: "b:1".to_owned(), answer }
+            };
+            reply.boxed()
+        };
+        self.others.iter().map(ask).collect()
+    }
+
+    fn count(&self) -> usize {
+        self.others.len() + 1
+    }
+}
+
 impl Group for Noted {
     fn status(&self) -> GroupStatus {
         let replica = ReplicaStatus { id: 7, role: "leader", ..ReplicaStatus::default() };
@@ -52,18 +70,6 @@ impl Group for Noted {
         let why = Some("no route".to_owned());
         let away = ReplicaVitals { id: 8, role: "voter", unreachable: why, ..ReplicaVitals::default() };
         Box::pin(async { vec![here, away] })
-    }
-
-    fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
-        let ask = |other: &Arc<ApiState>| {
-            let (other, question) = (Arc::clone(other), question.clone());
-            let reply = async move {
-                let answer = Ok(api::answer_replica(&other, &question).await);
-                ReplicaReply { id: 8, address: "b:1".to_owned(), answer }
-            };
-            reply.boxed()
-        };
-        self.others.iter().map(ask).collect()
     }
 
     fn restore(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::control_plane::FaultOrigin;
+use api::control_plane::NamedResource;
 use api::zone_question::{ZoneConnections, ZoneQuestion, ZoneRefusal, ZoneReply, ZoneVitals};
 use api::{ApiState, Settings};
 use futures::FutureExt;
@@ -28,7 +28,7 @@ impl ZoneConnections for Zones {
 
     fn vitals(&self) -> BTreeMap<String, ZoneVitals> {
         let resource =
-            FaultOrigin { kind: "MeshTimeout".to_owned(), mesh: "default".to_owned(), name: "slow".to_owned() };
+            NamedResource { kind: "MeshTimeout".to_owned(), mesh: "default".to_owned(), name: "slow".to_owned() };
         let refused_by_zone = vec![ZoneRefusal { resource, reason: "no".to_owned() }];
         let vitals = ZoneVitals { replicas: Some(3), refused_by_zone, ..ZoneVitals::default() };
         self.0.iter().map(|zone| ((*zone).to_owned(), vitals.clone())).collect()
@@ -84,7 +84,7 @@ async fn global() -> Server {
     };
     let others = vec![Arc::new(replica(vec!["east"]))];
     let mut state = replica(Vec::new());
-    state.group = Some(Arc::new(Noted::with(others)));
+    state.peers = Some(Arc::new(Noted::with(others)));
     Server::of(store, state)
 }
 

@@ -2,6 +2,7 @@
 
 mod admission;
 mod cluster;
+pub(crate) mod events;
 mod mesh_defaults;
 mod sidecars;
 mod token_review;

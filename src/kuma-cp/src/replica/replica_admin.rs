@@ -40,6 +40,17 @@ impl RaftGroup {
     }
 }
 
+impl api::ReplicaPeers for RaftGroup {
+    fn ask(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
+        let reply = |AppReply { id, address, answer }| ReplicaReply { id, address, answer };
+        self.replica.ask_others(question, timeout).into_iter().map(|said| said.map(reply).boxed()).collect()
+    }
+
+    fn count(&self) -> usize {
+        self.replica.status().members.len().max(1)
+    }
+}
+
 impl Group for RaftGroup {
     fn status(&self) -> GroupStatus {
         shown(&self.replica.status())
@@ -73,11 +84,6 @@ impl Group for RaftGroup {
             let status = shown(&replica.status());
             replica.member_reports().await.into_iter().map(|member| vitals(member, &status)).collect()
         })
-    }
-
-    fn ask(&self, question: &Value, patience: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
-        let reply = |AppReply { id, address, answer }| ReplicaReply { id, address, answer };
-        self.replica.ask_others(question, patience).into_iter().map(|said| said.map(reply).boxed()).collect()
     }
 
     fn restore(

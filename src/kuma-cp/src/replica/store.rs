@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use api::replica_admin::Group;
 use model::labels::Site;
 use raft::{Join, Peers, RaftStore};
 use store::{MemoryStore, Store};
@@ -22,7 +21,7 @@ pub(crate) struct OpenStore {
     /// The cluster, when it keeps the resources.
     pub(crate) cluster: Option<Cluster>,
     /// The Raft group, if there is one.
-    pub(crate) group: Option<Arc<dyn Group>>,
+    pub(crate) group: Option<Arc<RaftGroup>>,
 }
 
 /// Whether a process with these settings starts with an empty store.

@@ -24,9 +24,9 @@ use crate::zones::global_server;
 /// How long requests of the API may take during shutdown.
 const API_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same for clients that are programs.
-const PROGRAMS_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const PROGRAMS_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeouts for clients that are programs: readiness checks, metrics and assignments.
-const PROGRAMS: HttpVersions = HttpVersions::Http1(ClientTimeouts {
+pub(crate) const PROGRAMS: HttpVersions = HttpVersions::Http1(ClientTimeouts {
     headers: Some(Duration::from_secs(1)),
     idle: Some(Duration::from_secs(300)),
     write: Some(Duration::from_secs(30)),

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 use identity::x509::{CertificatePair, GeneratedServer, KeyAlgorithm, generate_server};
 use model::Timestamp;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::{ServerConfig, SupportedProtocolVersion};
+use rustls::{ConfigBuilder, ServerConfig, SupportedProtocolVersion, WantsVerifier};
 use tls_files::{ServedCertificate, TlsFiles};
 
 use crate::server::ciphers;
@@ -30,9 +30,7 @@ pub(crate) fn server_config(
     settings: &Settings,
     section: &str,
 ) -> Result<ServerConfig> {
-    let versions = protocol_versions(settings, section)?;
-    let provider = ciphers::provider(&settings.tls_cipher_suites(section));
-    let builder = ServerConfig::builder_with_provider(Arc::new(provider)).with_protocol_versions(&versions)?;
+    let builder = server_builder(settings, section)?;
     let builder = match client_ca_file {
         None => builder.with_no_client_auth(),
         Some(file) => builder.with_client_cert_verifier(client_verifier(file, section)?),
@@ -46,6 +44,13 @@ pub(crate) fn server_config(
     config.alpn_protocols = if speaks_grpc { vec![b"h2".to_vec()] } else { Vec::new() };
     config.alpn_protocols.push(b"http/1.1".to_vec());
     Ok(config)
+}
+
+/// The TLS versions and cipher suites of the server with this section of the settings.
+pub(crate) fn server_builder(settings: &Settings, section: &str) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>> {
+    let versions = protocol_versions(settings, section)?;
+    let provider = ciphers::provider(&settings.tls_cipher_suites(section));
+    Ok(ServerConfig::builder_with_provider(Arc::new(provider)).with_protocol_versions(&versions)?)
 }
 
 fn client_verifier(file: &Path, section: &str) -> Result<Arc<dyn ClientCertVerifier>> {
@@ -114,7 +119,7 @@ fn write_pair(dir: &Path, files: &TlsFiles, pair: &CertificatePair) -> Result<()
 }
 
 /// Names and addresses of this machine.
-fn own_hosts() -> Vec<String> {
+pub(crate) fn own_hosts() -> Vec<String> {
     let mut hosts = vec![hostname(), "localhost".to_owned()];
     let addresses = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
         let address = interface.address?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::control_plane::{AdminRequest, FaultOrigin};
+use api::control_plane::{AdminRequest, NamedResource};
 use api::zone_question::{ZoneConnections, ZoneQuestion, ZoneRefusal, ZoneReply, ZoneVitals};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -109,5 +109,5 @@ fn vitals(status: ZoneStatus, at_global: impl Fn(RefusedResource) -> RefusedReso
 
 fn refusal(refused: RefusedResource) -> ZoneRefusal {
     let RefusedResource { kind, mesh, name, reason } = refused;
-    ZoneRefusal { resource: FaultOrigin { kind, mesh, name }, reason }
+    ZoneRefusal { resource: NamedResource { kind, mesh, name }, reason }
 }

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use api::ApiState;
+use api::{ApiState, UnappliedSource};
+use model::{Key, Unapplied, UnappliedReason, registry};
+use store::Store;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use zones::link::refused_by_zone;
 use zones::zone::GlobalStatus;
 
 use super::answers::ApiAnswers;
@@ -16,6 +19,7 @@ pub(crate) fn start(
     settings: &Settings,
     instance_id: &str,
     api: &Arc<ApiState>,
+    status: watch::Sender<GlobalStatus>,
     tasks: &TaskTracker,
     stop: CancellationToken,
 ) {
@@ -24,6 +28,30 @@ pub(crate) fn start(
         return;
     };
     let answers = Arc::new(ApiAnswers { api: Arc::clone(api), zone: Arc::clone(&zone.name) });
-    let status = watch::Sender::new(GlobalStatus::default());
     tasks.spawn(zones::zone::run(Arc::clone(&api.store), Arc::new(zone), answers, status, stop));
+}
+
+/// Reports a lost connection, and the resources that either side refused.
+pub(crate) fn unapplied(zone: &str, store: Arc<dyn Store>, status: watch::Receiver<GlobalStatus>) -> UnappliedSource {
+    let zone = Key::global(registry::ZONE, zone);
+    Arc::new(move || {
+        let GlobalStatus { error, refused, .. } = status.borrow().clone();
+        let by_global = refused.into_iter().map(|refused| ("the global control plane", refused));
+        let by_zone = refused_by_zone(&store.snapshot()).into_iter().map(|refused| ("this zone", refused));
+        let refused = by_global.chain(by_zone).map(|(by, refused)| {
+            // Anonymous clients can read the report, and must not learn the names of Secrets.
+            let (key, message) = match registry::by_name(&refused.kind).filter(|kind| !kind.admin_only) {
+                Some(kind) => {
+                    (Key::new(kind, &refused.mesh, &refused.name), format!("{by} refused it: {}", refused.reason))
+                }
+                None => (zone.clone(), format!("{by} refused a {}; the log has the details", refused.kind)),
+            };
+            Unapplied::new(&key, UnappliedReason::RefusedByZoneSync, message)
+        });
+        let lost = error.map(|_| {
+            let message = "the zone is not connected to the global control plane; the log of its leader says why";
+            Unapplied::new(&zone, UnappliedReason::ZoneDisconnected, message)
+        });
+        refused.chain(lost).collect()
+    })
 }

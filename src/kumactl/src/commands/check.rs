@@ -1,6 +1,5 @@
-//! `kumactl check`: checks the connection, the user, unsafe settings of the control plane, and faults of proxies.
+//! `kumactl check`: checks the connection, the user, unsafe settings of the control plane, and that all resources are applied.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Context, Result, bail};
@@ -9,6 +8,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::client::{ApiError, Client};
+use crate::commands::unapplied::{SETTLE_TIME, list, summary};
+use crate::commands::wait::{lines, unheard};
 use crate::config::ApiServer;
 use crate::version::VERSION;
 
@@ -26,10 +27,10 @@ struct Facts {
     user: User,
     /// `GET /config`; null if the user may not read it.
     config: Value,
-    /// `GET /faults`; null if the control plane does not answer that, as Kuma's.
-    faults: Value,
-    /// Why `GET /faults` failed, if the control plane has it.
-    faults_error: Option<String>,
+    /// `GET /faults`, or why it failed; `None` for Kuma's control plane, which does not have it.
+    unapplied: Option<Result<Value, String>>,
+    /// The same for `GET /propagation`.
+    propagation: Option<Result<Value, String>>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -43,25 +44,41 @@ struct User {
 enum Finding {
     Fine(String),
     Warning { what: String, remedy: &'static str },
+    Error { what: String, remedy: &'static str },
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Proxies and zones write parts of these texts.
+        let indented =
+            |text: &str| text.replace(|c: char| c.is_control() && c != '\n', " ").replace('\n', "\n         ");
         match self {
             Self::Fine(what) => write!(f, "ok       {what}"),
-            Self::Warning { what, remedy } => write!(f, "warning  {what}\n         {remedy}"),
+            Self::Warning { what, remedy } => write!(f, "warning  {}\n         {remedy}", indented(what)),
+            Self::Error { what, remedy } => write!(f, "error    {}\n         {remedy}", indented(what)),
         }
     }
 }
 
 /// All checks, in the order of their output. `None` means that there is nothing to report.
-const CHECKS: &[fn(&Facts) -> Option<Finding>] =
-    &[version, user, encryption, certificate, writes, proxies_without_token, volatile_store, faults];
+const CHECKS: &[fn(&Facts) -> Option<Finding>] = &[
+    version,
+    user,
+    encryption,
+    certificate,
+    writes,
+    proxies_without_token,
+    volatile_store,
+    resource_warnings,
+    coverage,
+    proxies,
+    unapplied,
+];
 
 /// Runs all checks.
 ///
 /// # Errors
-/// If the control plane does not answer or refuses the token. Warnings are not errors.
+/// If a replica or zone does not answer, the token is refused, or something is not applied. Warnings are not errors.
 pub(crate) async fn run(server: &ApiServer, client: &Client) -> Result<()> {
     let index = client.get_json("/").await?;
     println!("ok       the control plane answers at {}", server.url);
@@ -74,16 +91,28 @@ pub(crate) async fn run(server: &ApiServer, client: &Client) -> Result<()> {
     };
     // The other checks work without this permission.
     let config = client.get_json("/config").await.unwrap_or_default();
-    let (faults, faults_error) = match client.get_json("/faults").await {
-        Ok(faults) => (faults, None),
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 404) => (Value::Null, None),
-        Err(error) => (Value::Null, Some(error.to_string())),
-    };
-    let facts = Facts { server: server.clone(), index, user, config, faults, faults_error };
-    for finding in CHECKS.iter().filter_map(|check| check(&facts)) {
+    let mut unapplied = read(client, "/faults").await;
+    if matches!(&unapplied, Some(Ok(report)) if !list(report, "items").is_empty()) {
+        tokio::time::sleep(SETTLE_TIME).await;
+        unapplied = read(client, "/faults").await;
+    }
+    let propagation = read(client, "/propagation").await;
+    let facts = Facts { server: server.clone(), index, user, config, unapplied, propagation };
+    let findings: Vec<_> = CHECKS.iter().filter_map(|check| check(&facts)).collect();
+    for finding in &findings {
         println!("{finding}");
     }
+    if findings.iter().any(|finding| matches!(finding, Finding::Error { .. })) {
+        bail!("some checks failed");
+    }
     Ok(())
+}
+
+async fn read(client: &Client, path: &str) -> Option<Result<Value, String>> {
+    match client.get_json(path).await {
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 404) => None,
+        result => Some(result.map_err(|error| error.to_string())),
+    }
 }
 
 const HOW_TO_AUTHENTICATE: &str = "ask an administrator for a token, then: 'kumactl config control-planes add --name NAME --address URL \
@@ -172,35 +201,54 @@ fn volatile_store(facts: &Facts) -> Option<Finding> {
     warning("all resources are lost when the control plane stops (store.type: memory)", "use raft")
 }
 
-fn faults(facts: &Facts) -> Option<Finding> {
-    const SHOWN_MAX: usize = 5;
-    if let Some(error) = &facts.faults_error {
-        return warning(format!("the faults of proxies could not be read: {error:?}"), "run this check again");
-    }
-    let all = facts.faults["items"].as_array()?;
-    let silent = facts.faults["unknown"].as_array().map_or(0, Vec::len);
-    if all.is_empty() && silent == 0 {
-        return Some(Finding::Fine("no connected proxy has a fault".to_owned()));
-    }
-    let mut what = format!("faults of proxies: {}", all.len());
-    if silent > 0 {
-        what += &format!("; replicas or zones that did not answer: {silent}");
-    }
-    let text = |fault: &Value, field: &str| format!("{:.300}", fault[field].as_str().unwrap_or_default());
-    let proxy = |fault: &Value| match text(fault, "zone").as_str() {
-        "" => format!("{}/{}", text(fault, "mesh"), text(fault, "dataplane")),
-        zone => format!("zone {zone}: {}/{}", text(fault, "mesh"), text(fault, "dataplane")),
+fn coverage(facts: &Facts) -> Option<Finding> {
+    let what = match facts.unapplied.as_ref()? {
+        Ok(report) if list(report, "unknown").is_empty() => return None,
+        Ok(report) => format!("these did not answer:\n{}", unheard(list(report, "unknown"))),
+        Err(error) => format!("could not read what is applied: {error:?}"),
     };
-    let mut shown = BTreeSet::new();
-    for fault in all.iter().filter(|fault| shown.insert(proxy(fault))).take(SHOWN_MAX) {
-        // Proxies and zones write these texts, so control characters are escaped.
-        what += &format!("\n         {:?}: {:?}", proxy(fault), text(fault, "message"));
-    }
-    warning(
-        what,
-        "these are examples: see /faults of the API, or 'kumactl inspect dataplane NAME --mesh MESH --type faults'",
-    )
+    Some(Finding::Error { what, remedy: "the state of their proxies is unknown; check that they run and can connect" })
 }
+
+fn proxies(facts: &Facts) -> Option<Finding> {
+    const REMEDY: &str = "see the logs of kuma-dp, or delete the Dataplanes that are no longer used";
+    /// A proxy that has not acknowledged its configuration for this long is stuck.
+    const STUCK_MS: u64 = 60_000;
+    let error = |what| Some(Finding::Error { what, remedy: REMEDY });
+    let report = match facts.propagation.as_ref()? {
+        Ok(report) => report,
+        Err(why) => {
+            return Some(Finding::Error { what: format!("could not list proxies: {why}"), remedy: "try again" });
+        }
+    };
+    let stuck: Vec<_> =
+        list(report, "pending").iter().filter(|it| it["forMs"].as_u64() > Some(STUCK_MS)).cloned().collect();
+    match list(report, "offline") {
+        _ if !stuck.is_empty() => {
+            error(format!("these proxies do not acknowledge their configuration:\n{}", lines(&stuck)))
+        }
+        [] => Some(Finding::Fine(format!("connected proxies: {}", report["online"]))),
+        offline if report["online"] == 0 => error(format!("all proxies are offline:\n{}", lines(offline))),
+        offline => warning(format!("these proxies are offline:\n{}", lines(offline)), REMEDY),
+    }
+}
+
+fn unapplied(facts: &Facts) -> Option<Finding> {
+    let report = facts.unapplied.as_ref()?.as_ref().ok()?;
+    match list(report, "items") {
+        [] => list(report, "unknown").is_empty().then(|| Finding::Fine("all resources are applied".to_owned())),
+        items => Some(Finding::Error { what: format!("not applied:\n{}", summary(items)), remedy: DETAILS }),
+    }
+}
+
+fn resource_warnings(facts: &Facts) -> Option<Finding> {
+    match list(facts.unapplied.as_ref()?.as_ref().ok()?, "warnings") {
+        [] => None,
+        items => warning(format!("check that this is intended:\n{}", summary(items)), DETAILS),
+    }
+}
+
+const DETAILS: &str = "/faults of the API has the whole list, and docs/incidents.md a remedy for each reason";
 
 #[cfg(test)]
 mod tests {
@@ -257,20 +305,25 @@ mod tests {
     }
 
     #[test]
-    fn faults_of_proxies_are_a_warning() {
-        let unread = faults(&Facts { faults_error: Some("timeout".to_owned()), ..Facts::default() });
-        assert!(matches!(unread, Some(Finding::Warning { .. })));
-        let check = |faults_: Value| faults(&Facts { faults: faults_, ..Facts::default() });
-        assert_eq!(check(Value::Null), None);
-        assert!(matches!(check(json!({"items": []})), Some(Finding::Fine(_))));
-        assert!(warns(check(json!({"items": [], "unknown": [{"zone": "east"}]}))));
-        let fault = json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"});
-        let shown = check(json!({"items": vec![fault; 7]})).unwrap().to_string();
-        assert!(shown.starts_with("warning  faults of proxies: 7") && !shown.contains('\u{1b}'), "{shown}");
-        assert_eq!(shown.matches("default/web").count(), 1);
-        let of_zones: Vec<_> =
-            (0..7).map(|zone| json!({"zone": zone.to_string(), "dataplane": "x".repeat(100_000)})).collect();
-        let shown = check(json!({"items": of_zones})).unwrap().to_string();
-        assert!(shown.matches("zone ").count() == 5 && shown.len() < 3000, "{shown}");
+    fn unapplied_resources_and_missing_answers_are_errors() {
+        let shown = |report: Option<Result<Value, String>>| -> String {
+            let facts = Facts { unapplied: report, ..Facts::default() };
+            [coverage, unapplied, resource_warnings]
+                .iter()
+                .filter_map(|check| Some(check(&facts)?.to_string()))
+                .collect()
+        };
+        assert_eq!(shown(None), "");
+        assert!(shown(Some(Err("timeout".to_owned()))).starts_with("error"));
+        let silent = shown(Some(Ok(json!({"items": [], "unknown": [{"zone": "east"}]}))));
+        assert!(silent.starts_with("error") && !silent.contains("are applied"), "{silent}");
+        let item = json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"});
+        assert!(!shown(Some(Ok(json!({"items": [], "warnings": [item]})))).contains("error"));
+        let errors = shown(Some(Ok(json!({"items": vec![item; 7]}))));
+        assert!(errors.starts_with("error") && !errors.contains('\u{1b}'), "{errors}");
+        assert_eq!(errors.matches("default/web").count(), 1);
+        let many: Vec<_> = (0..70).map(|n| json!({"zone": n.to_string(), "dataplane": "x".repeat(100_000)})).collect();
+        let errors = shown(Some(Ok(json!({"items": many}))));
+        assert!(errors.contains("and 50 more") && errors.len() < 20_000, "{errors}");
     }
 }

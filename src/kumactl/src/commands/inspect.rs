@@ -229,10 +229,18 @@ fn fault_rows(list: &Value) -> String {
     let row = |fault: &Value| {
         let origins = fault.get("origins").and_then(Value::as_array).into_iter().flatten();
         let origins: Vec<_> = origins.map(|o| format!("{} {}", text(o, "/type"), text(o, "/name"))).collect();
-        vec![text(fault, "/dataplane"), origins.join(", "), text(fault, "/envoyResource"), text(fault, "/message")]
+        vec![
+            text(fault, "/dataplane"),
+            origins.join(", "),
+            text(fault, "/envoyResource"),
+            text(fault, "/reason"),
+            text(fault, "/message"),
+        ]
     };
-    let rows =
-        table(&["Dataplane", "Origin", "Refused by Envoy", "Why"], &items(list).iter().map(row).collect::<Vec<_>>());
+    let rows = table(
+        &["Dataplane", "Origin", "Refused by Envoy", "Reason", "Why"],
+        &items(list).iter().chain(super::unapplied::list(list, "warnings")).map(row).collect::<Vec<_>>(),
+    );
     let silent = list.get("unknown").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     if silent.is_empty() {
         rows
@@ -354,12 +362,12 @@ mod tests {
 
     #[test]
     fn faults_are_listed_with_where_they_come_from() {
-        let fault = |origins: Value, refused: Value| json!({"mesh": "m", "dataplane": "web", "origins": origins, "envoyResource": refused, "message": "no"});
+        let fault = |origins: Value, refused: Value| json!({"mesh": "m", "dataplane": "web", "origins": origins, "envoyResource": refused, "reason": "Unknown", "message": "no"});
         let patch = json!([{"type": "MeshProxyPatch", "mesh": "m", "name": "p"}]);
         let rows = fault_rows(&json!({"items": [fault(patch, Value::Null), fault(json!([]), json!("added"))]}));
-        let expected = "Dataplane   Origin             Refused by Envoy   Why\n\
-                        web         MeshProxyPatch p                      no\n\
-                        web                            added              no\n";
+        let expected = "Dataplane   Origin             Refused by Envoy   Reason    Why\n\
+                        web         MeshProxyPatch p                      Unknown   no\n\
+                        web                            added              Unknown   no\n";
         assert_eq!(rows, expected);
     }
 

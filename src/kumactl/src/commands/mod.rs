@@ -9,5 +9,6 @@ pub(crate) mod generate;
 pub(crate) mod get;
 pub(crate) mod inspect;
 pub(crate) mod raft;
+mod unapplied;
 pub(crate) mod wait;
 pub(crate) mod zones;

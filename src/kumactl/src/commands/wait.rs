@@ -1,9 +1,9 @@
 //! `kumactl wait`: waits until all proxies that a change affects run it.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use model::UnappliedReason;
 use reqwest::StatusCode;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -11,21 +11,18 @@ use tokio::time::Instant;
 use crate::cli::WaitFlags;
 use crate::client::Client;
 use crate::commands::apply;
-use crate::resources::item_path;
-
-/// The header with the revision of a write, or of a resource that is read.
-const REVISION_HEADER: &str = "Kuma-Revision";
+use crate::commands::unapplied::{SETTLE_TIME, first_lines, list, summary};
 
 /// Maximum wait of one request. Load balancers close connections that are idle for longer.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// Pause before the next request to a control plane that does not know the revision yet.
+/// Pause between two requests.
 const AGAIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// Why the wait failed. Scripts distinguish the reasons by the exit code.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotEverywhere {
-    /// Proxies rejected the change.
+    /// The change was rejected, or cannot be applied.
     #[error("{0}")]
     Refused(String),
     /// Timeout.
@@ -43,46 +40,55 @@ impl NotEverywhere {
     }
 }
 
-/// Waits until all connected proxies that the revision affects have acknowledged it.
+/// Waits until a revision, or each resource of a file, is in effect.
 ///
 /// # Errors
-/// If a proxy rejects it, or after the timeout. Both errors name the proxies.
+/// If it is rejected or not applied, or after the timeout. The errors name the proxies.
 pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
-    let revisions = match (&flags.revision, &flags.file) {
-        (Some(revision), _) => [*revision].into(),
-        (None, Some(file)) => revisions_of(file, client).await?,
+    let queries = match (&flags.revision, &flags.file) {
+        (Some(revision), _) => vec![format!("revision={revision}")],
+        (None, Some(file)) => queries_of(file, client).await?,
         (None, None) => bail!("either --revision or --file is required"),
     };
     let deadline = Instant::now() + flags.timeout;
-    for revision in revisions {
-        println!("{}", until_everywhere(revision, deadline, flags.timeout, client).await?);
+    for query in queries {
+        println!("{}", until_everywhere(&query, deadline, flags, client).await?);
     }
     Ok(())
 }
 
-/// Waits until all proxies that a revision affects have it, and says so.
-async fn until_everywhere(revision: u64, deadline: Instant, timeout: Duration, client: &Client) -> Result<String> {
+/// Waits until the write in `query` is in effect, and says so.
+async fn until_everywhere(query: &str, deadline: Instant, flags: &WaitFlags, client: &Client) -> Result<String> {
+    let (started, mut unapplied_since) = (Instant::now(), None);
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
-        // The control plane answers when all proxies are done or the time is over.
-        let path = format!("/propagation?revision={revision}&wait={}ms", left.min(REQUEST_WAIT_MAX).as_millis());
+        // The first requests are short: an error can be the reason why proxies do not answer.
+        let wait = left.min(started.elapsed().clamp(AGAIN_PAUSE, REQUEST_WAIT_MAX));
+        let path = format!("/propagation?{query}&wait={}ms", wait.as_millis());
         let answer = client.send(reqwest::Method::GET, &path, None).await?;
-        let verdict = if answer.status == StatusCode::NOT_FOUND {
-            // The replica that answers may be behind the one that stored the write.
-            tokio::time::sleep(AGAIN_PAUSE.min(left)).await;
+        // The replica that answers may be behind the one that stored the write.
+        let may_arrive = flags.revision.is_some() || started.elapsed() < SETTLE_TIME && !left.is_zero();
+        let is_busy = [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(&answer.status);
+        let verdict = if is_busy || answer.status == StatusCode::NOT_FOUND && may_arrive {
             Verdict::NotYet(format!("{:#}", answer.error()))
         } else {
-            let report = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
-            verdict(revision, &report)
+            let report: Value = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
+            verdict(report["revision"].as_u64().context("the response has no revision")?, &report)
         };
         match verdict {
             Verdict::Everywhere(text) => return Ok(text),
             Verdict::Refused(text) => return Err(NotEverywhere::Refused(text).into()),
-            Verdict::NotYet(text) if left.is_zero() => {
-                return Err(NotEverywhere::Late(format!("after {timeout:?} {text}")).into());
+            Verdict::Unapplied(text) => {
+                if left.is_zero() || unapplied_since.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIME {
+                    return Err(NotEverywhere::Refused(text).into());
+                }
             }
-            Verdict::NotYet(_) => {}
+            Verdict::NotYet(text) if left.is_zero() => {
+                return Err(NotEverywhere::Late(format!("after {:?} {text}", flags.timeout)).into());
+            }
+            Verdict::NotYet(_) => unapplied_since = None,
         }
+        tokio::time::sleep(AGAIN_PAUSE.min(left)).await;
     }
 }
 
@@ -91,11 +97,47 @@ async fn until_everywhere(revision: u64, deadline: Instant, timeout: Duration, c
 enum Verdict {
     Everywhere(String),
     Refused(String),
+    /// An error that a controller may be about to fix.
+    Unapplied(String),
     NotYet(String),
 }
 
 fn verdict(revision: u64, report: &Value) -> Verdict {
-    let list = |field: &str| report.get(field).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
+    let (unapplied, offline, warnings) = (list(report, "unapplied"), list(report, "offline"), list(report, "warnings"));
+    match delivery(revision, report) {
+        refused @ Verdict::Refused(_) => refused,
+        // They wait for a new CA, which can take a while.
+        _ if !unapplied.is_empty()
+            && unapplied.iter().all(|it| it["reason"] == UnappliedReason::NoCertificate.name()) =>
+        {
+            Verdict::NotYet(format!("revision {revision} waits for certificates:\n{}", summary(unapplied)))
+        }
+        _ if !unapplied.is_empty() => {
+            Verdict::Unapplied(format!("revision {revision} is not fully applied:\n{}", summary(unapplied)))
+        }
+        Verdict::Everywhere(_) if !offline.is_empty() && report["online"] == 0 => {
+            Verdict::NotYet(format!("all proxies that revision {revision} affects are offline:\n{}", lines(offline)))
+        }
+        Verdict::Everywhere(mut text) => {
+            if !offline.is_empty() {
+                text = format!(
+                    "revision {revision} has reached the connected proxies that it affects ({}); these are offline:\n{}",
+                    report["online"],
+                    lines(offline)
+                );
+            }
+            if !warnings.is_empty() {
+                text += &format!("\nwarning:\n{}", summary(warnings));
+            }
+            Verdict::Everywhere(text)
+        }
+        other @ (Verdict::Unapplied(_) | Verdict::NotYet(_)) => other,
+    }
+}
+
+/// Whether all zones and connected proxies have accepted the revision.
+fn delivery(revision: u64, report: &Value) -> Verdict {
+    let list = |field: &str| list(report, field);
     let (pending, rejected, refused) = (list("pending"), list("rejected"), list("refusedByZones"));
     let concerned = report.get("concerned").and_then(Value::as_u64).unwrap_or(0);
     if !refused.is_empty() {
@@ -157,23 +199,20 @@ fn text<'a>(value: &'a Value, field: &str) -> &'a str {
     value.get(field).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// The revisions of the resources in a file, oldest first.
-async fn revisions_of(file: &str, client: &Client) -> Result<BTreeSet<u64>> {
+/// The query for each resource of a file. It names no revision, because on Kubernetes each replica counts its own.
+async fn queries_of(file: &str, client: &Client) -> Result<Vec<String>> {
     let text = apply::read(file).await?;
-    let mut revisions = BTreeSet::new();
+    let mut queries = Vec::new();
     for resource in apply::parse_all(&text, &std::collections::BTreeMap::new())? {
-        let key = &resource.key;
-        let path = item_path(key.kind, &key.mesh, &key.name);
-        let answer = client.send(reqwest::Method::GET, &path, None).await?;
-        let revision = answer.headers.get(REVISION_HEADER).and_then(|v| v.to_str().ok()?.parse().ok());
-        answer.success().with_context(|| format!("{key} cannot be read"))?;
-        let revision = revision.with_context(|| format!("the control plane did not return the revision of {key}"))?;
-        revisions.insert(revision);
+        let (key, mut url) = (&resource.key, client.url("/")?);
+        url.query_pairs_mut().extend_pairs([("type", key.kind.name), ("mesh", &*key.mesh), ("name", &*key.name)]);
+        queries.extend(url.query().map(str::to_owned));
     }
-    Ok(revisions)
+    Ok(queries)
 }
 
-fn lines(proxies: &[Value]) -> String {
+/// Proxies, one per line.
+pub(super) fn lines(proxies: &[Value]) -> String {
     let line = |proxy: &Value| {
         let waited = proxy.get("forMs").and_then(Value::as_u64).map(|ms| format!(" for {ms} ms")).unwrap_or_default();
         let message = text(proxy, "message");
@@ -184,7 +223,7 @@ fn lines(proxies: &[Value]) -> String {
         let zone = of_zone(text(proxy, "zone"));
         format!("  {}/{}{zone}{waited}{message}{origins}", text(proxy, "mesh"), text(proxy, "name"))
     };
-    proxies.iter().map(line).collect::<Vec<_>>().join("\n")
+    first_lines(proxies.iter().map(line))
 }
 
 #[cfg(test)]

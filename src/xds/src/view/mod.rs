@@ -22,6 +22,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 mod touched;
+mod unapplied;
 pub(crate) mod vips;
 
 pub use dataplanes::DataplaneEntry;

@@ -16,6 +16,8 @@ mod routes;
 mod services;
 mod spread;
 mod stateful_set;
+mod status;
+mod status_on_kubernetes;
 mod timeout;
 mod tls;
 mod upgrades;

@@ -1,0 +1,124 @@
+//! The impact of a write beyond acknowledgements: affected proxies that are offline, and what it leaves unapplied.
+
+use std::collections::BTreeSet;
+
+use model::{Change, Key, UnappliedReason, registry};
+use serde::{Deserialize, Serialize};
+use xds::{MeshView, Touched};
+
+use super::list::UnappliedList;
+use super::written;
+use crate::control_plane::{RunningControlPlane, UnappliedStatus};
+use crate::settings::ApiState;
+
+/// The impact of a write on one replica, or the sum of several.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Impact {
+    /// Number of affected proxies that are connected.
+    pub(crate) online: usize,
+    /// Affected proxies that are not.
+    pub(crate) offline: BTreeSet<ProxyName>,
+    /// Errors that keep the write from taking effect, or that it caused.
+    pub(crate) unapplied: BTreeSet<UnappliedStatus>,
+    /// The same for warnings.
+    pub(crate) warnings: BTreeSet<UnappliedStatus>,
+    /// Whether it covers all resources, because those of the write are unknown or too many.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unfiltered: bool,
+}
+
+/// The name of a proxy's Dataplane.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ProxyName {
+    /// Only set by a global control plane.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) zone: String,
+    pub(crate) mesh: String,
+    pub(crate) name: String,
+}
+
+impl ProxyName {
+    fn new(mesh: &str, name: &str) -> Self {
+        Self { zone: String::new(), mesh: mesh.to_owned(), name: name.to_owned() }
+    }
+}
+
+impl Impact {
+    /// The impact on this replica of the last changes of these resources; without any, of all resources.
+    pub(crate) fn of(api: &ApiState, running: &dyn RunningControlPlane, keys: &[Key]) -> Self {
+        let (state, mut list) = (api.store.snapshot(), UnappliedList::of_this_replica(api));
+        let changes = keys.iter().filter_map(|key| written::last_change(&state, key, state.revision()));
+        let undo: Vec<_> = changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect();
+        let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
+        for (view, _) in state.of_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {
+            let mut touched = if keys.is_empty() { Touched::All } else { Touched::None };
+            if undo.iter().any(|change| MeshView::holds(view.mesh(), &change.key)) {
+                let before;
+                (before, touched) = view.fold(&undo);
+                if !list.items.is_empty() {
+                    caused.extend(new_errors(&before, &view));
+                }
+            }
+            let names = view.dataplanes().map(|entry| entry.name()).filter(|name| touched.contains(name));
+            affected.extend(names.map(|name| ProxyName::new(view.mesh(), name)));
+        }
+        list.retain(|item| {
+            let is_affected = || affected.contains(&ProxyName::new(&item.mesh, &item.dataplane));
+            keys.is_empty() || names_any(item, keys) || caused.contains(item) || is_affected() && obstructs(item, keys)
+        });
+        let connected = running.proxies();
+        let online = connected.iter().filter(|it| affected.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
+        let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
+        Self { online, offline: affected, unapplied, warnings, unfiltered: keys.is_empty() }
+    }
+
+    /// Whether the write is in effect, apart from proxies that have not acknowledged it.
+    pub(crate) fn is_applied(&self) -> bool {
+        self.unapplied.is_empty() && (self.online > 0 || self.offline.is_empty())
+    }
+
+    /// Adds the report of another replica. A proxy is offline if it is connected to none.
+    pub(crate) fn add_replica(&mut self, other: Self) {
+        self.online = self.online.saturating_add(other.online);
+        self.offline.retain(|proxy| other.offline.contains(proxy));
+        self.unapplied.extend(other.unapplied);
+        self.warnings.extend(other.warnings);
+    }
+
+    /// Adds the report of a zone.
+    pub(crate) fn add_zone(&mut self, zone: &str, other: Self) {
+        let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
+        self.online = self.online.saturating_add(other.online);
+        self.offline.extend(other.offline.into_iter().map(|proxy| ProxyName { zone: zone.to_owned(), ..proxy }));
+        self.unapplied.extend(other.unapplied.into_iter().map(in_zone));
+        self.warnings.extend(other.warnings.into_iter().map(in_zone));
+    }
+
+    /// Keeps what concerns these resources, if a zone has reported on all of its own.
+    pub(crate) fn narrow_to(&mut self, keys: &[Key]) {
+        if self.unfiltered && !keys.is_empty() {
+            self.unapplied.retain(|item| names_any(item, keys) || obstructs(item, keys));
+            self.warnings.retain(|item| names_any(item, keys));
+        }
+    }
+}
+
+/// The errors of a view whose resource did not have that reason before.
+fn new_errors(before: &MeshView, after: &MeshView) -> impl Iterator<Item = UnappliedStatus> + use<> {
+    let known: BTreeSet<_> = before.unapplied().into_iter().map(|item| (item.key, item.reason)).collect();
+    let errors = after.unapplied().into_iter().filter(|item| !item.reason.is_warning());
+    errors.filter(move |item| !known.contains(&(item.key.clone(), item.reason))).map(|item| (&item).into())
+}
+
+fn names_any(item: &UnappliedStatus, keys: &[Key]) -> bool {
+    item.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)))
+}
+
+/// Whether an error of a proxy may keep these resources from it. Policies of a kind are merged, and only one of them is named
+/// if the result is invalid. If the Dataplane is named, a listener or cluster is missing for an unknown policy.
+fn obstructs(item: &UnappliedStatus, keys: &[Key]) -> bool {
+    let is_related = |kind: &str| kind == registry::DATAPLANE.name || keys.iter().any(|key| key.kind.name == kind);
+    item.reason.blocks_proxy()
+        || item.reason == UnappliedReason::InvalidConfiguration && item.origins.iter().any(|it| is_related(&it.kind))
+}

@@ -1,0 +1,116 @@
+//! Collects what is not in effect from the components of this replica, and from the other replicas.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use model::{Key, Scope, Unapplied, UnappliedReason, registry};
+use serde::{Deserialize, Serialize};
+use store::State;
+
+use crate::control_plane::{UnappliedStatus, reports};
+use crate::replicas::replica_admin::ReplicaReply;
+use crate::replicas::replica_question::ReplicaQuestion;
+use crate::response::silent::Silent;
+use crate::settings::ApiState;
+use crate::zones::zone_question::{ZoneRefusal, ZoneVitals};
+
+/// How long another replica may take to answer.
+pub(crate) const REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns what a component of this process cannot apply now.
+pub type UnappliedSource = Arc<dyn Fn() -> Vec<Unapplied> + Send + Sync>;
+
+/// What is not in effect: the body of `GET /faults`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct UnappliedList {
+    /// The number of `items`.
+    total: usize,
+    /// The errors.
+    pub items: Vec<UnappliedStatus>,
+    /// What may be intended, see [`UnappliedReason::is_warning`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<UnappliedStatus>,
+    /// Replicas and zones that did not answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unknown: Vec<Silent>,
+}
+
+impl UnappliedList {
+    /// What this replica knows: about stored resources, its proxies and its zones.
+    pub fn of_this_replica(api: &ApiState) -> Self {
+        let mut resources = api.store.ignored();
+        resources.extend(without_mesh(&api.store.snapshot()));
+        resources.extend(api.unapplied_sources.iter().flat_map(|source| source()));
+        resources.extend(api.running.iter().flat_map(|running| running.unapplied()));
+        let of_proxies = api.running.iter().flat_map(|running| reports::unapplied(&running.proxies()));
+        let of_zones = api.zones.iter().flat_map(|zones| zones.vitals()).flat_map(refused_copies);
+        let all = resources.iter().map(UnappliedStatus::from).chain(of_proxies).chain(of_zones);
+        let (warnings, items): (Vec<_>, Vec<_>) = all.partition(|item| item.reason.is_warning());
+        Self { total: items.len(), items, warnings, unknown: Vec::new() }
+    }
+
+    /// What all replicas know.
+    pub async fn of_all_replicas(api: &ApiState) -> Self {
+        let replies = join_all(ReplicaQuestion::Unapplied.ask::<Self>(api, REPLICA_TIMEOUT)).await;
+        let mut list = Self::of_this_replica(api);
+        for ReplicaReply { id, address, answer } in replies {
+            match answer {
+                Ok(other) => list.append(other),
+                Err(why) => list.unknown.push(Silent::Replica { zone: String::new(), id, address, why }),
+            }
+        }
+        // Every replica reports the stored resources.
+        for items in [&mut list.items, &mut list.warnings] {
+            items.sort();
+            items.dedup();
+        }
+        Self { total: list.items.len(), ..list }
+    }
+
+    /// Whether everybody answered.
+    pub fn is_complete(&self) -> bool {
+        self.unknown.is_empty()
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.items.extend(other.items);
+        self.warnings.extend(other.warnings);
+        self.unknown.extend(other.unknown);
+        self.total = self.items.len();
+    }
+
+    pub(crate) fn retain(&mut self, keeps: impl Fn(&UnappliedStatus) -> bool) {
+        self.items.retain(&keeps);
+        self.warnings.retain(&keeps);
+        self.total = self.items.len();
+    }
+
+    /// The errors and the warnings.
+    pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut UnappliedStatus> {
+        self.items.iter_mut().chain(&mut self.warnings)
+    }
+}
+
+/// Policies and services of meshes that do not exist. Kubernetes stores them while the webhooks are not installed.
+fn without_mesh(state: &State) -> impl Iterator<Item = Unapplied> {
+    let kinds =
+        registry::KINDS.iter().filter(|kind| kind.scope == Scope::Mesh && (kind.is_policy || kind.is_destination));
+    let keys = kinds.flat_map(|kind| state.of_kind(*kind)).map(|resource| &resource.key);
+    keys.filter(|key| state.get(&Key::global(registry::MESH, &key.mesh)).is_none()).map(|key| {
+        Unapplied::new(key, UnappliedReason::UnresolvedReference, format!("the mesh {:?} does not exist", key.mesh))
+    })
+}
+
+fn refused_copies((zone, vitals): (String, ZoneVitals)) -> impl Iterator<Item = UnappliedStatus> {
+    let by_zone = vitals.refused_by_zone.into_iter().map(|refusal| ("the zone", refusal));
+    let by_global = vitals.refused_by_global.into_iter().map(|refusal| ("the global control plane", refusal));
+    by_zone.chain(by_global).map(move |(by, ZoneRefusal { resource, reason })| UnappliedStatus {
+        zone: zone.clone(),
+        mesh: resource.mesh.clone(),
+        reason: UnappliedReason::RefusedByZoneSync,
+        origins: vec![resource],
+        message: format!("{by} refused it: {reason}"),
+        ..UnappliedStatus::default()
+    })
+}

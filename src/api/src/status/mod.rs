@@ -1,0 +1,6 @@
+//! What is not in effect: on this replica, on all replicas and zones, and because of one write.
+
+pub(crate) mod impact;
+pub(crate) mod list;
+pub(crate) mod routes;
+pub(crate) mod written;

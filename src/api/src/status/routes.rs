@@ -1,0 +1,86 @@
+//! `GET /faults`, and `_faults` of a Dataplane, policy or service. They cover all replicas, and all zones on a global
+//! control plane.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use model::labels::ZONE;
+use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
+use model::{Key, Kind, UnappliedReason, registry};
+use policy::selection::{Selection, select};
+use policy::{Policy, ProxySubject};
+use store::State;
+
+use super::list::UnappliedList;
+use crate::control_plane::UnappliedStatus;
+use crate::request::call::Call;
+use crate::request::routes::{Answer, Routes};
+use crate::response::errors::Problem;
+use crate::response::json;
+use crate::response::silent::Silent;
+use crate::settings::ApiState;
+use crate::zones::ask_zone::ask;
+use crate::zones::zone_question::ZoneQuestion;
+
+/// How long a zone may take to answer.
+const ZONE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Adds the routes for these kinds.
+pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
+    routes.get("/faults", |call| answer(call, None));
+    let others = [DATAPLANE, MESH_IDENTITY, MESH_TRUST];
+    for kind in kinds.filter(|kind| kind.is_policy || kind.is_destination || others.contains(kind)) {
+        let path = format!("/meshes/{{mesh}}/{}/{{name}}/_faults", kind.path);
+        routes.get(&path, move |call| answer(call, Some(kind)));
+    }
+}
+
+async fn answer(call: Call, kind: Option<Kind>) -> Answer {
+    if call.api.running.is_none() && call.api.zones.is_none() {
+        return Err(Problem::unavailable("this control plane serves no proxies"));
+    }
+    let key = kind.map(|kind| Key::new(kind, call.param("mesh"), call.param("name")));
+    let zones = if call.api.zones.is_some() { zones(&*call.state().await?, key.as_ref()) } else { Vec::new() };
+    let of_zones = join_all(zones.iter().map(|zone| of_zone(&call.api, zone)));
+    let (mut list, of_zones) = futures::join!(UnappliedList::of_all_replicas(&call.api), of_zones);
+    of_zones.into_iter().for_each(|of_zone| list.append(of_zone));
+    let state = call.api.store.snapshot();
+    match &key {
+        Some(key) if key.kind == DATAPLANE => list.retain(|item| is_on_proxy(&state, key, item)),
+        Some(key) => list.retain(|item| item.origins.iter().any(|origin| origin.is(key))),
+        None => {}
+    }
+    Ok(json::response(&list))
+}
+
+/// Whether an item names the proxy, or is about a policy that selects it.
+fn is_on_proxy(state: &State, dataplane: &Key, item: &UnappliedStatus) -> bool {
+    let selects = || {
+        let key = item.origins.first()?.key().filter(|key| key.kind.is_policy)?;
+        let (policy, subject) = (Policy::read(state.get(&key)?).ok()?, ProxySubject::read(state.get(dataplane)?).ok()?);
+        Some(select(&policy, &subject) != Selection::None)
+    };
+    item.mesh == *dataplane.mesh
+        && (item.dataplane == *dataplane.name || item.dataplane.is_empty() && selects() == Some(true))
+}
+
+/// The zones to ask: that of a Dataplane, otherwise all.
+fn zones(state: &State, key: Option<&Key>) -> Vec<String> {
+    match key.filter(|key| key.kind == DATAPLANE).and_then(|key| state.get(key)?.label(ZONE)) {
+        Some(zone) => vec![zone.to_owned()],
+        None => state.of_kind(registry::ZONE).map(|zone| zone.key.name.to_string()).collect(),
+    }
+}
+
+async fn of_zone(api: &ApiState, zone: &str) -> UnappliedList {
+    let mut list = UnappliedList::default();
+    match ask::<UnappliedList>(api, zone, ZoneQuestion::Faults, ZONE_TIMEOUT).await {
+        Ok(answer) => list = answer.map(|(list, _)| list).unwrap_or_default(),
+        Err(why) => list.unknown.push(Silent::Zone { zone: zone.to_owned(), why: why.to_string() }),
+    }
+    // The global control plane lists these itself.
+    list.retain(|item| item.reason != UnappliedReason::RefusedByZoneSync);
+    list.all_mut().for_each(|item| zone.clone_into(&mut item.zone));
+    list.unknown = std::mem::take(&mut list.unknown).into_iter().map(|silent| silent.in_zone(zone)).collect();
+    list
+}

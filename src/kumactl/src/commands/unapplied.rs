@@ -1,0 +1,51 @@
+//! Shows what is not in effect, for `wait` and `check`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::Value;
+
+/// How long an error must last before a command fails. A new service, for example, gets its address a moment after the write.
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(2);
+
+/// Maximum number of lines of a list.
+const LINES_MAX: usize = 20;
+
+/// The array in a field; empty if there is none.
+pub(super) fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
+    value[field].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// One line for each resource and reason, with the first message and proxy.
+pub(super) fn summary(items: &[Value]) -> String {
+    let mut groups = BTreeMap::<_, (String, BTreeSet<String>)>::new();
+    for item in items {
+        let name = |it: &Value| format!("{} {}", text(it, "type"), qualified(it, "name"));
+        let origins: Vec<_> = list(item, "origins").iter().map(name).collect();
+        let origins = if origins.is_empty() { "unknown resource".to_owned() } else { origins.join(", ") };
+        let zone = item.get("zone").map(|_| format!(" in zone {}", text(item, "zone"))).unwrap_or_default();
+        let cause = format!("{}: {origins}{zone}", text(item, "reason"));
+        let (_, proxies) = groups.entry(cause).or_insert_with(|| (text(item, "message"), BTreeSet::new()));
+        proxies.extend(item.get("dataplane").map(|_| qualified(item, "dataplane")));
+    }
+    first_lines(groups.into_iter().map(|(cause, (message, proxies))| match (proxies.first(), proxies.len()) {
+        (None, _) => format!("  {cause}: {message}"),
+        (Some(proxy), 1) => format!("  {cause}: {message} (proxy {proxy})"),
+        (Some(proxy), count) => format!("  {cause}: {message} ({count} proxies, such as {proxy})"),
+    }))
+}
+
+/// The first lines, and how many more there are.
+pub(super) fn first_lines(lines: impl ExactSizeIterator<Item = String>) -> String {
+    let more = (lines.len() > LINES_MAX).then(|| format!("  and {} more", lines.len() - LINES_MAX));
+    lines.take(LINES_MAX).chain(more).collect::<Vec<_>>().join("\n")
+}
+
+fn qualified(value: &Value, field: &str) -> String {
+    format!("{}/{}", text(value, "mesh"), text(value, field)).trim_start_matches('/').to_owned()
+}
+
+/// Proxies and zones write these texts, so they are shortened and lose their control characters.
+fn text(value: &Value, field: &str) -> String {
+    format!("{:.500}", value[field].as_str().unwrap_or_default()).replace(char::is_control, " ")
+}

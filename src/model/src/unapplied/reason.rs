@@ -1,0 +1,88 @@
+//! The reasons why a resource is not in effect. `docs/incidents.md` lists a remedy for each.
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! reasons {
+    ($($(#[$attribute:meta])* $name:ident,)*) => {
+        /// Why a resource is not in effect. The names are stable: the API, metrics and Kubernetes events use them.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        pub enum UnappliedReason {
+            $($(#[$attribute])* $name,)*
+        }
+
+        impl UnappliedReason {
+            /// All reasons.
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            /// The name of the variant.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$name => stringify!($name),)*
+                }
+            }
+        }
+    };
+}
+
+reasons! {
+    /// Envoy rejected the configuration. The proxy runs without the policy, or keeps its last good configuration.
+    RejectedByEnvoy,
+    /// A stored resource cannot be read, or part of it cannot be used.
+    InvalidResource,
+    /// No valid Envoy configuration can be generated from it for a proxy.
+    InvalidConfiguration,
+    /// It refers to a mesh, service, port or backend that does not exist.
+    UnresolvedReference,
+    /// A Secret does not exist, or has the wrong content.
+    MissingSecret,
+    /// It would affect the traffic of another namespace or zone.
+    NotPermitted,
+    /// It needs mTLS, but no MeshIdentity gives its proxies a certificate.
+    NoIdentity,
+    /// A MeshIdentity cannot issue certificates.
+    IdentityNotReady,
+    /// A proxy gets no configuration until it has a certificate.
+    NoCertificate,
+    /// A proxy keeps a certificate that cannot be renewed.
+    CertificateNotRenewed,
+    /// A connected proxy has no Dataplane, and gets no changes.
+    NoDataplane,
+    /// A service has no virtual address.
+    NoVirtualAddress,
+    /// A service got no hostname from the generators that select it.
+    NoHostname,
+    /// An external service cannot be called, because the zone has no ready egress.
+    NoZoneEgress,
+    /// The host name of a Dataplane or zone ingress does not resolve.
+    UnresolvedHostname,
+    /// A resource cannot be generated for a workload, Pod or Service.
+    NotGenerated,
+    /// A zone or the global control plane refused its copy.
+    RefusedByZoneSync,
+    /// The zone is not connected to its global control plane.
+    ZoneDisconnected,
+    /// Warning: a selector matches nothing. That is normal until the workload is deployed.
+    NoMatch,
+    /// Warning: a service did not get one of its hostnames, but has another one.
+    HostnameSkipped,
+    /// Warning: the services of another zone cannot be called from this one.
+    ZoneUnreachable,
+    /// Warning: a proxy may need more memory than it has.
+    HighMemoryUse,
+    /// A reason of a newer control plane.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl UnappliedReason {
+    /// Whether it can also occur in a working mesh, so that no command fails because of it.
+    pub fn is_warning(self) -> bool {
+        matches!(self, Self::NoMatch | Self::HostnameSkipped | Self::ZoneUnreachable | Self::HighMemoryUse)
+    }
+
+    /// Whether the proxy gets no changes at all.
+    pub fn blocks_proxy(self) -> bool {
+        matches!(self, Self::NoCertificate | Self::NoDataplane)
+    }
+}

@@ -1,0 +1,25 @@
+//! The tracing span of a commit.
+
+use tracing::{Instrument, field};
+
+use crate::{CommitError, Committed};
+
+/// Runs a commit in the span `commit`, a child of the caller's span, and records its revision.
+pub fn in_commit_span(
+    commit: impl Future<Output = Result<Committed, CommitError>>,
+) -> impl Future<Output = Result<Committed, CommitError>> {
+    let span = tracing::info_span!("commit", revision = field::Empty);
+    let (recorded, commit) = (span.clone(), Box::pin(commit));
+    async move {
+        let result = commit.await;
+        match &result {
+            Ok(committed) => {
+                recorded.record("revision", committed.revision.0);
+                tracing::debug!(changes = committed.batch.changes.len(), "transaction stored");
+            }
+            Err(error) => tracing::debug!(%error, "transaction failed"),
+        }
+        result
+    }
+    .instrument(span)
+}

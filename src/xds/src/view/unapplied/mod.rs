@@ -1,0 +1,7 @@
+//! Finds the resources of a mesh that are not in effect, whether or not a proxy is connected.
+//!
+//! The result depends only on the view, so it is the same on every replica and clears when the cause is fixed.
+
+mod policies;
+mod resources;
+mod services;

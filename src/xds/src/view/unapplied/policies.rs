@@ -1,0 +1,103 @@
+//! Finds policies that are invalid, refer to something that does not exist, or need an identity.
+
+use std::sync::Arc;
+
+use model::UnappliedReason::{InvalidResource, NoIdentity, NoMatch, UnresolvedReference};
+use model::kinds::conditions::{ConditionStatus, ConditionsStatus};
+use model::kinds::mesh_identity::MeshIdentity;
+use model::kinds::target_ref::{BackendRef, RefKind};
+use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::{Kri, Resource, Unapplied};
+use policy::Policy;
+use policy::backend::{self, Unresolved};
+use policy::outbound::targets_of;
+use policy::selection::{Selection, select};
+
+use crate::view::{DataplaneEntry, MeshView, Touched};
+
+pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
+    let all = view.policies();
+    found.extend(all.faults().map(|invalid| Unapplied::new(&invalid.key, InvalidResource, &invalid.message)));
+    let lacks_identity = |entry: &&Arc<DataplaneEntry>| {
+        !entry.spec.inbounds().is_empty() && !view.identity_of(entry).is_some_and(has_provider)
+    };
+    let plaintext: Vec<_> = view.dataplanes().filter(lacks_identity).collect();
+    let policies = all.kinds().filter_map(|kind| all.of_kind(kind)).flat_map(|set| set.policies());
+    for policy in policies.filter(|policy| !policy.shadow) {
+        let key = &policy.resource.key;
+        let mut selected = Touched::None;
+        view.dataplanes.touch_selected(policy, &mut selected);
+        if selected == Touched::None {
+            // A policy of another control plane may be meant for other zones.
+            if !policy.resource.is_local() {
+                continue;
+            }
+            if policy.spec.target_ref.kind != RefKind::Mesh {
+                found.push(Unapplied::new(key, NoMatch, "spec.targetRef selects no Dataplane"));
+            }
+        }
+        if [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&key.kind) {
+            found.extend(without_identity(view, policy, &plaintext));
+        }
+        found.extend(missing_telemetry_backend(view, policy));
+        check_targets(view, policy, found);
+    }
+}
+
+fn has_provider(identity: &Arc<Resource>) -> bool {
+    identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some())
+}
+
+fn without_identity(view: &MeshView, policy: &Policy, plaintext: &[&Arc<DataplaneEntry>]) -> Option<Unapplied> {
+    let message = if view.identities().any(has_provider) {
+        let name = plaintext.iter().find(|entry| select(policy, &entry.subject) != Selection::None)?.name();
+        format!("it is not enforced on proxies without an identity, such as {name}; select them with a MeshIdentity")
+    } else {
+        "it is not enforced, and traffic is plaintext, because the mesh has no identity; create a MeshIdentity"
+            .to_owned()
+    };
+    Some(Unapplied::new(&policy.resource.key, NoIdentity, message))
+}
+
+fn missing_telemetry_backend(view: &MeshView, policy: &Policy) -> Option<Unapplied> {
+    // A policy is not read again when only its status changes.
+    let stored = view.resource(&policy.resource.key)?;
+    let resolved = stored.status::<ConditionsStatus>()?.condition("BackendRefsResolved")?;
+    (resolved.status == ConditionStatus::False)
+        .then(|| Unapplied::new(&stored.key, UnresolvedReference, &resolved.message))
+}
+
+/// Checks the items of `to`, and the backends of routes.
+fn check_targets(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) {
+    let key = &policy.resource.key;
+    for (index, item) in policy.spec.to.iter().enumerate() {
+        let targets = targets_of(policy, &item.target_ref, view.policies().destinations());
+        if targets.as_ref().is_some_and(Vec::is_empty) {
+            found.push(Unapplied::new(key, NoMatch, format!("spec.to[{index}].targetRef matches no resource or port")));
+        } else if [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind) {
+            let called = targets.iter().flatten().next().map(|target| &target.kri);
+            // A backend without traffic need not exist yet, as at the start of a canary release.
+            let used = backend::of_route(&item.conf).filter(|backend| backend.weight > 0);
+            for why in used.filter_map(|backend| unresolved(view, policy, called, &backend)) {
+                found.push(Unapplied::new(
+                    key,
+                    UnresolvedReference,
+                    format!("spec.to[{index}]: a backend is not used: {why}"),
+                ));
+            }
+        }
+    }
+}
+
+fn unresolved(view: &MeshView, route: &Policy, called: Option<&Kri>, backend: &BackendRef) -> Option<String> {
+    match view.settings().referrer(&route.kri.namespace, called).resolve(backend, view.policies().destinations()) {
+        Ok(found) if view.port(&found.kri).is_some() => None,
+        Ok(found) => Some(format!("{} has no port {:?}", found.destination.resource.key, found.kri.section)),
+        Err(Unresolved::NoMatch) => {
+            let labels = backend.target.labels.clone().unwrap_or_default();
+            Some(format!("no {} has the labels {labels:?}", backend.target.kind))
+        }
+        // It depends on the called service, and is reported with the configuration of the proxy.
+        Err(Unresolved::OnlyElsewhere) => None,
+    }
+}

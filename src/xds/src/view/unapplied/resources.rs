@@ -1,0 +1,68 @@
+//! All checks of a view, and those of Dataplanes and MeshIdentities.
+
+use model::UnappliedReason::{IdentityNotReady, InvalidResource, NoMatch, NotGenerated, UnresolvedReference};
+use model::kinds::conditions::ConditionStatus;
+use model::kinds::mesh_identity::MeshIdentityStatus;
+use model::labels::{NAMESPACE, WORKLOAD};
+use model::{Key, Resource, Unapplied, names, registry};
+use policy::backend::Unresolved;
+
+use super::{policies, services};
+use crate::view::{DataplaneEntry, MeshView, reachable_backends};
+
+impl MeshView {
+    /// The resources that are not in effect, sorted. It visits the whole mesh, so keep the result.
+    pub fn unapplied(&self) -> Vec<Unapplied> {
+        let mut found: Vec<_> = self.faults().map(|(key, why)| Unapplied::new(key, InvalidResource, why)).collect();
+        found.extend(self.identities().filter_map(|identity| failed_identity(identity)));
+        for entry in self.dataplanes() {
+            found.extend(unresolved_outbounds(self, entry).chain(unmatched_backends(self, entry)));
+            found.extend(missing_service(self, entry));
+        }
+        policies::check(self, &mut found);
+        services::check(self, &mut found);
+        found.sort();
+        found.dedup();
+        found
+    }
+}
+
+fn failed_identity(identity: &Resource) -> Option<Unapplied> {
+    // `Ready` only sums up the others. It is also false for an identity that is meant to give no certificates.
+    let conditions = &identity.status::<MeshIdentityStatus>()?.conditions;
+    let failed = conditions.iter().find(|it| it.status == ConditionStatus::False && it.kind != "Ready")?;
+    Some(Unapplied::new(&identity.key, IdentityNotReady, format!("it issues no certificates: {}", failed.message)))
+}
+
+fn unresolved_outbounds<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> impl Iterator<Item = Unapplied> + 'a {
+    let referrer = view.settings().referrer(entry.resource.label(NAMESPACE).unwrap_or_default(), None);
+    entry.spec.outbounds().iter().enumerate().filter_map(move |(index, outbound)| {
+        let reference = reachable_backends::of_outbound(outbound.backend_ref.as_ref()?, &entry.labels)?;
+        let section = reference.section.as_deref().unwrap_or_default();
+        let why = match referrer.choose(reference.kind, &reference.labels, view.policies().destinations()) {
+            Ok(found) if view.destination(&found.kri)?.port(section).is_some() => return None,
+            Ok(found) => format!("{} has no port {section:?}", found.resource.key),
+            Err(Unresolved::NoMatch) => format!("no {} has the labels {:?}", reference.kind, reference.labels),
+            // It is reported with the configuration of the proxy.
+            Err(Unresolved::OnlyElsewhere) => return None,
+        };
+        let message = format!("networking.outbound[{index}] has no listener: {why}");
+        Some(Unapplied::new(&entry.resource.key, UnresolvedReference, message))
+    })
+}
+
+fn unmatched_backends<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> impl Iterator<Item = Unapplied> + 'a {
+    let targets = view.policies().destinations();
+    entry.reach.refs.iter().filter(|it| targets.select(it.kind, &it.labels).is_empty()).map(|reference| {
+        let message = format!("reachableBackends: no {} has the labels {:?}", reference.kind, reference.labels);
+        Unapplied::new(&entry.resource.key, NoMatch, message)
+    })
+}
+
+fn missing_service(view: &MeshView, entry: &DataplaneEntry) -> Option<Unapplied> {
+    const WHY: &str = "its workload gets no MeshService, because the name ends like those of other zones; rename it";
+    let workload = entry.resource.label(WORKLOAD).filter(|name| names::is_like_synced(name))?;
+    let needs_one = !view.settings().kubernetes && !entry.spec.inbounds().is_empty();
+    let is_missing = view.resource(&Key::new(registry::MESH_SERVICE, view.mesh(), workload)).is_none();
+    (needs_one && is_missing).then(|| Unapplied::new(&entry.resource.key, NotGenerated, WHY))
+}

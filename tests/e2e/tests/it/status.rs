@@ -1,0 +1,166 @@
+//! `kumactl wait` and `kumactl check` succeed only if the configuration is in effect.
+
+use anyhow::{Result, ensure};
+use model::UnappliedReason;
+use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Sandbox};
+use serde_json::{Value, json};
+use test_cluster::eventually;
+
+use crate::kumactl::Kumactl;
+use crate::world::{SOON, World, allow_all, identity};
+
+pub(crate) const WAIT: &[&str] = &["wait", "-f", "-"];
+
+pub(crate) fn resource(kind: &str, name: &str, spec: Value) -> Value {
+    json!({"type": kind, "mesh": "default", "name": name, "spec": spec})
+}
+
+/// Runs a command, and checks its exit code and a part of its output.
+pub(crate) async fn expect(kumactl: &Kumactl, command: &[&str], input: &Value, code: i32, text: &str) -> Result<()> {
+    let input = if input.is_null() { String::new() } else { input.to_string() };
+    let (found, out, err) = kumactl.run(command, &input).await?;
+    ensure!(
+        found == Some(code) && (out.contains(text) || err.contains(text)),
+        "{command:?} {input}: {found:?} {out}{err}"
+    );
+    Ok(())
+}
+
+fn timeout(target: Value) -> Value {
+    let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "7s"}}]);
+    resource("MeshTimeout", "slow", json!({"targetRef": target, "to": to}))
+}
+
+fn service(name: &str) -> Value {
+    resource("MeshService", name, json!({"ports": [{"port": 80, "targetPort": 80, "appProtocol": "http"}]}))
+}
+
+fn route(from: &str, to: &str, port: u16) -> Value {
+    let backend = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": to}, "port": port});
+    let rule =
+        json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "default": {"backendRefs": [backend]}});
+    let target = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": from}});
+    resource("MeshHTTPRoute", "route", json!({"to": [{"targetRef": target, "rules": [rule]}]}))
+}
+
+#[tokio::test]
+async fn a_route_with_a_typo_shows_everywhere_until_it_is_fixed() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let (control_plane, port) = (&world.control_plane, world.backend.inbound_port());
+    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    let gauge_is = async |value: f64| {
+        control_plane.metric("unapplied_resources", "UnresolvedReference").await.is_ok_and(|found| found == value)
+    };
+    assert_eq!(control_plane.get("/faults").await?, json!({"total": 0, "items": []}));
+
+    let typo = route("backend", "bakend", port);
+    control_plane.apply(&typo).await?;
+    expect(&kumactl, WAIT, &typo, 2, "bakend").await?;
+    expect(&kumactl, &["check"], &Value::Null, 1, "UnresolvedReference: MeshHTTPRoute default/route").await?;
+    for path in ["meshhttproutes/route", "dataplanes/client-1"] {
+        let list = control_plane.get(&format!("/meshes/default/{path}/_faults")).await?;
+        assert_eq!(list["items"][0]["reason"], "UnresolvedReference", "{path}");
+    }
+    eventually("the gauge counts it", async || gauge_is(1.0).await).await?;
+    // Other changes are not held up by it.
+    expect(&kumactl, WAIT, &allow_all(), 0, "has reached").await?;
+
+    let fixed = route("backend", "backend", port);
+    control_plane.apply(&fixed).await?;
+    expect(&kumactl, WAIT, &fixed, 0, "has reached").await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "all resources are applied").await?;
+    eventually("the gauge is zero again", async || gauge_is(0.0).await).await
+}
+
+#[tokio::test]
+async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let control_plane = &world.control_plane;
+    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    let dataplane = json!({"type": "Dataplane", "mesh": "default", "name": "down-1", "labels": {"kuma.io/workload": "down"},
+        "networking": {"address": "10.0.0.1", "inbound": [{"port": 80}]}});
+    control_plane.apply(&dataplane).await?;
+    let of_workload = |name: &str| timeout(json!({"kind": "Dataplane", "labels": {"kuma.io/workload": name}}));
+    control_plane.apply(&of_workload("typo")).await?;
+    expect(&kumactl, WAIT, &of_workload("typo"), 0, "NoMatch").await?;
+    // The second write changes nothing.
+    for _ in 0..2 {
+        control_plane.apply(&of_workload("down")).await?;
+        let briefly = ["wait", "-f", "-", "--timeout=2s"];
+        expect(&kumactl, &briefly, &of_workload("down"), 3, "are offline:\n  default/down-1").await?;
+    }
+    let revision = control_plane.write(&timeout(json!({"kind": "Mesh"}))).await?;
+    expect(&kumactl, &["wait", "--revision", &revision], &Value::Null, 0, "(2); these are offline:\n  default/down-1")
+        .await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "default/down-1").await
+}
+
+#[tokio::test]
+async fn stored_resources_without_effect_are_errors() -> Result<()> {
+    let sandbox = Sandbox::of_control_planes()?;
+    let variables = vec![("KUMA_IPAM_MESH_SERVICE_CIDR", "241.0.0.0/31".to_owned())];
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
+    let kumactl = Kumactl::of(&sandbox, &control_plane).await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "all resources are applied").await?;
+    for name in ["a", "b"] {
+        control_plane.apply(&service(name)).await?;
+        expect(&kumactl, WAIT, &service(name), 0, "revision").await?;
+    }
+    let ca = json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": "absent"}});
+    let external = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "http"},
+        "endpoints": [{"address": "example.com", "port": 443}], "tls": {"enabled": true, "verification": {"caCert": ca}}});
+    let collector = json!({"backendRef": {"kind": "MeshOpenTelemetryBackend", "labels": {"name": "absent"}}});
+    let trace = json!({"default": {"backends": [{"type": "OpenTelemetry", "openTelemetry": collector}]}});
+    let mut without_ca = identity("24h");
+    without_ca["name"] = "own".into();
+    without_ca["spec"]["provider"]["bundled"] = json!({"ca": {"certificate": ca, "privateKey": ca}});
+    for (broken, path, reason) in [
+        (allow_all(), "meshtrafficpermissions/allow", "NoIdentity"),
+        (service("c"), "meshservices/c", "NoVirtualAddress"),
+        (route("a", "b", 81), "meshhttproutes/route", "UnresolvedReference"),
+        (resource("MeshExternalService", "api", external), "meshexternalservices/api", "MissingSecret"),
+        (resource("MeshTrace", "trace", trace), "meshtraces/trace", "UnresolvedReference"),
+        (without_ca, "meshidentities/own", "IdentityNotReady"),
+    ] {
+        let path = format!("/meshes/default/{path}");
+        control_plane.apply(&broken).await?;
+        expect(&kumactl, WAIT, &broken, 2, reason).await?;
+        assert_eq!(control_plane.get(&format!("{path}/_faults")).await?["items"][0]["reason"], reason);
+        control_plane.delete(&path).await?;
+        control_plane.until("/faults", SOON, |list| list["total"] == 0).await?;
+    }
+
+    // A write also fails for what it breaks in other resources.
+    control_plane.apply(&route("a", "b", 80)).await?;
+    let mut moved = service("b");
+    moved["spec"]["ports"][0]["port"] = 8080.into();
+    control_plane.apply(&moved).await?;
+    expect(&kumactl, WAIT, &moved, 2, "MeshHTTPRoute default/route").await
+}
+
+#[tokio::test]
+async fn the_log_joins_request_commit_and_push_by_the_revision() -> Result<()> {
+    let mut world = World::start("24h").await?;
+    let levels = world.control_plane.metrics().replace("/metrics", "/logging");
+    for component in ["store", "actors.dataplane"] {
+        let level = json!({"component": component, "level": "debug"});
+        reqwest::Client::builder().no_proxy().build()?.put(&levels).json(&level).send().await?.error_for_status()?;
+    }
+    let revision: u64 = world.control_plane.write(&allow_all()).await?.parse()?;
+    world.client.call_until(SOON, |status, _| status == 200).await?;
+    let log = world.control_plane.process().log();
+    let lines: Vec<Value> =
+        log.lines().filter_map(|line| serde_json::from_str(line.rsplit('\t').next()?).ok()).collect();
+    ensure!(lines.iter().any(|it| it["commit"]["revision"] == revision && it["request"]["method"] == "PUT"), "{log}");
+    // A push can include later revisions.
+    ensure!(lines.iter().any(|it| it["push"]["revision"].as_u64() >= Some(revision)), "{log}");
+    Ok(())
+}
+
+#[test]
+fn each_reason_has_a_documented_remedy() {
+    let page = include_str!("../../../../docs/incidents.md");
+    for reason in UnappliedReason::ALL {
+        assert!(page.contains(&format!("| `{}` |", reason.name())), "{reason:?}");
+    }
+}

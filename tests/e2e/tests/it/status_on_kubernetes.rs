@@ -1,0 +1,116 @@
+//! Two control planes share a real API server. Each reports on the proxy of the other.
+
+use anyhow::{Context, Result};
+use hyper::Method;
+use identity::client_tls::{Trust, client_config};
+use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox};
+use serde_json::{Value, json};
+use test_cluster::{TestCluster, eventually};
+
+use crate::kumactl::Kumactl;
+use crate::nack::patch;
+use crate::status::{WAIT, expect, resource};
+use crate::world::SOON;
+
+const OBJECTS: &str = "/apis/kuma.io/v1alpha1/namespaces/kuma-system";
+
+async fn start(sandbox: &Sandbox, cluster: &TestCluster, name: &str) -> Result<ControlPlaneProcess> {
+    // Without Pods, proxies register with tokens.
+    let variables = vec![
+        ("KUBECONFIG", cluster.kubeconfig()?.display().to_string()),
+        ("KUMA_ENVIRONMENT", "kubernetes".to_owned()),
+        ("KUMA_DP_SERVER_AUTHN_DP_PROXY_TYPE", "dpToken".to_owned()),
+        ("KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT", sandbox::free_port()?.to_string()),
+        ("KUMA_INTER_CP_CATALOG_INSTANCE_ADDRESS", "127.0.0.1".to_owned()),
+        ("KUMA_GENERAL_TLS_CERT_FILE", sandbox.dir().join(name).join("kuma-cp.crt").display().to_string()),
+        ("KUMA_GENERAL_TLS_KEY_FILE", sandbox.dir().join(name).join("kuma-cp.key").display().to_string()),
+    ];
+    let pair = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    std::fs::create_dir_all(sandbox.dir().join(name))?;
+    std::fs::write(&variables[5].1, pair.cert.pem())?;
+    std::fs::write(&variables[6].1, pair.signing_key.serialize_pem())?;
+    ControlPlaneProcess::start(sandbox, name, ControlPlaneSettings { variables }).await
+}
+
+/// Creates or replaces the MeshProxyPatch, and returns it as `kumactl` reads it once `asked` has it.
+async fn write_patch(cluster: &TestCluster, asked: &ControlPlaneProcess, address: &str) -> Result<Value> {
+    let (all, spec) = (format!("{OBJECTS}/meshproxypatches"), patch(address)["spec"].take());
+    let own = format!("{all}/patch");
+    let new = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshProxyPatch", "metadata": {"name": "patch"}});
+    let stored = cluster.request(Method::GET, &own, &Value::Null).await;
+    let (method, path, mut object) = stored.map_or((Method::POST, &all, new), |stored| (Method::PUT, &own, stored));
+    object["spec"] = spec.clone();
+    cluster.request(method, path, &object).await?;
+    asked.until("/meshes/default/meshproxypatches/patch.kuma-system", SOON, |it| it["spec"] == spec).await?;
+    Ok(resource("MeshProxyPatch", "patch.kuma-system", spec))
+}
+
+async fn until_event(cluster: &TestCluster, object: &str, reason: &str) -> Result<()> {
+    let path = format!("/api/v1/events?fieldSelector=involvedObject.name={object},reason={reason}");
+    let exists =
+        async || cluster.request(Method::GET, &path, &Value::Null).await.is_ok_and(|it| it["items"][0].is_object());
+    eventually(reason, exists).await
+}
+
+/// A client without a certificate, or with one of another CA, gets no HTTP response.
+async fn only_replicas_may_ask(cluster: &TestCluster) -> Result<()> {
+    let maps = cluster.request(Method::GET, "/api/v1/namespaces/kuma-system/configmaps", &Value::Null).await?;
+    let address = maps["items"].as_array().into_iter().flatten().find_map(|map| {
+        Some(serde_json::from_str::<Value>(map["data"]["config"].as_str()?).ok()?["address"].as_str()?.to_owned())
+    });
+    let url = format!("https://{}/question", address.context("the catalog is empty")?);
+    let other = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+    let (certificate, key) = (other.cert.pem(), other.signing_key.serialize_pem());
+    for own in [None, Some((&*certificate, &*key))] {
+        let tls = client_config(&Trust::InsecureSkipVerify, own)?;
+        let client = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls).build()?;
+        assert!(client.post(&url).json("unapplied").send().await.is_err());
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn replicas_on_kubernetes_report_on_each_others_proxies() -> Result<()> {
+    let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
+    let sandbox = Sandbox::new().await?;
+    cluster.create_namespace("kuma-system", json!({})).await?;
+    cluster.install_definitions().await?;
+    let mut first = start(&sandbox, &cluster, "first").await?;
+    let mut second = start(&sandbox, &cluster, "second").await?;
+    let _proxy =
+        Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;
+    let kumactl = Kumactl::of(&sandbox, &first).await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "connected proxies: 1").await?;
+    only_replicas_may_ask(&cluster).await?;
+
+    // Without webhooks, Kubernetes stores a MeshTrust in any namespace.
+    let trusts = "/apis/kuma.io/v1alpha1/namespaces/default/meshtrusts";
+    let trust = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTrust", "metadata": {"name": "misplaced"},
+        "spec": {"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": "x"}}]}});
+    cluster.request(Method::POST, trusts, &trust).await?;
+    let rejected = write_patch(&cluster, &first, "no-address").await?;
+    expect(&kumactl, WAIT, &rejected, 2, "default/web.kuma-system").await?;
+    expect(&kumactl, &["check"], &Value::Null, 1, "RejectedByEnvoy").await?;
+    until_event(&cluster, "patch", "RejectedByEnvoy").await?;
+    until_event(&cluster, "misplaced", "InvalidResource").await?;
+
+    cluster.request(Method::DELETE, &format!("{trusts}/misplaced"), &Value::Null).await?;
+    let fixed = write_patch(&cluster, &first, "127.0.0.1").await?;
+    expect(&kumactl, WAIT, &fixed, 0, "has reached the one proxy").await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "all resources are applied").await?;
+    until_event(&cluster, "patch", "Applied").await?;
+
+    // A replica that has crashed is an error until its entry expires. Its proxy is offline then.
+    second.process().kill().await?;
+    let briefly = ["wait", "-f", "-", "--timeout=1s"];
+    expect(&kumactl, &briefly, &fixed, 3, "did not report").await?;
+    expect(&kumactl, &["check"], &Value::Null, 1, "did not answer").await?;
+    first.until("/faults", 2 * SOON, |list| list["unknown"].is_null()).await?;
+    expect(&kumactl, &briefly, &fixed, 3, "are offline").await?;
+
+    // One that stops leaves the catalog itself.
+    first.process().stop().await?;
+    let maps = cluster.request(Method::GET, "/api/v1/namespaces/kuma-system/configmaps", &Value::Null).await?;
+    assert!(!maps.to_string().contains("cp-replica-"), "{maps}");
+    Ok(())
+}
