@@ -1,6 +1,5 @@
 //! Settings of the actors.
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,8 +32,6 @@ pub struct ActorSettings {
     pub resolves_backends_anywhere: bool,
     /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
     pub hardens_listeners: bool,
-    /// `policies.maxPortsPerNamespace`: how many ports of one namespace the proxies of others get without `reachableBackends`.
-    pub ports_of_namespace_max: Option<NonZeroUsize>,
     /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
     pub keeps_budgets: bool,
     pub authentication: Authentication,
@@ -88,7 +85,6 @@ impl Default for ActorSettings {
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,
-            ports_of_namespace_max: None,
             keeps_budgets: true,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },

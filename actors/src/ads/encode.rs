@@ -201,13 +201,8 @@ mod tests {
     fn entry(name: &str, len: usize) -> VersionedResource {
         let body = Bytes::from(vec![7; len]);
         let hash = ContentHash::of(&body);
-        let resource = Arc::new(EncodedResource {
-            ty: ResourceType::Cluster,
-            name: name.into(),
-            hash,
-            body: body.into(),
-            envoy_bytes: 0,
-        });
+        let resource =
+            Arc::new(EncodedResource { ty: ResourceType::Cluster, name: name.into(), hash, body: body.into() });
         VersionedResource { resource, version: hash }
     }
 

@@ -116,7 +116,7 @@ async fn a_dataplane_brings_its_service_address_hostname_and_workload_in_one_rev
 }
 
 #[tokio::test]
-async fn the_identities_of_a_service_have_a_limit() {
+async fn a_service_lists_all_its_identities() {
     let world = World::new(ControllerSettings::default());
     world.dataplane("web-1", "web", http_port(8080));
     let path = |n| format!("/{}/{n}/{{{{ label \"team\" }}}}", "a".repeat(1900));
@@ -125,7 +125,7 @@ async fn the_identities_of_a_service_have_a_limit() {
         world.put(MESH_IDENTITY, "default", &format!("id-{n}"), &[], spec);
     }
     let count = |service: &Resource| service.spec::<MeshService>().unwrap().identities.len();
-    assert!(count(&*world.until(MESH_SERVICE, "web", |service| count(service) > 100).await) < 140);
+    world.until(MESH_SERVICE, "web", |service| count(service) == 200).await;
 }
 
 #[tokio::test]

@@ -3,7 +3,6 @@
 
 mod busy_addresses;
 mod certificates;
-mod draining;
 mod rejections;
 mod start;
 
@@ -19,7 +18,6 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
 use tracing::{debug, error, info};
-use xds::proxy_config::DrainLimit;
 use xds::session::{DeltaRequest, RequestKind};
 use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
@@ -64,9 +62,6 @@ pub(crate) struct DataplaneActor {
     warming_timer: Option<SpawnHandle>,
     /// Ends the wait of changes for a proxy that starts.
     start_timer: Option<SpawnHandle>,
-    /// `None` if the memory of the proxy is unknown, or has no limits.
-    drain_limit: Option<Box<DrainLimit>>,
-    drain_timer: Option<SpawnHandle>,
     address_retries: AddressRetries,
     out: OutgoingSender,
     inputs: ProxyInputs,
@@ -128,14 +123,11 @@ impl DataplaneActor {
             actor_shared.insights.connected(StreamInsight::open(&actor_shared.settings, &admitted, Timestamp::now()));
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
-            let memory = actor_shared.settings.ports_of_namespace_max.and(admitted.metadata.usable_memory());
             Self {
                 shared: actor_shared,
                 session: Session::new(),
                 warming_timer: None,
                 start_timer: None,
-                drain_limit: memory.map(|bytes| Box::new(DrainLimit::new(bytes))),
-                drain_timer: None,
                 address_retries: AddressRetries::default(),
                 out,
                 inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
@@ -191,7 +183,7 @@ impl DataplaneActor {
                 }
                 self.propagation_timer.made(&published, started);
                 self.offered = Some((published.number, Arc::clone(&config)));
-                self.offer(published.revision.0, Arc::clone(&config));
+                self.session.offer(published.revision.0, Arc::clone(&config));
                 self.report_faults(&config.faults);
             }
             None => {
@@ -210,7 +202,7 @@ impl DataplaneActor {
             Some((_, config)) => {
                 *config = Arc::new(config.closed_to_callers());
                 let closed = Arc::clone(config);
-                self.offer(revision.0, closed);
+                self.session.offer(revision.0, closed);
             }
             None => self.session.pass(revision.0),
         }
@@ -218,12 +210,11 @@ impl DataplaneActor {
         self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() }]);
     }
 
-    /// Reports the faults of its policies, why it gets no certificate, and why changes wait.
+    /// Reports the faults of its policies, and why it gets no certificate.
     fn report_faults(&mut self, faults: &[PolicyFault]) {
         let of_certificate =
             self.identity.fault().map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
-        let of_draining = self.fault_of_draining();
-        let all = || faults.iter().chain(&of_certificate).chain(&of_draining);
+        let all = || faults.iter().chain(&of_certificate);
         if !self.faults.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
             let faults: Box<[_]> = all().cloned().collect();
             self.slot.publisher().faults(&self.slot, &faults);
@@ -245,9 +236,6 @@ impl DataplaneActor {
     /// Sends all responses that may be sent now, and reports the state of the proxy.
     fn pump(&mut self, ctx: &mut Context<Self>) {
         while let Some(response) = self.session.next_response() {
-            if let Some(limit) = &mut self.drain_limit {
-                limit.sent(&response, tokio::time::Instant::now().into_std());
-            }
             let (ty, reservation) = (response.ty, self.counted.memory.reserve_for(&response));
             match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now(), reservation))) {
                 Ok(()) => {
@@ -360,7 +348,6 @@ impl DataplaneActor {
     fn offer_now(&mut self, ctx: &mut Context<Self>) {
         let (is_first, started) = (self.offered.is_none(), tokio::time::Instant::now());
         self.generate();
-        self.offer_after_draining(started, ctx);
         // Other configurations are caused by others.
         if is_first {
             self.budget.charge_work(started);

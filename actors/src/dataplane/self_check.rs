@@ -76,7 +76,6 @@ mod tests {
             name: "other".into(),
             hash: ContentHash(1),
             body: Default::default(),
-            envoy_bytes: 0,
         };
         let entry = VersionedResource { resource: Arc::new(resource), version: ContentHash(1) };
         let types = ResourceType::ALL.map(|ty| (ty, config.of(ty).clone()));

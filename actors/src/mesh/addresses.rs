@@ -16,9 +16,6 @@ use model::{Change, Key, Resource, Spec, registry};
 
 use crate::dns_resolver::NameOrigin;
 
-/// So many host names of one zone are looked up. A port leads to no more addresses of a zone.
-const ZONE_NAMES_MAX: usize = 64;
-
 /// A host name and its origin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HostName {
@@ -65,10 +62,7 @@ impl ResolvedNames {
                 true => NameOrigin::Zone(resource.label(ZONE).unwrap_or_default().into()),
                 false => NameOrigin::Dataplane(registering_token(resource).map(Arc::from)),
             };
-            let names = by_origin.entry(origin).or_default();
-            if !is_of_zone || names.len() < ZONE_NAMES_MAX {
-                names.extend(name_of(resource));
-            }
+            by_origin.entry(origin).or_default().extend(name_of(resource));
         }
         let used: BTreeSet<_> = by_origin.values().flatten().copied().collect();
         self.known.retain(|name, _| used.contains(&**name));

@@ -21,7 +21,6 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         virtual_ranges: settings.virtual_ranges.clone(),
         trusts_producers: settings.trusts_producers,
         resolves_backends_anywhere: settings.resolves_backends_anywhere,
-        ports_of_namespace_max: settings.ports_of_namespace_max,
         hardens_listeners: settings.hardens_listeners,
         spire_socket_path: settings.spire_socket_path.clone(),
     })

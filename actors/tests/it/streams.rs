@@ -220,32 +220,3 @@ async fn drain_ends_streams_and_writes_their_end() {
     let insight = state.get(&model::Key::new(INSIGHT, "default", "web")).unwrap();
     assert!(!insight.spec::<DataplaneInsight>().unwrap().is_online());
 }
-
-#[tokio::test]
-async fn a_change_that_waits_for_draining_listeners_comes_by_itself() {
-    let test = async {
-        let world = World::local(ActorSettings { ports_of_namespace_max: 1024.try_into().ok(), ..settings() }).await;
-        world.dataplane("web").await;
-        world.dataplane("other").await;
-        let connect = async |node, memory| {
-            let mut proxy = Proxy::with(world.control_plane.ads(), Some(node), &[], &[]).await.with_memory(memory);
-            proxy.begin().await;
-            proxy.accept_all()
-        };
-        let (mut small, mut large) = (connect("default.web", 1 << 20).await, connect("default.other", 1 << 30).await);
-        for (port, cluster) in [(81, "api_81"), (82, "api_82")] {
-            world.service("api", port).await;
-            small.until(has(cluster)).await;
-        }
-        for (port, cluster) in [(83, "api_83"), (84, "api_84")] {
-            world.service("api", port).await;
-            large.until(has(cluster)).await;
-        }
-        assert!(!has("api_83")(&small.clusters()) && !has("api_84")(&small.clusters()), "{:?}", small.clusters());
-        tokio::time::pause();
-        tokio::time::advance(Duration::from_secs(40)).await;
-        tokio::time::resume();
-        small.until(has("api_84")).await;
-    };
-    tokio::task::LocalSet::new().run_until(test).await;
-}

@@ -219,17 +219,6 @@ impl Proxy {
         Self { node, requests, responses, clusters: BTreeMap::new() }
     }
 
-    /// Its first request says that it has so many bytes of memory.
-    pub(crate) fn with_memory(mut self, bytes: usize) -> Self {
-        let fields =
-            [("memoryBytes".to_owned(), Value { kind: Some(ValueKind::StringValue(bytes.to_string())) })].into();
-        let metadata = self.node.as_mut().unwrap().metadata.as_mut().unwrap();
-        metadata
-            .fields
-            .insert("dynamicMetadata".to_owned(), Value { kind: Some(ValueKind::StructValue(Struct { fields })) });
-        self
-    }
-
     pub(crate) async fn send(&mut self, request: DeltaDiscoveryRequest) {
         // A stream that has ended is seen in its responses.
         drop(self.requests.send(DeltaDiscoveryRequest { node: self.node.take(), ..request }).await);

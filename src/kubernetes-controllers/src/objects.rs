@@ -1,7 +1,5 @@
 //! The objects that are watched.
 
-mod shortened;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -33,20 +31,28 @@ macro_rules! has_metadata {
             }
 
             fn shorten(&mut self) {
-                shortened::metadata(&mut self.metadata);
                 $($shorten(self);)?
             }
         }
     };
 }
 
-has_metadata!(EndpointSliceView, untyped: false, shortened::endpoint_slice);
+has_metadata!(EndpointSliceView, untyped: false);
 has_metadata!(HttpRouteView, untyped: true);
 has_metadata!(MetadataView, untyped: false);
 has_metadata!(NodeView, untyped: false);
-has_metadata!(PodView, untyped: true, shortened::pod);
+has_metadata!(PodView, untyped: true, drop_injector_fields);
 has_metadata!(ReferenceGrantView, untyped: false);
-has_metadata!(ServiceView, untyped: false, shortened::service);
+has_metadata!(ServiceView, untyped: false);
+
+/// Drops the fields of a Pod that only the injector reads.
+fn drop_injector_fields(PodView { spec, .. }: &mut PodView) {
+    (spec.volumes, spec.resources) = (Vec::new(), None);
+    for container in spec.containers.iter_mut().chain(&mut spec.init_containers) {
+        container.volume_mounts = Vec::new();
+        (container.liveness_probe, container.readiness_probe, container.startup_probe) = (None, None, None);
+    }
+}
 
 /// About the memory that an object with untyped parts may need while it is parsed: that of 25,000 ports, headers or other items. Kubernetes stores ten
 /// times as many.

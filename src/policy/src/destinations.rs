@@ -71,7 +71,7 @@ impl PolicyTarget {
     fn read(resource: Arc<Resource>) -> Self {
         let raw: RawDestination = serde_json::from_str(resource.spec.json()).unwrap_or_default();
         let ports = raw.ports.unwrap_or_default().into_iter().chain(raw.matched);
-        // One that is no port must not hide the others, which count for the limits of policies.
+        // An invalid port must not hide the others.
         let port = |raw: RawPort| {
             Some(ServicePort { number: raw.port.try_into().ok()?, name: raw.name.unwrap_or_default().into() })
         };

@@ -1,81 +1,16 @@
 //! Rules for incoming traffic.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use model::Kind;
-use model::envoy::size;
 use model::kinds::matches::{Match, SpiffeMatchType};
-use model::registry::{MESH_RATE_LIMIT, MESH_TIMEOUT};
 
 use crate::conf::{Conf, memory_of};
 use crate::merge::{merge, strategy};
 use crate::policy::Policy;
-use crate::policy_spec::RuleItem;
 use crate::set::PolicySet;
 
-/// What the policies of one kind and one namespace may add to all inbounds of a proxy, in bytes.
-pub(crate) const LEN_MAX: usize = 4 << 20;
-/// The same for the policies of the operator.
-pub(crate) const OPERATOR_LEN_MAX: usize = 16 << 20;
-/// The bytes of a rule, a fault or a logger in Envoy without its content.
+/// Approximate memory of one rule without its configuration, in bytes.
 const RULE_LEN: usize = 512;
-
-/// Stands for the rules of a policy that would exceed [`LEN_MAX`].
-static TOO_LARGE: LazyLock<RuleItem> = LazyLock::new(|| {
-    RuleItem {
-    matches: Vec::new(),
-    conf: format!(
-        "spec.rules is not applied: the policies of one kind in a namespace may add {LEN_MAX} bytes to the inbounds of a \
-         proxy, those of the operator {OPERATOR_LEN_MAX}, and a rule counts for each of its matches and for each inbound; limits and timeouts also count for each client of other rules"
-    )
-    .into(),
-}
-});
-
-/// What these rules need in Envoy for one inbound, in bytes. A configuration is copied for each of its matches, and a match for
-/// each fault or logger.
-pub(crate) fn expanded_len(rules: &[RuleItem]) -> usize {
-    let of_rule = |rule: &RuleItem| {
-        let matches = serde_json::to_vec(&rule.matches).map_or(0, |text| text.len());
-        let copies = rule.matches.len().max(1);
-        let filters = ["http", "backends"].into_iter().filter_map(|list| rule.conf[list].as_array()).map(Vec::len);
-        let of_filters = (copies * RULE_LEN + matches).saturating_mul(filters.sum::<usize>().max(1));
-        size::expanded_len(&rule.conf).saturating_mul(copies).saturating_add(of_filters)
-    };
-    rules.iter().map(of_rule).fold(0, usize::saturating_add)
-}
-
-/// With MeshRateLimit and MeshTimeout, each client that a rule matches gets a route with all rules that apply to it, of whatever
-/// policy. So the cost is a product.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ClientRoutes {
-    clients: usize,
-    /// The bytes of the rules that can apply to other clients than their own.
-    shared_len: usize,
-}
-
-impl ClientRoutes {
-    /// Those of these rules for one inbound.
-    pub(crate) fn of(kind: Kind, rules: &[RuleItem]) -> Self {
-        let mut routes = Self::default();
-        for rule in rules.iter().filter(|_| [MESH_RATE_LIMIT, MESH_TIMEOUT].contains(&kind)) {
-            let ids = || rule.matches.iter().filter_map(|matched| matched.spiffe_id.as_ref());
-            let exact = ids().filter(|id| id.kind == SpiffeMatchType::Exact).count();
-            let shared_len = (rule.matches.len().max(1) - exact).saturating_mul(size::expanded_len(&rule.conf).max(64));
-            routes = routes.with(Self { clients: ids().count(), shared_len });
-        }
-        routes
-    }
-
-    pub(crate) fn with(self, other: Self) -> Self {
-        Self { clients: self.clients + other.clients, shared_len: self.shared_len.saturating_add(other.shared_len) }
-    }
-
-    /// Whether they are within [`LEN_MAX`] for so many inbounds. Each client is also compared with each other one.
-    pub(crate) fn fit(self, inbounds: usize) -> bool {
-        self.clients.saturating_mul(self.shared_len.saturating_add(self.clients)).saturating_mul(inbounds) <= LEN_MAX
-    }
-}
 
 /// The item of a policy that a rule comes from.
 #[derive(Clone, Debug)]
@@ -120,14 +55,12 @@ fn specificity(matched: Option<&Match>) -> (u8, bool) {
 }
 
 impl InboundRules {
-    /// Builds the rules from policies of `set`, which are in order of precedence. Those that are `too_large` get one rule
-    /// that cannot be read: it is shown as a fault, and as a permission it denies everything.
-    pub(crate) fn build(set: &PolicySet, policies: &[u32], too_large: &[u32]) -> Self {
+    /// Builds the rules from policies of `set`, which are in order of precedence.
+    pub(crate) fn build(set: &PolicySet, policies: &[u32]) -> Self {
         let (mut rules, mut memory) = (Vec::new(), 0);
         for index in policies {
             let Some(policy) = set.policies().get(*index as usize) else { continue };
-            let items = if too_large.contains(index) { std::slice::from_ref(&*TOO_LARGE) } else { &policy.spec.rules };
-            for (rule_index, item) in items.iter().enumerate() {
+            for (rule_index, item) in policy.spec.rules.iter().enumerate() {
                 memory += memory_of(&item.conf) + item.matches.len() * RULE_LEN;
                 let conf = Arc::new(Conf::new(item.conf.clone()));
                 let rule = |matched| InboundRule {

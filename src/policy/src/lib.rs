@@ -29,7 +29,6 @@ pub use conf::{Conf, ConfError};
 pub use destinations::{PolicyTarget, PolicyTargets, ServicePort};
 pub use inbound::{InboundRule, InboundRules, RuleOrigin};
 pub use mesh_rules::{MeshRules, ProxyConf, Rules};
-pub use outbound::own_policies::OwnNamespace;
 pub use outbound::{ResourceRule, ResourceRules};
 pub use policy::{InvalidPolicy, Policy, PolicyOrigin, PolicyRole};
 pub use policy_spec::PolicySpec;

@@ -71,15 +71,9 @@ impl Parts {
     fn memory(&self) -> usize {
         const ENTRY_BYTES: usize = 256;
         let proxy = self.proxy.as_ref().map_or(0, |proxy| memory_of(proxy.conf.value()));
-        (1 + self.to.iter().count() + self.to.left_out().len()) * ENTRY_BYTES
-            + self.policies.len() * 16
-            + self.to.own_memory
-            + proxy
+        (1 + self.to.iter().count()) * ENTRY_BYTES + self.policies.len() * 16 + self.to.own_memory + proxy
     }
 }
-
-/// The policies that select an inbound, and those of its proxy that are too large.
-type InboundPolicies = (Vec<u32>, Vec<u32>);
 
 /// Computes [`Rules`] and caches them. It belongs to one version of a mesh and is used by several threads.
 #[derive(Debug)]
@@ -88,7 +82,7 @@ pub struct MeshRules {
     destinations: Arc<PolicyTargets>,
     resolved: ResolvedSet,
     parts: Mutex<(BTreeMap<Vec<u32>, Parts>, BuiltRules)>,
-    inbound: Mutex<BTreeMap<InboundPolicies, Arc<InboundRules>>>,
+    inbound: Mutex<BTreeMap<Vec<u32>, Arc<InboundRules>>>,
     /// About the bytes of all rules that it has built.
     memory: AtomicUsize,
 }
@@ -135,7 +129,7 @@ impl MeshRules {
     /// The rules of a dataplane.
     pub fn rules(&self, subject: &ProxySubject, shadow: Shadow) -> Rules {
         let matched = self.set.match_dataplane(subject, shadow);
-        let of_inbound = |(key, policies)| (key, self.inbound_rules((policies, matched.too_large.clone())));
+        let of_inbound = |(key, policies)| (key, self.inbound_rules(policies));
         let inbound = matched.inbounds.into_iter().map(of_inbound).collect();
         let Parts { policies, to, proxy } = self.parts(matched.policies);
         Rules { kind: self.set.kind(), policies, inbound: Arc::new(inbound), to, proxy }
@@ -167,12 +161,12 @@ impl MeshRules {
         made
     }
 
-    fn inbound_rules(&self, policies: InboundPolicies) -> Arc<InboundRules> {
+    fn inbound_rules(&self, policies: Vec<u32>) -> Arc<InboundRules> {
         let mut known = self.inbound.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(rules) = known.get(&policies) {
             return Arc::clone(rules);
         }
-        let rules = Arc::new(InboundRules::build(&self.set, &policies.0, &policies.1));
+        let rules = Arc::new(InboundRules::build(&self.set, &policies));
         known.insert(policies, Arc::clone(&rules));
         self.memory.fetch_add(rules.memory(), Ordering::Relaxed);
         rules

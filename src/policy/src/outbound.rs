@@ -1,15 +1,12 @@
 //! Rules for outgoing traffic.
 
 mod authors;
-mod mirrors;
-pub mod own_policies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::target_ref::{RefKind, TargetRef};
-use model::producer::TooLarge;
-use model::{Key, Labels, Resource, registry};
+use model::{Labels, Resource, registry};
 use serde_json::Value;
 
 use crate::conf::{Conf, memory_of};
@@ -64,7 +61,6 @@ impl ResourceRule {
 #[derive(Debug, Default)]
 pub struct ResourceRules {
     rules: BTreeMap<Kri, Arc<ResourceRule>>,
-    left_out: BTreeMap<Key, TooLarge>,
     /// About the bytes of the rules that were built for these, and not for earlier ones.
     pub(crate) own_memory: usize,
 }
@@ -74,14 +70,9 @@ impl ResourceRules {
         self.rules.iter()
     }
 
-    /// Whether there are no rules, and none were left out.
+    /// Whether there are no rules.
     pub fn is_empty(&self) -> bool {
-        self.rules.is_empty() && self.left_out.is_empty()
-    }
-
-    /// Policies with an item that is too large for one of its destinations.
-    pub fn left_out(&self) -> &BTreeMap<Key, TooLarge> {
-        &self.left_out
+        self.rules.is_empty()
     }
 
     /// Whether both are made of the same items of the very same policies, in the same order, for the same destinations.
@@ -92,9 +83,7 @@ impl ResourceRules {
         let is_same = |(own, other): (&Arc<ResourceRule>, &Arc<ResourceRule>)| {
             Arc::ptr_eq(&own.resource, &other.resource) && own.ranks == other.ranks && items(own).eq(items(other))
         };
-        self.left_out == other.left_out
-            && self.rules.keys().eq(other.rules.keys())
-            && self.rules.values().zip(other.rules.values()).all(is_same)
+        self.rules.keys().eq(other.rules.keys()) && self.rules.values().zip(other.rules.values()).all(is_same)
     }
 
     /// The rule with exactly this identifier.
@@ -140,8 +129,6 @@ enum Resolved {
     Mesh,
     /// These destinations, or of each the port with this section name.
     Destinations(Vec<Arc<PolicyTarget>>, Arc<str>),
-    /// Nothing, because its author has too many.
-    LeftOut(Key, TooLarge),
 }
 
 /// All `to` items of a policy set with their destinations, lowest precedence first. Computed once for all
@@ -151,18 +138,12 @@ pub(crate) struct ResolvedSet(Vec<(ToEntry, Resolved)>);
 
 impl ResolvedSet {
     pub(crate) fn new(set: &PolicySet, destinations: &PolicyTargets) -> Self {
-        let mut unnamed = authors::UnnamedItems::default();
-        // Those with the highest precedence stay.
-        let entries = set.to_entries().iter().rev().filter_map(|entry| {
+        let entries = set.to_entries().iter().filter_map(|entry| {
             let policy = set.policies().get(entry.policy as usize)?;
             let target = &policy.spec.to.get(entry.item as usize)?.target_ref;
-            let resolved = unnamed.add(policy, target, || resolve(policy, target, destinations));
-            let resolved = resolved.unwrap_or_else(|why| Resolved::LeftOut(policy.resource.key.clone(), why));
-            Some((*entry, resolved))
+            Some((*entry, resolve(policy, target, destinations)))
         });
-        let mut entries: Vec<_> = entries.collect();
-        entries.reverse();
-        Self(entries)
+        Self(entries.collect())
     }
 
     /// The rules from the policies that select a dataplane. Those that are in `built` are shared, and others are added to it.
@@ -180,7 +161,7 @@ impl ResolvedSet {
             }
             named.add(rank, *entry, resolved);
         }
-        let mut made = ResourceRules { left_out: std::mem::take(&mut named.left_out), ..ResourceRules::default() };
+        let mut made = ResourceRules::default();
         let items = |entries: &mut dyn Iterator<Item = (Rank, ToEntry)>| -> Vec<_> {
             let item = |(rank, entry): (Rank, ToEntry)| {
                 let policy = Arc::clone(set.policies().get(entry.policy as usize)?);
@@ -202,16 +183,11 @@ impl ResolvedSet {
         let mut for_mesh = Vec::new();
         if let Some(mesh) = destinations.mesh() {
             for_mesh = items(&mut named.mesh.iter().copied());
-            authors::limit(&mut for_mesh, 0, &mut made.left_out);
             add(Kri::mesh(&mesh.key.name), mesh, for_mesh.clone());
         }
-        let mut copies = authors::Copies::new(set, &for_mesh);
-        for (destination, entries) in authors::in_turns(named.destinations.iter().map(|(kri, named)| (*kri, named))) {
-            let entries = copies.limit(entries, &mut made.left_out);
+        for (destination, entries) in named.destinations.values() {
             let mut all = items(&mut entries.iter().map(|(rank, _, entry)| (*rank, *entry)));
             let sections: BTreeMap<_, _> = entries.iter().map(|(rank, section, _)| (rank, section)).collect();
-            // Items for the mesh have their own limit. The owner of a service must not push them out with more ports.
-            authors::limit(&mut all, destination.ports.len(), &mut made.left_out);
             all.extend(for_mesh.iter().cloned());
             all.sort_by_key(|(rank, _)| *rank);
             for section in sections.values().collect::<BTreeSet<_>>() {
@@ -237,7 +213,6 @@ pub(crate) type BuiltRules = BTreeMap<(Kri, Vec<Rank>), Arc<ResourceRule>>;
 #[derive(Default)]
 struct Named<'a> {
     mesh: Vec<(Rank, ToEntry)>,
-    left_out: BTreeMap<Key, TooLarge>,
     destinations: BTreeMap<&'a Kri, (&'a Arc<PolicyTarget>, Vec<SectionEntry>)>,
 }
 
@@ -248,7 +223,6 @@ impl<'a> Named<'a> {
     fn add(&mut self, rank: Rank, entry: ToEntry, resolved: &'a Resolved) {
         match resolved {
             Resolved::Mesh => self.mesh.push((rank, entry)),
-            Resolved::LeftOut(key, why) => drop(self.left_out.insert(key.clone(), *why)),
             Resolved::Destinations(found, section) => {
                 for destination in found {
                     let (_, entries) = self.destinations.entry(&destination.kri).or_insert((destination, Vec::new()));

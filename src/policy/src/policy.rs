@@ -4,12 +4,9 @@ use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
 use model::kinds::target_ref::RefKind;
-use model::labels::{HTTP_ROUTE_OWNER, namespace_of_http_route};
-use model::producer::Footprint;
+use model::labels::namespace_of_http_route;
 use model::{Key, Resource, producer, registry};
 
-use crate::conf::memory_of;
-use crate::inbound;
 use crate::policy_spec::{PolicySpec, PolicySpecError};
 use crate::target_ref::rank;
 use model::kri::{Kri, display_name};
@@ -73,16 +70,8 @@ pub struct Policy {
     pub origin: PolicyOrigin,
     /// Who it belongs to.
     pub role: PolicyRole,
-    /// Whether it would disclose something of the selected proxies to a producer, so that it applies only to his own.
+    /// Whether it is a producer policy with unsafe fields, which applies only in its own namespace.
     pub is_confined: bool,
-    /// What each item of `to` needs in Envoy. Empty for policies of the operator, which have no limits for each service.
-    pub(crate) footprints: Vec<Footprint>,
-    /// What its `rules` need in Envoy for one inbound, in bytes.
-    pub(crate) inbound_len: usize,
-    /// What its `rules` add to the routes for particular clients of one inbound.
-    pub(crate) client_routes: inbound::ClientRoutes,
-    /// About the memory for one copy of each item of `to`, in bytes.
-    pub(crate) item_memory: Vec<usize>,
     /// Whether it is only evaluated and never applied (label `kuma.io/effect: shadow`).
     pub shadow: bool,
 }
@@ -113,16 +102,7 @@ impl Policy {
 
     fn with_spec(resource: &Arc<Resource>, spec: PolicySpec) -> Self {
         let role = PolicyRole::of(resource);
-        let is_limited = role != PolicyRole::System || resource.label(HTTP_ROUTE_OWNER).is_some();
-        let limited = spec.to.iter().filter(|_| is_limited);
-        let is_for_others =
-            role == PolicyRole::Producer || role == PolicyRole::System && spec.target_ref.kind == RefKind::Mesh;
-        let footprint = if is_for_others { Footprint::for_others } else { Footprint::of };
         Self {
-            footprints: limited.map(|item| footprint(resource.key.kind, &item.conf)).collect(),
-            inbound_len: inbound::expanded_len(&spec.rules),
-            client_routes: inbound::ClientRoutes::of(resource.key.kind, &spec.rules),
-            item_memory: spec.to.iter().map(|item| memory_of(&item.conf)).collect(),
             spec,
             kri: Kri::of(resource),
             origin: PolicyOrigin::of(resource),

@@ -1,11 +1,10 @@
 //! All policies of one kind in a mesh, decoded and sorted.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use model::{Key, Kind, Resource};
 
-use crate::inbound;
 use crate::policy::{InvalidPolicy, Policy};
 use crate::selection::{InboundKey, ProxySubject, Selection, rules_apply, select};
 
@@ -34,7 +33,6 @@ pub struct PolicySet {
     policies: Vec<Arc<Policy>>,
     to: Vec<ToEntry>,
     faults: Vec<InvalidPolicy>,
-    mirroring_namespaces: OnceLock<BTreeSet<String>>,
 }
 
 /// The policies that select a dataplane, as indexes into the set, lowest precedence first.
@@ -44,8 +42,6 @@ pub struct Matched {
     pub policies: Vec<u32>,
     /// The policies that select each inbound. An inbound without any is missing.
     pub inbounds: BTreeMap<InboundKey, Vec<u32>>,
-    /// The policies whose `rules` would exceed what their author may add to the inbounds.
-    pub too_large: Vec<u32>,
 }
 
 impl PolicySet {
@@ -83,14 +79,7 @@ impl PolicySet {
             let (policy, other) = (&policies[a.policy as usize], &policies[b.policy as usize]);
             policy.to_precedence(a.item as usize, other, b.item as usize)
         });
-        Self { kind, policies, to, faults, mirroring_namespaces: OnceLock::new() }
-    }
-
-    /// Whether the clients in a namespace of this zone can have mirrors that others do not get.
-    pub fn has_mirrors_for(&self, namespace: &str) -> bool {
-        let all =
-            || self.policies.iter().filter_map(|policy| policy.mirroring_namespace()).map(str::to_owned).collect();
-        self.mirroring_namespaces.get_or_init(all).contains(namespace)
+        Self { kind, policies, to, faults }
     }
 
     /// The kind of the policies.
@@ -121,8 +110,6 @@ impl PolicySet {
     /// The policies that select a dataplane, and each of its inbounds.
     pub fn match_dataplane(&self, subject: &ProxySubject, shadow: Shadow) -> Matched {
         let mut matched = Matched::default();
-        let mut used: BTreeMap<_, usize> = BTreeMap::new();
-        let mut client_routes = inbound::ClientRoutes::default();
         for (index, policy) in (0_u32..).zip(&self.policies) {
             if policy.shadow && shadow == Shadow::Excluded {
                 continue;
@@ -135,21 +122,8 @@ impl PolicySet {
             if !rules_apply(policy, subject) {
                 continue;
             }
-            let mut inbounds = 0;
             for (key, _) in subject.inbounds().filter(|(_, section)| selection.covers(section)) {
                 matched.inbounds.entry(key.clone()).or_default().push(index);
-                inbounds += 1;
-            }
-            let len = policy.inbound_len.saturating_mul(inbounds);
-            if len > 0 {
-                let used = used.entry(policy.author()).or_default();
-                let len_max = if policy.author().is_some() { inbound::LEN_MAX } else { inbound::OPERATOR_LEN_MAX };
-                let routes = client_routes.with(policy.client_routes);
-                if len <= len_max - *used && routes.fit(subject.inbounds().count()) {
-                    (*used, client_routes) = (*used + len, routes);
-                } else {
-                    matched.too_large.push(index);
-                }
             }
         }
         matched

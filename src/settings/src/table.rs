@@ -3,7 +3,7 @@
 //! `multizone.global.kds.auth`, `multizone.global.kds.maxZoneSize`, `multizone.global.kds.maxSharedSize`,
 //! `multizone.global.kds.sendAllSecrets`,
 //! `multizone.zone.kds.auth`, `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.hardenListeners`,
-//! `policies.maxPortsPerNamespace`, `runtime.kubernetes.namespaceAllowList`,
+//! `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 
 mod access;

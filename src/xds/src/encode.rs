@@ -1,8 +1,6 @@
 //! Encodes messages canonically: equal content gives equal bytes and an equal hash, in every process.
 
 mod canonical;
-pub(crate) mod envoy_size;
-pub(crate) mod runtime_size;
 mod tables;
 mod template;
 
@@ -20,10 +18,8 @@ use crate::proxy_config::{ContentHash, EncodedResource, ResourceType};
 /// Encodes one resource.
 pub fn encode<T: Message + Name>(ty: ResourceType, name: &str, message: &T) -> EncodedResource {
     let mut body = message.encode_to_vec();
-    let full_name = T::full_name();
-    canonicalize(&full_name, &mut body);
-    let envoy_bytes = envoy_size::of_resource(ty, &full_name, &body);
-    EncodedResource { ty, name: Arc::from(name), hash: hash(ty, &body), body: body.into(), envoy_bytes }
+    canonicalize(&T::full_name(), &mut body);
+    EncodedResource { ty, name: Arc::from(name), hash: hash(ty, &body), body: body.into() }
 }
 
 /// Number of the field `address` of a listener.
@@ -40,7 +36,7 @@ pub(crate) fn without_filters(listener: &[u8]) -> Vec<u8> {
 }
 
 /// The encoded address of an encoded listener.
-pub(crate) fn listener_address(body: &[u8]) -> &[u8] {
+fn listener_address(body: &[u8]) -> &[u8] {
     canonical::outermost(body, LISTENER_ADDRESS)
 }
 

@@ -1,9 +1,7 @@
 //! The encoded configuration of one proxy.
 
 mod body;
-mod closed_addresses;
 pub(crate) mod digest;
-mod drain_limit;
 mod layers;
 
 use std::fmt;
@@ -13,8 +11,6 @@ use std::sync::Arc;
 use model::Key;
 
 pub use body::Body;
-pub(crate) use closed_addresses::ClosedAddresses;
-pub use drain_limit::DrainLimit;
 pub(crate) use layers::LayerData;
 pub use layers::{LAYERS, Layer, TypeConfig};
 
@@ -126,21 +122,6 @@ pub struct EncodedResource {
     pub hash: ContentHash,
     /// Canonical protobuf bytes of the message (the `value` of its `Any`).
     pub body: Body,
-    /// About the memory that it takes in Envoy, in bytes.
-    pub envoy_bytes: usize,
-}
-
-impl EncodedResource {
-    /// The same for an Envoy in which it takes so many more bytes.
-    pub(crate) fn larger_by(self: Arc<Self>, bytes: usize) -> Arc<Self> {
-        if bytes == 0 { self } else { Arc::new(Self { envoy_bytes: self.envoy_bytes + bytes, ..Self::clone(&self) }) }
-    }
-
-    /// Another version of this listener or cluster.
-    fn with_body(&self, body: Vec<u8>, envoy_bytes: usize) -> VersionedResource {
-        let (ty, name, hash) = (self.ty, Arc::clone(&self.name), encode::hash(self.ty, &body));
-        VersionedResource { resource: Arc::new(Self { ty, name, hash, body: body.into(), envoy_bytes }), version: hash }
-    }
 }
 
 /// Does not print the body, because it may contain a private key.
@@ -161,17 +142,17 @@ pub struct VersionedResource {
 }
 
 impl VersionedResource {
-    /// The endpoints of a cluster. Their size includes its health checks.
+    /// The endpoints of a cluster.
     pub(crate) fn endpoints(resource: Arc<EncodedResource>, cluster: &EncodedResource) -> Self {
-        let checks = encode::runtime_size::of_health_checks(&cluster.body.bytes(), &resource.body.bytes());
-        Self { version: resource.hash.mix(cluster.hash), resource: resource.larger_by(checks) }
+        Self { version: resource.hash.mix(cluster.hash), resource }
     }
 
     /// A listener with the same name and address that closes each connection.
     fn closed_listener(&self) -> Self {
         let body = encode::without_filters(&self.resource.body.bytes());
-        let envoy_bytes = encode::envoy_size::of_listener(&body);
-        self.resource.with_body(body, envoy_bytes)
+        let (ty, name) = (self.resource.ty, Arc::clone(&self.resource.name));
+        let hash = encode::hash(ty, &body);
+        Self { resource: Arc::new(EncodedResource { ty, name, hash, body: body.into() }), version: hash }
     }
 }
 
@@ -189,8 +170,6 @@ pub struct PolicyFault {
 pub struct ProxyConfig {
     /// By type, in the order of [`ResourceType::ALL`].
     types: [TypeConfig; ResourceType::ALL.len()],
-    /// What its passthrough listeners close.
-    closed: ClosedAddresses,
     /// What could not be applied. The rest is in force.
     pub faults: Vec<PolicyFault>,
 }
@@ -204,15 +183,6 @@ impl ProxyConfig {
         config
     }
 
-    /// Notes which addresses are closed in its listeners.
-    pub(crate) fn with_closed(self, closed: ClosedAddresses) -> Self {
-        Self { closed, ..self }
-    }
-
-    fn envoy_bytes(&self) -> usize {
-        self.types.iter().map(TypeConfig::envoy_bytes).sum()
-    }
-
     /// The resources of a type.
     pub fn of(&self, ty: ResourceType) -> &TypeConfig {
         &self.types[ty as usize]
@@ -220,9 +190,7 @@ impl ProxyConfig {
 
     /// Whether both configurations have equal content and share all lists of resources.
     pub(crate) fn shares_all(&self, other: &Self) -> bool {
-        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b))
-            && self.faults == other.faults
-            && self.closed == other.closed
+        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b)) && self.faults == other.faults
     }
 
     pub fn get(&self, ty: ResourceType, name: &str) -> Option<&VersionedResource> {

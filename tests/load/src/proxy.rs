@@ -138,8 +138,8 @@ fn text(value: &str) -> Value {
     Value { kind: Some(Kind::StringValue(value.to_owned())) }
 }
 
-/// What a proxy reports. The control plane then counts what drains, but it is too much for changes to wait.
-const MEMORY_BYTES: u64 = 64 << 30;
+/// The default memory limit of an injected sidecar.
+const MEMORY_BYTES: u64 = 512 << 20;
 
 fn node(identity: &Identity) -> Node {
     let features = ["feature-tcp-accesslog-via-named-pipe", "feature-strict-inbound-ports", "feature-reuse-port"];

@@ -21,7 +21,7 @@ const TARGET_LABELS: [&str; 3] = [DISPLAY_NAME, NAMESPACE, ZONE];
 pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
     // The label alone is not believed, so the rest is checked as well.
     let namespace = policy.label(NAMESPACE).filter(|_| policy.label(POLICY_ROLE) == Some(PRODUCER))?;
-    if producer::is_confined(policy) {
+    if producer::stays_in_zone(policy.key.kind) || producer::is_confined(policy) {
         return None;
     }
     let mut spec: Map<String, Value> = serde_json::from_str(policy.spec.json()).ok()?;
@@ -55,10 +55,8 @@ fn pin(labels: &mut Map<String, Value>, label: &str, value: &str) -> bool {
 /// Has all routes lead to services of the zone. False when one leads elsewhere.
 fn pin_backends(value: &mut Value, zone: &str) -> bool {
     let pin_backend = |backend: &mut Value| {
-        // Collectors are defined on the global control plane.
-        is_kind(backend, &["MeshOpenTelemetryBackend"])
-            || is_kind(backend, &["MeshService"])
-                && backend.get_mut("labels").and_then(Value::as_object_mut).is_some_and(|l| pin(l, ZONE, zone))
+        is_kind(backend, &["MeshService"])
+            && backend.get_mut("labels").and_then(Value::as_object_mut).is_some_and(|l| pin(l, ZONE, zone))
     };
     match value {
         Value::Object(fields) => fields.iter_mut().all(|(name, field)| match (name.as_str(), field) {

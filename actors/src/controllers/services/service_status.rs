@@ -88,22 +88,12 @@ impl<'a> MeshIdentities<'a> {
         }
     }
 
-    /// The SPIFFE IDs that the ready identities give to the dataplanes. They go to every caller, so those beyond a limit are left out.
+    /// The SPIFFE IDs that the ready identities give to the dataplanes.
     fn identities_of(&self, dataplanes: &[Arc<Resource>]) -> Vec<ServiceIdentity> {
-        const BYTES_MAX: usize = 256 << 10;
-        let (mut ids, mut bytes) = (BTreeSet::new(), 0);
-        'all: for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
+        let mut ids = BTreeSet::new();
+        for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
             for dataplane in dataplanes.iter().filter(|d| mesh_identity::selects(identity, &d.meta.labels)) {
-                let Some(id) = mesh_identity::accepted_id(identity, dataplane, &dataplane.meta.labels, self.zone)
-                else {
-                    continue;
-                };
-                bytes += if ids.contains(&id) { 0 } else { id.len() };
-                if bytes > BYTES_MAX {
-                    tracing::warn!(dataplane = %dataplane.key, "a service has too many SPIFFE IDs, callers refuse further ones");
-                    break 'all;
-                }
-                ids.insert(id);
+                ids.extend(mesh_identity::accepted_id(identity, dataplane, &dataplane.meta.labels, self.zone));
             }
         }
         ids.into_iter().map(|value| ServiceIdentity { kind: ServiceIdentityType::SpiffeId, value }).collect()

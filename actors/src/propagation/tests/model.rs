@@ -20,13 +20,8 @@ fn config(world: &World) -> Arc<ProxyConfig> {
     let clusters = world.iter().map(|(name, (revision, is_bad))| {
         let body = Bytes::from(format!("{revision} {}", if *is_bad { "bad" } else { "good" }));
         let version = ContentHash::of(&body);
-        let resource = EncodedResource {
-            ty: ResourceType::Cluster,
-            name: (*name).into(),
-            hash: version,
-            body: body.into(),
-            envoy_bytes: 0,
-        };
+        let resource =
+            EncodedResource { ty: ResourceType::Cluster, name: (*name).into(), hash: version, body: body.into() };
         VersionedResource { resource: Arc::new(resource), version }
     });
     Arc::new(ProxyConfig::new([(ResourceType::Cluster, clusters.collect())], Vec::new()))

@@ -144,29 +144,23 @@ fn a_policy_for_clients_elsewhere_may_read_only_their_calls() {
         (
             "MeshHTTPRoute",
             route("%ENVIRONMENT(TOKEN)%"),
-            "rules[0].default.filters[0].requestHeaderModifier.set[0].value",
+            "[0].rules[0].default.filters[0].requestHeaderModifier.set[0].value",
         ),
         (
             "MeshHealthCheck",
             json!({"default": {"interval": "9s", "timeout": "1s", "unhealthyThreshold": 1, "healthyThreshold": 1,
             "http": {"requestHeadersToAdd": set("%CEL(xds.node)%")}}}),
-            "default.http.requestHeadersToAdd.set[0].value",
+            "[0].default.http.requestHeadersToAdd.set[0].value",
         ),
-        (
-            "MeshAccessLog",
-            log("Tcp", json!({"address": "10.0.0.1:1", "format": format})),
-            "default.backends[0].tcp.format.plain",
-        ),
+        ("MeshAccessLog", log("Tcp", json!({"address": "10.0.0.1:1", "format": format})), ""),
     ] {
         let refused = write("shop", kind, default.clone()).unwrap_err();
         let Refusal::Invalid { faults, .. } = refused else { panic!("{refused}") };
         assert_eq!(faults.0.len(), 1, "{faults}");
-        assert_eq!(faults.0[0].field, format!("spec.to[0].{field}"));
+        assert_eq!(faults.0[0].field, format!("spec.to{field}"));
         assert!(write(SYSTEM, kind, default).is_ok(), "{kind}");
     }
     assert_eq!(write("shop", "MeshHTTPRoute", route("%REQ(x-b)%")).unwrap().warnings, Vec::<String>::new());
-    let warnings = write("shop", "MeshAccessLog", log("File", json!({"path": "/tmp/log"}))).unwrap().warnings;
-    assert!(warnings[0].starts_with("applies only to clients in namespace \"shop\""), "{warnings:?}");
 }
 
 #[test]
@@ -276,8 +270,7 @@ fn a_route_counts_once_for_each_of_its_matches() {
         let spec = json!({"to": [{"targetRef": target, "rules": [{"matches": matches, "default": default}]}]});
         verdict("shop", "MeshHTTPRoute", &spec)
     };
-    assert_eq!(with_matches(10), Ok(Vec::new()));
-    assert!(with_matches(100).unwrap()[0].contains("applies only to clients in namespace"));
+    assert_eq!(with_matches(100), Ok(Vec::new()));
     assert!(with_matches(500).unwrap_err().contains("spec.to: must not be larger"));
 }
 

@@ -46,9 +46,9 @@ pub fn check_resource(
     }
     faults.append((resource.kind.codec.validate)(&document));
     faults.append((settings.rules_of_envoy)(&resource.spec));
-    let is_for_clients = !settings.trusts_producers && is_for_clients(request, &resource, settings);
-    if is_for_clients {
-        faults.append(producer::disclosures(&resource.spec));
+    let is_for_clients = is_for_clients(request, &resource, settings);
+    if is_for_clients && !is_privileged && !settings.trusts_producers {
+        faults.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
     }
     if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator(request, settings)) {
         check_selector(&service.selector, &request.namespace, &mut faults);
@@ -60,11 +60,13 @@ pub fn check_resource(
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
     }
     let mut warnings = (resource.kind.codec.warn)(&document);
-    let namespace = &request.namespace;
-    if is_for_clients && let Some(why) = producer::confinement(resource.kind, &resource.spec, namespace) {
-        warnings.push(format!(
-            "applies only to clients in namespace {namespace:?}: for clients in other namespaces, {why}"
-        ));
+    if is_for_clients
+        && producer::stays_in_zone(resource.kind)
+        && matches!(settings.site, labels::Site::Zone { federated: true, .. })
+    {
+        warnings.push(
+            "applies only to clients in this zone: for all zones, create it on the global control plane".to_owned(),
+        );
     }
     Ok(Allowance { warnings, patch: Vec::new() })
 }

@@ -104,7 +104,6 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
-            ports_of_namespace_max: self.ports_of_namespace_max(),
             hardens_listeners: self.tree.flag("policies.hardenListeners"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
@@ -144,10 +143,6 @@ impl Settings {
         }
     }
 
-    fn ports_of_namespace_max(&self) -> Option<std::num::NonZeroUsize> {
-        usize::try_from(self.tree.number("policies.maxPortsPerNamespace")).ok()?.try_into().ok()
-    }
-
     /// Settings for views of meshes in the API, on top of `base`.
     pub(crate) fn view(&self, base: &ViewSettings) -> ViewSettings {
         ViewSettings {
@@ -156,7 +151,6 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
-            ports_of_namespace_max: self.ports_of_namespace_max(),
             hardens_listeners: self.tree.flag("policies.hardenListeners"),
             ..base.clone()
         }

@@ -3,4 +3,4 @@
 pub mod format;
 pub mod quotes;
 pub mod re2;
-pub mod size;
+pub(crate) mod size;

@@ -1,4 +1,4 @@
-//! Whether Envoy can read a regular expression, and how much memory it needs for it.
+//! Whether Envoy can read a regular expression.
 //!
 //! Envoy reads expressions with RE2 (<https://github.com/google/re2/wiki/Syntax>). The `regex` crate has
 //! nearly the same language, but takes some expressions that RE2 refuses (`a**`, `(?x)`, `a{1001}`,
@@ -6,22 +6,15 @@
 //!
 //! Envoy 1.40 reads an expression as Latin-1, byte by byte. RE2's default is UTF-8. An expression must be valid in both.
 
-mod byte_set;
 mod class;
 mod cursor;
-mod dfa;
 mod escape;
-mod memory;
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
-use byte_set::ByteSet;
-use class::Class;
 use cursor::Cursor;
-use dfa::{Dfa, DfaBuilder};
-pub use memory::{compiled_bytes, dfa_bytes};
 
 /// Why RE2 refuses an expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,22 +49,19 @@ const LEN_MAX: usize = 16 << 10;
 const DEPTH_MAX: usize = 1000;
 
 /// What can be repeated.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Operand {
     /// Its number of instructions, roughly.
     size: u64,
     /// How often its most repeated part is repeated.
     repeats: u32,
-    dfa: Dfa,
 }
 
 /// A group that is open, or the whole expression.
 #[derive(Debug, Default)]
 struct Group {
-    /// As in an [`Operand`], for all that stands before `last`.
-    size: u64,
-    repeats: u32,
-    dfa: DfaBuilder,
+    /// All alternatives but the last operand of the last one.
+    before: Operand,
     /// What an operator would repeat; `None` at the start of an alternative.
     last: Option<Operand>,
     /// Whether the group ignores case.
@@ -79,12 +69,8 @@ struct Group {
 }
 
 impl Group {
-    fn push(&mut self, size: u64, dfa: Dfa) {
-        self.push_operand(Operand { size, repeats: 1, dfa });
-    }
-
-    fn push_class(&mut self, class: Class) {
-        self.push(class.size, Dfa::class(class.bytes.unwrap_or(ByteSet::ALL)));
+    fn push(&mut self, size: u64) {
+        self.push_operand(Operand { size, repeats: 1 });
     }
 
     fn push_operand(&mut self, operand: Operand) {
@@ -94,15 +80,9 @@ impl Group {
 
     fn flush(&mut self) {
         if let Some(last) = self.last.take() {
-            self.size = self.size.saturating_add(last.size);
-            self.repeats = self.repeats.max(last.repeats);
-            self.dfa.push(last.dfa);
+            self.before.size = self.before.size.saturating_add(last.size);
+            self.before.repeats = self.before.repeats.max(last.repeats);
         }
-    }
-
-    fn close(mut self) -> Operand {
-        self.flush();
-        Operand { size: self.size, repeats: self.repeats.max(1), dfa: self.dfa.build() }
     }
 }
 
@@ -116,27 +96,14 @@ pub fn check(expression: &str) -> Result<(), Re2Error> {
     }
     instructions(expression)?;
     if !expression.is_ascii() {
-        instructions(&as_latin_1(expression))?;
+        instructions(&expression.bytes().map(char::from).collect::<String>())?;
     }
     Ok(())
 }
 
 /// About the number of instructions that RE2 makes of the expression.
-///
-/// # Errors
-/// Why RE2 does not take it.
-pub fn instructions(expression: &str) -> Result<u64, Re2Error> {
-    Ok(parse(expression)?.size)
-}
-
-fn as_latin_1(expression: &str) -> String {
-    expression.bytes().map(char::from).collect()
-}
-
-fn parse(expression: &str) -> Result<Operand, Re2Error> {
-    let after_flag = expression.trim_start_matches('^').strip_prefix("(?i)");
-    let folds_all = after_flag.is_some_and(|rest| rest.split("(?").skip(1).all(|group| group.starts_with(':')));
-    Parser { rest: Cursor::new(expression), groups: Vec::new(), open: Group::default(), folds_all }.parse(expression)
+pub(super) fn instructions(expression: &str) -> Result<u64, Re2Error> {
+    Parser { rest: Cursor::new(expression), groups: Vec::new(), open: Group::default() }.parse(expression)
 }
 
 struct Parser<'a> {
@@ -144,12 +111,10 @@ struct Parser<'a> {
     /// The groups around the innermost open one.
     groups: Vec<Group>,
     open: Group,
-    /// Whether the whole expression is known to ignore case.
-    folds_all: bool,
 }
 
 impl<'a> Parser<'a> {
-    fn parse(mut self, expression: &'a str) -> Result<Operand, Re2Error> {
+    fn parse(mut self, expression: &'a str) -> Result<u64, Re2Error> {
         let mut former_operator = None;
         while let Some(next) = self.rest.peek() {
             let start = self.rest;
@@ -160,12 +125,11 @@ impl<'a> Parser<'a> {
                 '|' => {
                     self.rest.skip(1);
                     self.open.flush();
-                    self.open.size += 1;
-                    self.open.dfa.begin_alternative();
+                    self.open.before.size += 1;
                 }
                 '[' => {
-                    let class = class::parse(&mut self.rest, self.open.folds_case)?;
-                    self.open.push_class(class);
+                    let size = class::parse(&mut self.rest)?;
+                    self.open.push(size);
                 }
                 '*' | '+' | '?' | '{' => {
                     if self.repeat(operator.unwrap_or(start), operator.is_some())? {
@@ -175,28 +139,19 @@ impl<'a> Parser<'a> {
                 '\\' => self.escape()?,
                 other => {
                     self.rest.skip(other.len_utf8());
-                    match other {
-                        '.' => self.open.push(12, Dfa::class(ByteSet::ALL)),
-                        '^' | '$' => self.open.push(1, Dfa::ASSERTION),
-                        _ => self.push_literal(other),
-                    }
+                    let size = match other {
+                        '.' => 12,
+                        _ => escape::size_of(other, self.open.folds_case),
+                    };
+                    self.open.push(size);
                 }
             }
         }
         if !self.groups.is_empty() {
             return Err(syntax("missing )", expression));
         }
-        Some(self.open.close()).filter(|whole| whole.size <= SIZE_MAX).ok_or(Re2Error::TooLarge)
-    }
-
-    fn push_literal(&mut self, literal: char) {
-        let bytes = ByteSet::range(literal, literal);
-        let dfa = match self.open.folds_case && literal.is_alphabetic() {
-            false => Dfa::literal(bytes),
-            true if self.folds_all && literal.is_ascii() => Dfa::literal(bytes.folded()),
-            true => Dfa::class(bytes.folded()),
-        };
-        self.open.push(escape::size_of(literal, self.open.folds_case), dfa);
+        self.open.flush();
+        if self.open.before.size > SIZE_MAX { Err(Re2Error::TooLarge) } else { Ok(self.open.before.size) }
     }
 
     fn escape(&mut self) -> Result<(), Re2Error> {
@@ -204,18 +159,18 @@ impl<'a> Parser<'a> {
             while !self.rest.skip_text("\\E")
                 && let Some(literal) = self.rest.next()
             {
-                self.push_literal(literal);
+                self.open.push(escape::size_of(literal, self.open.folds_case));
             }
-        } else if ["\\A", "\\z", "\\b", "\\B"].iter().any(|known| self.rest.skip_text(known)) {
-            self.open.push(1, Dfa::ASSERTION);
-        } else if self.rest.skip_text("\\C") {
-            self.open.push(1, Dfa::class(ByteSet::ALL));
-        } else if let Some(class) = class::parse_shorthand(&mut self.rest)? {
-            self.open.push_class(class);
-        } else {
-            let literal = escape::parse(&mut self.rest)?;
-            self.push_literal(literal);
+            return Ok(());
         }
+        let size = if ["\\A", "\\z", "\\b", "\\B", "\\C"].iter().any(|known| self.rest.skip_text(known)) {
+            1
+        } else if let Some(size) = class::parse_shorthand(&mut self.rest)? {
+            size
+        } else {
+            escape::size_of(escape::parse(&mut self.rest)?, self.open.folds_case)
+        };
+        self.open.push(size);
         Ok(())
     }
 
@@ -230,7 +185,7 @@ impl<'a> Parser<'a> {
             _ => match repetitions(&mut self.rest) {
                 Some(bounds) => bounds,
                 None => {
-                    self.push_literal('{');
+                    self.open.push(1);
                     return Ok(false);
                 }
             },
@@ -252,7 +207,6 @@ impl<'a> Parser<'a> {
             return Err(syntax("invalid repetition size", operator));
         }
         repeated.size = repeated.size.saturating_add(1).saturating_mul(times.into());
-        repeated.dfa = repeated.dfa.repeated(least, most);
         Ok(true)
     }
 
@@ -316,8 +270,10 @@ impl<'a> Parser<'a> {
     fn close_group(&mut self, expression: &str) -> Result<(), Re2Error> {
         self.rest.skip(1);
         let Some(outer) = self.groups.pop() else { return Err(syntax("unexpected )", expression)) };
-        let closed = std::mem::replace(&mut self.open, outer).close();
-        self.open.push_operand(Operand { size: closed.size.saturating_add(2), ..closed });
+        let mut closed = std::mem::replace(&mut self.open, outer);
+        closed.flush();
+        let Operand { size, repeats } = closed.before;
+        self.open.push_operand(Operand { size: size.saturating_add(2), repeats: repeats.max(1) });
         Ok(())
     }
 }

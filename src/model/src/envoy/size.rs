@@ -15,7 +15,7 @@ const HEADER_LEN: usize = 128;
 const INSTRUCTION_LEN: usize = 8;
 
 /// What is counted, for messages.
-pub(crate) const COUNTED: &str = "a rule counts for each of its matches, a header for each of its values, and a regular expression as it is compiled";
+const COUNTED: &str = "a rule counts for each of its matches, a header for each of its values, and a regular expression as it is compiled";
 
 /// Checks the size of `spec.to`.
 pub(crate) fn check(faults: &mut Violations, to: &impl Serialize) {
@@ -31,7 +31,7 @@ pub(crate) fn is_larger_than(part: &impl Serialize, len: usize) -> bool {
 
 /// The size of a part of a policy in Envoy, in bytes; `usize::MAX` if it is larger. Some fields take any JSON, so each value
 /// is visited only once, whatever its keys are.
-pub fn expanded_len(value: &Value) -> usize {
+fn expanded_len(value: &Value) -> usize {
     match value {
         Value::Object(fields) => {
             sum(fields.iter().map(|(name, field)| field_len(value, name, field).saturating_add(name.len())))

@@ -120,12 +120,24 @@ impl SpecType for MeshPassthrough {
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
+        check_size(faults, self.default.append_match.as_deref().unwrap_or_default());
         let mut ports = Ports::default();
         for (i, item) in self.default.append_match.iter().flatten().enumerate() {
             let path = format!("spec.default.appendMatch[{i}]");
             faults.nest(&path, ports.faults(item));
             faults.nest(&path, item.faults());
         }
+    }
+}
+
+/// Each match becomes a cluster, and one without a port is repeated for each port of the others.
+fn check_size(faults: &mut Violations, items: &[PassthroughMatch]) {
+    const MATCHES_MAX: usize = 10_000;
+    let ports: BTreeSet<_> = items.iter().filter_map(|item| item.port).collect();
+    if items.len() + ports.len() * items.iter().filter(|item| item.port.is_none()).count() > MATCHES_MAX {
+        let message =
+            format!("must have at most {MATCHES_MAX} matches; one without a port counts for each port of the others");
+        faults.add("spec.default.appendMatch", message);
     }
 }
 

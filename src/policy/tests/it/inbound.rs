@@ -74,22 +74,8 @@ fn an_invalid_permission_still_selects_its_dataplanes() {
 }
 
 #[test]
-fn a_rule_for_all_clients_counts_for_each_client_of_other_rules() {
-    let client = |n| json!({"spiffeID": {"type": "Exact", "value": format!("spiffe://a/{n}")}});
-    for (len, clients, is_applied) in [(100, 1000, true), (100_000, 10, true), (100_000, 1000, false), (1, 5000, false)]
-    {
-        let for_all = timeout("b", &[], json!({"rules": [{"default": {"text": "a".repeat(len)}}]}));
-        let matches: Vec<_> = (0..clients).map(client).collect();
-        let for_some = timeout("a", &[], json!({"rules": [{"matches": matches, "default": {}}]}));
-        let rules = rules(&[for_all, for_some], &[], &web(&[]));
-        let has_fault = rules.inbound("10.0.0.1", 80).unwrap().rules.iter().any(|rule| rule.conf.value().is_string());
-        assert_eq!(!has_fault, is_applied, "{len} {clients}");
-    }
-}
-
-#[test]
-fn rules_of_the_operator_have_a_limit_too() {
-    let rule = json!({"matches": vec![json!({}); 1000], "default": {"text": "a".repeat(100_000)}});
-    let policy = crate::fixtures::resource(model::registry::MESH_ACCESS_LOG, "large", &[], json!({"rules": [rule]}));
-    assert_eq!(rules(&[policy], &[], &web(&[])).inbound("10.0.0.1", 80).unwrap().rules.len(), 1);
+fn thousands_of_clients_keep_their_own_rules() {
+    let matches: Vec<_> = (0..5000).map(|n| spiffe("Exact", &format!("spiffe://a/{n}"))).collect();
+    let policy = timeout("a", &[], json!({"rules": [{"matches": matches, "default": {}}]}));
+    assert_eq!(rules(&[policy], &[], &web(&[])).inbound("10.0.0.1", 80).unwrap().rules.len(), 5000);
 }

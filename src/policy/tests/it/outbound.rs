@@ -176,28 +176,14 @@ fn each_route_rule_knows_the_policy_that_it_comes_from() {
 }
 
 #[test]
-fn copies_of_items_for_all_services_have_a_limit() {
-    let large =
-        json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {"body": vec![json!({}); 900]}});
-    let services: Vec<_> = (0..150).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
-    let of_namespace = timeout("large", &["role=consumer", "ns=shop"], to(json!([large])));
-    let rules = rules(&[of_namespace], &services, &web(&["ns=shop"]));
-    assert!((50..60).contains(&rules.to.iter().count()), "{}", rules.to.iter().count());
-    assert_eq!(rules.to.left_out().len(), 1);
-}
-
-#[test]
-fn ports_that_one_author_names_cost_another_nothing() {
-    let of_all =
-        json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {"body": vec![json!({}); 900]}});
-    let services: Vec<_> = (0..50).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
-    let of_port =
-        |port| json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}, "sectionName": port}, "default": {}});
-    let policies = [
-        timeout("large", &["role=consumer", "ns=shop"], to(json!([of_all]))),
-        timeout("ports", &[], to(json!(["http", "81"].map(of_port)))),
-    ];
-    assert!(rules(&policies, &services, &web(&["ns=shop"])).to.left_out().is_empty());
+fn every_item_of_a_namespace_applies_to_every_service_that_it_selects() {
+    let item =
+        |n: usize| json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {n.to_string(): n}});
+    let services: Vec<_> = (0..750).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
+    let policy = timeout("large", &["role=consumer", "ns=shop"], to((0..100).map(item).collect()));
+    let rules = rules(&[policy], &services, &web(&["ns=shop"]));
+    let fields: Vec<_> = rules.to.iter().map(|(_, rule)| rule.conf.value().as_object().unwrap().len()).collect();
+    assert_eq!(fields, [100; 750]);
 }
 
 #[test]
@@ -222,56 +208,8 @@ fn dataplanes_share_equal_rules_and_unused_ones_do_not_pile_up() {
 }
 
 #[test]
-fn the_operator_has_a_limited_number_of_items_that_name_no_service() {
-    let item = json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {}});
-    for (count, left_out) in [(4096, 0), (4097, 1)] {
-        assert_eq!(
-            of_backend(&[timeout("many", &[], to(vec![item.clone(); count].into()))]).to.left_out().len(),
-            left_out
-        );
-    }
-}
-
-#[test]
-fn many_services_of_one_namespace_push_out_only_its_own() {
-    let large =
-        json!({"targetRef": {"kind": "MeshService", "labels": {"x": "y"}}, "default": {"body": vec![json!({}); 900]}});
-    let of_evil = (0..150).map(|n| service(&format!("service-{n}"), &["x=y", "ns=evil"]));
-    let services: Vec<_> = of_evil.chain([service("pay", &["x=y", "ns=shop"])]).collect();
-    let policy = timeout("large", &["role=consumer", "ns=shop"], to(json!([large])));
-    let rules = rules(&[policy], &services, &web(&["ns=shop"]));
-    assert!(rules.to.left_out().len() == 1 && rules.to.iter().any(|(kri, _)| &*kri.name == "pay"));
-}
-
-#[test]
 fn a_negative_port_hides_no_other() {
     let service = resource(registry::MESH_SERVICE, "backend", &[], json!({"ports": [{"port": -1}, {"port": 80}]}));
     let targets = policy::PolicyTargets::new([&service]);
     assert_eq!(targets.select(registry::MESH_SERVICE, &model::Labels::new())[0].ports.len(), 1);
-}
-
-#[test]
-fn who_names_a_service_pays_for_the_copy_of_items_for_the_mesh() {
-    let services: Vec<_> = (0..150).map(|n| service(&format!("service-{n}"), &["x=y"])).collect();
-    let target = json!({"kind": "MeshService", "labels": {"x": "y"}});
-    let naming = timeout("naming", &["role=consumer", "ns=shop"], to(json!([{"targetRef": target, "default": {}}])));
-    for (len, left_out) in [(10, &[][..]), (900, &["naming"])] {
-        let item = json!({"targetRef": {"kind": "Mesh"}, "default": {"body": vec![json!({}); len]}});
-        let rules =
-            rules(&[Arc::clone(&naming), timeout("all", &[], to(json!([item])))], &services, &web(&["ns=shop"]));
-        assert_eq!(rules.to.left_out().keys().map(|key| &*key.name).collect::<Vec<_>>(), left_out);
-    }
-}
-
-#[test]
-fn many_ports_of_a_service_push_out_no_item_for_the_mesh() {
-    let ports: Vec<_> = (1..=256).map(|port| json!({"port": port})).collect();
-    let padded = resource(registry::MESH_SERVICE, "backend", &[], json!({"ports": ports}));
-    let for_mesh = to(json!([{"targetRef": {"kind": "Mesh"}, "default": {"text": "a".repeat(2000)}}]));
-    let policies = [
-        timeout("own", &["role=consumer", "ns=shop"], for_mesh),
-        timeout("naming", &[], to(json!([{"targetRef": backend(), "default": {}}]))),
-    ];
-    let rules = rules(&policies, &[padded], &web(&["ns=shop"]));
-    assert!(computed(&rules, "kri_msvc_m___backend_1").unwrap()["text"].is_string());
 }

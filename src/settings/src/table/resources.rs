@@ -10,7 +10,6 @@ pub(super) const KEYS: &[Entry] = &[
     flag("policies.trustProducers", "POLICIES_TRUST_PRODUCERS", false),
     flag("policies.hardenListeners", "POLICIES_HARDEN_LISTENERS", true),
     flag("policies.resolveBackendsAnywhere", "POLICIES_RESOLVE_BACKENDS_ANYWHERE", false),
-    number("policies.maxPortsPerNamespace", "POLICIES_MAX_PORTS_PER_NAMESPACE", 1024),
     list("policies.pluginPoliciesEnabled", "PLUGIN_POLICIES_ENABLED", &["meshaccesslogs", "meshcircuitbreakers", "meshfaultinjections", "meshhealthchecks", "meshhttproutes", "meshloadbalancingstrategies", "meshmetrics", "meshpassthroughs", "meshproxypatches", "meshratelimits", "meshretries", "meshtcproutes", "meshtimeouts", "meshtlses", "meshtraces", "meshtrafficpermissions"]),
     list("coreResources.enabled", "CORE_RESOURCES_ENABLED", &["hostnamegenerators", "meshexternalservices", "meshidentities", "meshmultizoneservices", "meshopentelemetrybackends", "meshservices", "meshtrusts", "meshzoneaddresses", "workloads"]),
     time("coreResources.status.meshServiceInterval", "CORE_RESOURCES_STATUS_MESH_SERVICE_INTERVAL", "5s"),

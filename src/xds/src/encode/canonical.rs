@@ -9,7 +9,7 @@ use std::ops::Range;
 use super::tables::{MapField, Tables, TypeId};
 
 /// Maximum nesting depth of packed messages. Deeper ones are not sorted.
-pub(super) const DEPTH_MAX: usize = 100;
+const DEPTH_MAX: usize = 100;
 
 /// Sorts all maps in an encoded message of the type `full_name`. Malformed bytes are left unchanged.
 pub fn canonicalize(full_name: &str, bytes: &mut [u8]) {
@@ -63,7 +63,7 @@ fn sort_packed(tables: &Tables, bytes: &mut [u8], depth: usize) {
 }
 
 /// The type of an `Any`, and the position of its payload.
-pub(super) fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
+fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
     let (mut ty, mut value) = (None, None);
     let mut at = 0;
     while let Some(field) = next_field(bytes, at) {

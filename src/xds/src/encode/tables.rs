@@ -34,7 +34,7 @@ impl MessageType {
     }
 }
 
-/// All message types that can contain a map, an `Any` or a regular expression.
+/// All message types that can contain a map or an `Any`.
 #[derive(Debug, Default)]
 pub(super) struct Tables {
     types: Vec<MessageType>,
@@ -89,7 +89,6 @@ impl Tables {
 }
 
 const ANY: &str = "google.protobuf.Any";
-pub(super) const REGEX: &str = "envoy.type.matcher.v3.RegexMatcher";
 
 /// The message-typed fields of a message type: number and type.
 struct Fields {
@@ -110,7 +109,7 @@ fn collect(scope: &str, message: DescriptorProto, messages: &mut BTreeMap<String
     }
 }
 
-/// Names of all types that can contain a map, an `Any` or a regular expression, in order.
+/// Names of all types that can contain a map or an `Any`, in order.
 fn holders(messages: &BTreeMap<String, Fields>) -> Vec<&String> {
     let mut users: BTreeMap<&str, Vec<&String>> = BTreeMap::new();
     for (name, fields) in messages {
@@ -118,7 +117,7 @@ fn holders(messages: &BTreeMap<String, Fields>) -> Vec<&String> {
             users.entry(ty).or_default().push(name);
         }
     }
-    let is_root = |(name, fields): &(&String, &Fields)| fields.is_map_entry || [ANY, REGEX].contains(&name.as_str());
+    let is_root = |(name, fields): &(&String, &Fields)| fields.is_map_entry || name.as_str() == ANY;
     let mut found: BTreeMap<&String, ()> = BTreeMap::new();
     let mut pending: Vec<&String> = messages.iter().filter(is_root).map(|(name, _)| name).collect();
     while let Some(name) = pending.pop() {

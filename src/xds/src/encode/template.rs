@@ -7,7 +7,6 @@ use std::sync::Arc;
 use prost::{Message, Name};
 
 use super::canonical::{canonicalize, next_field};
-use super::envoy_size;
 use crate::proxy_config::{EncodedResource, ResourceType};
 
 /// An encoded resource without some of its top-level fields.
@@ -16,28 +15,24 @@ pub struct Template {
     ty: ResourceType,
     name: Arc<str>,
     body: Vec<u8>,
-    envoy_bytes: usize,
 }
 
 /// The encoded fields that one proxy adds to a [`Template`].
 #[derive(Clone, Debug)]
 pub struct OwnFields {
     body: Box<[u8]>,
-    envoy_bytes: usize,
 }
 
 impl OwnFields {
     pub fn new<T: Message + Name>(own: &T) -> Self {
-        let body = canonical(own);
-        Self { envoy_bytes: envoy_size::of_fields(&T::full_name(), &body), body: body.into() }
+        Self { body: canonical(own).into() }
     }
 }
 
 impl Template {
     /// Encodes the common fields of a resource.
     pub fn new<T: Message + Name>(ty: ResourceType, name: &str, common: &T) -> Self {
-        let body = canonical(common);
-        Self { ty, name: name.into(), envoy_bytes: envoy_size::of_resource(ty, &T::full_name(), &body), body }
+        Self { ty, name: name.into(), body: canonical(common) }
     }
 
     pub fn name(&self) -> &Arc<str> {
@@ -50,7 +45,6 @@ impl Template {
     pub fn with(&self, own: &OwnFields) -> EncodedResource {
         let body = in_order(&self.body, &own.body);
         EncodedResource {
-            envoy_bytes: self.envoy_bytes + own.envoy_bytes,
             ty: self.ty,
             name: Arc::clone(&self.name),
             hash: super::hash(self.ty, &body),

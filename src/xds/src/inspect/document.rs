@@ -169,7 +169,7 @@ mod tests {
             let one = Listener { filter_chains: vec![FilterChain::default()], ..Listener::default() };
             let body = one.encode_to_vec().repeat(chains);
             let hash = ContentHash::of(&body);
-            let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body: body.into(), envoy_bytes: 0 });
+            let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body: body.into() });
             VersionedResource { resource, version: hash }
         });
         ProxyConfig::new([(ty, resources.collect())], Vec::new())
@@ -202,8 +202,7 @@ mod tests {
     #[test]
     fn why_a_resource_is_malformed_is_not_in_the_error() {
         let (ty, hash, malformed) = (ResourceType::Listener, ContentHash(1), &OnceCell::new());
-        let resource =
-            Arc::new(EncodedResource { ty, name: "a".into(), hash, body: vec![0xff].into(), envoy_bytes: 0 });
+        let resource = Arc::new(EncodedResource { ty, name: "a".into(), hash, body: vec![0xff].into() });
         let shown = &ProxyConfig::new(
             [(ty, [VersionedResource { resource, version: hash }].into_iter().collect())],
             Vec::new(),

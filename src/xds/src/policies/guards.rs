@@ -4,7 +4,6 @@ pub(crate) mod direct_access;
 pub(crate) mod duplicate_endpoints;
 pub(crate) mod health_checks;
 pub(crate) mod other_zones;
-pub(crate) mod outbound_connections;
 
 use std::sync::LazyLock;
 

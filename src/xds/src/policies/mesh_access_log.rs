@@ -11,7 +11,6 @@ use model::kinds::matches::Match;
 use model::kinds::mesh_access_log::AccessLogConf;
 use model::registry;
 use policy::InboundRules;
-use prost::Message;
 
 use super::{Edit, Part, PolicyFaults, PolicyPlugin, ProxyTraits, Reads};
 use crate::envoy::accesslog::AccessLog;
@@ -33,9 +32,6 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 };
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
-
-/// Maximum size of the loggers of a passthrough, in bytes. Each of its filter chains gets a copy.
-const PASSTHROUGH_LEN_MAX: usize = 16 << 20;
 
 fn edit(edit: &mut Edit<'_>) {
     let mut clusters = inbounds(edit);
@@ -150,14 +146,6 @@ fn passthrough(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
         };
         let operators = Operators::new(proxy, Direction::Outbound, source, &destination, false);
         let made = Loggers::of(&conf, &operators, proxy);
-        if made.loggers.iter().map(Message::encoded_len).sum::<usize>() * listener.chains.len() > PASSTHROUGH_LEN_MAX {
-            let message = format!(
-                "calls outside of the mesh are not logged: the backends for all matches of the MeshPassthrough would have \
-                 more than {PASSTHROUGH_LEN_MAX} bytes"
-            );
-            edit.faults.blame(rule.and_then(|rule| rule.origin.last()).map(|item| &item.policy), &message);
-            continue;
-        }
         listener.chains.iter_mut().for_each(|chain| log_chain(chain, &made.loggers));
         clusters.extend(made.clusters);
     }

@@ -59,16 +59,15 @@ fn clusters(edit: &mut Edit<'_>) {
             cluster.cluster.common_lb_config.get_or_insert_default().locality_config_specifier =
                 Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(LocalityWeightedLbConfig::default()));
             if edit.proxy.hardens_listeners {
-                let mut items = rule.into_iter().flat_map(|rule| &rule.origin);
-                limit_ring(&mut cluster.cluster, items.any(|item| item.policy.producer().is_some()));
+                limit_ring(&mut cluster.cluster);
             }
         }
     }
 }
 
-/// With weights, a ring grows until the lightest endpoint has an entry, by default to 8 million. The owner of the service
-/// decides how light that is, so he cannot raise this limit.
-fn limit_ring(cluster: &mut Cluster, is_of_producer: bool) {
+/// With weights, a ring grows until the lightest endpoint has an entry, by default to 8 million. This sets a smaller
+/// default for `maxRingSize`.
+fn limit_ring(cluster: &mut Cluster) {
     const RING_SIZE_MAX: u64 = 16_384;
     if cluster.lb_policy() != LbPolicy::RingHash {
         return;
@@ -76,10 +75,7 @@ fn limit_ring(cluster: &mut Cluster, is_of_producer: bool) {
     let config = cluster.lb_config.get_or_insert_with(|| LbConfig::RingHashLbConfig(RingHashLbConfig::default()));
     if let LbConfig::RingHashLbConfig(ring) = config {
         let most = ring.minimum_ring_size.map_or(0, |least| least.value).max(RING_SIZE_MAX);
-        let size = ring.maximum_ring_size.get_or_insert(UInt64Value { value: most });
-        if is_of_producer {
-            size.value = size.value.min(most);
-        }
+        ring.maximum_ring_size.get_or_insert(UInt64Value { value: most });
     }
 }
 

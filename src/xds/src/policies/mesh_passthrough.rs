@@ -37,12 +37,6 @@ fn edit(edit: &mut Edit<'_>) {
         edit.set.clusters.remove(&passthrough_outbound(version));
     }
     let (matchers, refused) = Matchers::of(items);
-    if matchers.is_incomplete {
-        let most = matchers::MATCHES_MAX;
-        let message =
-            format!("only {most} matches are used, and one without a port counts for each port of the others");
-        edit.faults.blame(rules.origin.last(), &message);
-    }
     for port in refused {
         let message = format!("you cannot configure http, http2, grpc on the same port {port}");
         edit.faults.blame(rules.origin.last(), &message);

@@ -31,7 +31,6 @@ impl ProxyContext<'_> {
             guards::refuse_resumption(set);
             guards::protect_ingress(set);
             guards::limit_open_ports(set);
-            guards::outbound_connections::limit(set);
             guards::pace_accepts(set);
             guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
             guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);

@@ -77,8 +77,7 @@ impl ProxyParts {
         let [base, names, inbounds, secrets] = self.all();
         let resources = |(at, ty): (usize, ResourceType)| {
             let of = |part: Option<&Arc<EncodedPart>>| part.map(|part| part.layers[at].clone()).unwrap_or_default();
-            let base = if ty == ResourceType::Listener { outbounds.closed.close_in(of(base)) } else { of(base) };
-            let layers = [outbounds.of(ty), base, of(names), of(inbounds), of(secrets)];
+            let layers = [outbounds.of(ty), of(base), of(names), of(inbounds), of(secrets)];
             let config = TypeConfig::new(layers);
             (ty, if let Some(former) = former { config.or_same(former.of(ty)) } else { config })
         };
@@ -86,8 +85,7 @@ impl ProxyParts {
         let mut faults: Vec<_> = of_own.chain(&outbounds.faults).cloned().collect();
         faults.sort();
         faults.dedup();
-        let config = ProxyConfig::new(TYPES.into_iter().enumerate().map(resources), faults)
-            .with_closed(outbounds.closed.clone());
+        let config = ProxyConfig::new(TYPES.into_iter().enumerate().map(resources), faults);
         match former {
             Some(former) if former.shares_all(&config) => Arc::clone(former),
             Some(_) | None => Arc::new(config),

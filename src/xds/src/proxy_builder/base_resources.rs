@@ -32,7 +32,7 @@ impl ProxyContext<'_> {
         if let Some(inputs) = &self.passthrough {
             set.append(transparent_proxy::generate(inputs));
         }
-        set.append(self.direct_access(faults));
+        set.append(self.direct_access());
         self.zone_ingress(&mut set, faults);
         self.zone_egress(&mut set, faults);
         set

@@ -31,9 +31,7 @@ pub(super) struct ProxyContext<'a> {
     pub(super) is_transparent: bool,
     /// Whether it binds the addresses of all destinations.
     pub(super) binds_outbounds: bool,
-    /// All that it may call.
-    pub(super) reachable: Outbounds,
-    /// Those of them for which the policies of its namespace have room.
+    /// The destinations that it may call.
     pub(super) outbounds: Outbounds,
     pub(super) outbound_traits: OutboundTraits,
     pub(super) identity: Option<TlsIdentity>,
@@ -74,12 +72,11 @@ impl<'a> ProxyContext<'a> {
         let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
         let gateway = networking.and_then(|n| n.gateway.as_ref());
-        let reachable = cache
+        let outbounds = cache
             .outbounds(view, inputs, entry)
             .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds));
         let mut proxy = Self {
-            outbounds: reachable.clone(),
-            reachable,
+            outbounds,
             view,
             inputs,
             entry,
@@ -99,7 +96,6 @@ impl<'a> ProxyContext<'a> {
             otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
         };
         proxy.passthrough = proxy.passthrough_inputs();
-        proxy.limit_own_policies();
         proxy
     }
 

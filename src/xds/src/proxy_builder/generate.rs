@@ -8,7 +8,6 @@ use super::assemble::{EncodedPart, ProxyParts};
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
 use super::mesh_cache::{Count, Counters};
-use super::outbounds::envoy_memory::LeftOut;
 use super::proxy_cache::ProxyCache;
 use crate::names::DYNAMIC_CONFIG;
 use crate::policies::{POLICIES, Part, guards, otel};
@@ -26,10 +25,8 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
     let proxy = ProxyContext::derive(view, inputs, entry, cache);
     let said = cache.rules_hashes(&proxy);
     if proxy.is_edited_as_whole() {
-        // What fits into the proxy is estimated without these policies, from the outbounds that it shares with others.
-        let shared = view.settings().ports_of_namespace_max.map(|_| proxy.outbound_part(None).1).unwrap_or_default();
-        let own = ProxyParts::whole(proxy.whole_part(&shared.left_out));
-        return Some(cache.finish(&proxy, said, own, (Default::default(), shared.without_resources())));
+        let own = ProxyParts::whole(proxy.whole_part());
+        return Some(cache.finish(&proxy, said, own, Default::default()));
     }
     let own = cache.own(&proxy, said);
     let outbounds = proxy.outbound_part(cache.outbound_part());
@@ -38,15 +35,13 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
 
 impl ProxyContext<'_> {
     /// The whole configuration in one part, for policies that can edit anything.
-    fn whole_part(&self, left_out: &LeftOut) -> EncodedPart {
+    fn whole_part(&self) -> EncodedPart {
         let mut faults = self.outbounds.faults.clone();
         let mut set = self.base_resources(&mut faults);
         self.dns(&mut set);
         set.append(self.inbound_resources());
-        let fitting = self.outbounds.list.iter().filter(|outbound| !left_out.has(&outbound.destination));
-        faults.extend(self.faults_of_items().chain(left_out.faults()));
-        let usable = self.usable_endpoints(left_out);
-        let outbounds = self.routed(&fitting.cloned().collect::<Vec<_>>(), &usable, &mut faults);
+        let usable = self.usable_endpoints();
+        let outbounds = self.routed(&self.outbounds.list, &usable, &mut faults);
         faults.extend(outbounds.clusters.values().filter_map(|cluster| usable.fault(cluster.destination.as_ref()?)));
         set.append(outbounds);
         self.view.cache.count(Count::Proxy);

@@ -16,7 +16,6 @@ use crate::MeshView;
 use crate::encode::listener_routes;
 pub(super) use crate::proxy_config::digest::{InputsHash, digest};
 use crate::proxy_config::{Body, ContentHash, EncodedResource, Layer, LayerData, ResourceType, VersionedResource};
-use crate::view::Outbounds;
 
 /// Counts work since the first view of the mesh. Tests use differences to check the cost of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -115,7 +114,6 @@ pub(crate) struct MeshCache {
     across_views: Arc<AcrossViews>,
     classes: Arc<OnceCells<OutboundPart, SLACK_OF_LARGE>>,
     affinities: Arc<OnceCells<Affinity, SLACK_OF_LARGE, usize>>,
-    limited_outbounds: Arc<OnceCells<Outbounds, SLACK_LEN>>,
     inbounds: Arc<OnceCells<InboundTemplates, SLACK_LEN>>,
     names: Arc<OnceCells<EncodedPart, SLACK_OF_LARGE>>,
     /// The same view without some resources. Each has its own rules and outbounds, and a proxy chooses them by what it rejects.
@@ -141,7 +139,6 @@ impl MeshCache {
             across_views: Arc::clone(&self.across_views),
             classes: Arc::default(),
             affinities: Arc::default(),
-            limited_outbounds: Arc::default(),
             inbounds: Arc::default(),
             names: Arc::default(),
             reduced: Arc::default(),
@@ -214,11 +211,6 @@ impl MeshCache {
     /// The affinity of the rules at this address; computed by the first caller.
     pub(super) fn affinity(&self, rules: usize, make: impl FnOnce() -> Affinity) -> Arc<Affinity> {
         self.affinities.get_or_make(rules, make)
-    }
-
-    /// The destinations that are left for all proxies with these inputs; computed by the first caller.
-    pub(super) fn limited_outbounds(&self, key: InputsHash, make: impl FnOnce() -> Outbounds) -> Arc<Outbounds> {
-        self.limited_outbounds.get_or_make(key, make)
     }
 
     /// The DNS names for all proxies with these inputs; computed by the first caller.
@@ -364,13 +356,8 @@ mod tests {
     fn a_forged_version_gets_no_resource_of_another_proxy() {
         let (cache, version) = (MeshCache::default(), ContentHash(1));
         let layers = ["private key", "forged", "private key"].map(|body| {
-            let resource = EncodedResource {
-                ty: ResourceType::Cluster,
-                name: "a".into(),
-                hash: version,
-                body: body.into(),
-                envoy_bytes: 0,
-            };
+            let resource =
+                EncodedResource { ty: ResourceType::Cluster, name: "a".into(), hash: version, body: body.into() };
             let layer = cache.intern_layer(vec![VersionedResource { resource: cache.intern(resource), version }]);
             assert_eq!(layer.entries()[0].resource.body.bytes(), body.as_bytes());
             layer

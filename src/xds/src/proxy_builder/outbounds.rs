@@ -3,36 +3,30 @@
 //! mesh.
 
 pub(super) mod affinity;
-pub(super) mod checked_endpoints;
-pub(super) mod envoy_memory;
-pub(super) mod own_policies;
 mod route_inputs;
 
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
-use model::labels::NAMESPACE;
 use model::{Kind, Kri, Labels, registry};
 use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
 use prost::Message;
 
 use self::affinity::Affinity;
-use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
 use self::route_inputs::RouteInputs;
 use super::apply_policies::is_eds;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
 use super::usable_endpoints::UsableEndpoints;
 use crate::encode::encode;
-use crate::encode::runtime_size::{USUAL_WORKERS, of_scripts};
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{DestinationPort, OutboundListener};
 use crate::policies::destinations::{Destinations, OutboundInputs};
 use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::policies::{Part, ProxyTraits};
-use crate::proxy_config::{ClosedAddresses, EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
+use crate::proxy_config::{EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
 use crate::view::{DestinationsVersion, MeshView};
 
@@ -66,9 +60,6 @@ pub(super) struct OutboundPart {
     _kept: Vec<Arc<OutboundResources>>,
     _affinity: Option<Arc<Affinity>>,
     inputs: Option<OutboundPartInputs>,
-    /// What needs too much memory in Envoy.
-    pub(super) left_out: LeftOut,
-    pub(super) closed: ClosedAddresses,
 }
 
 /// All that the outbounds of a proxy are made of.
@@ -92,11 +83,6 @@ impl OutboundPartInputs {
 }
 
 impl OutboundPart {
-    /// For a proxy that has its outbounds in a part of its own.
-    pub(super) fn without_resources(&self) -> Arc<Self> {
-        Arc::new(Self { closed: self.closed.clone(), ..Self::default() })
-    }
-
     pub(super) fn of(&self, ty: ResourceType) -> Layer {
         match ty {
             ResourceType::Cluster => self.clusters.clone(),
@@ -127,35 +113,18 @@ impl Destinations for WithoutEndpoints<'_> {
 impl ProxyContext<'_> {
     /// The outbounds and the key under which proxies of this view share them. The `former` ones are kept if their inputs are unchanged.
     pub(super) fn outbound_part(&self, former: Option<&Arc<OutboundPart>>) -> (InputsHash, Arc<OutboundPart>) {
-        // As long as no limit is exceeded, proxies of all namespaces share them.
-        let (key, shared) = self.outbound_part_for(&ProxyLimits::shared(&self.inputs.metadata), former);
-        if shared.left_out.holds_for(self.view, self.entry, &self.inputs.metadata) {
-            return (key, shared);
-        }
-        self.outbound_part_for(&self.memory_limits(), former)
-    }
-
-    pub(super) fn memory_limits(&self) -> ProxyLimits {
-        ProxyLimits::of(self.view, self.entry, &self.inputs.metadata)
-    }
-
-    fn outbound_part_for(
-        &self,
-        limits: &ProxyLimits,
-        former: Option<&Arc<OutboundPart>>,
-    ) -> (InputsHash, Arc<OutboundPart>) {
         let traits = self.class_traits();
         let affinity = Affinity::of(self);
         let labels = affinity.as_ref().map(|affinity| digest(affinity.key(self)));
         let usable = (self.addresses_with_outbounds(), self.takes_ipv6_endpoints(), self.outbound_scope());
-        let proxy = digest((self.outbounds.hash, usable, traits, self.proxy_read_for(Part::Endpoints), labels, limits));
+        let proxy = digest((self.outbounds.hash, usable, traits, self.proxy_read_for(Part::Endpoints), labels));
         let key = digest((proxy, self.addresses_of_rules()));
         let part = self.view.cache.class(key, || {
             let rules = self.destination_rules().map(|rules| (rules.kind, Arc::clone(&rules.to))).collect();
             let inputs = OutboundPartInputs { proxy, rules, destinations: self.view.destinations_version() };
             let kept = former.filter(|former| former.inputs.as_ref().is_some_and(|former| former.is_same(&inputs)));
             kept.cloned().unwrap_or_else(|| {
-                Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits, limits, affinity) })
+                Arc::new(OutboundPart { inputs: Some(inputs), ..self.make_outbound_part(traits, affinity) })
             })
         });
         (key, part)
@@ -175,35 +144,17 @@ impl ProxyContext<'_> {
     fn class_traits(&self) -> InputsHash {
         let tls = self.upstream_tls.as_ref().map(Message::encode_to_vec);
         let is_old = self.inputs.metadata.has_old_envoy();
-        digest((
-            &self.outbound_traits,
-            is_old,
-            self.mirroring_namespace(),
-            self.further_workers(),
-            &self.identity,
-            tls,
-            self.proxy_read_for(Part::Outbound),
-        ))
+        digest((&self.outbound_traits, is_old, &self.identity, tls, self.proxy_read_for(Part::Outbound)))
     }
 
-    /// Its worker threads beyond the usual ones. The number is rounded up, so that similar proxies share their outbounds.
-    fn further_workers(&self) -> usize {
-        self.inputs.metadata.workers().next_power_of_two().saturating_sub(USUAL_WORKERS)
-    }
-
-    /// The resources of the outbounds that fit into the proxy, and what does not. All cached pieces that were used are added to `used`.
-    fn fitting_outbounds(
+    /// The resources of each outbound. All cached pieces that were used are added to `used`.
+    fn outbound_resources(
         &self,
         traits: InputsHash,
-        limits: &ProxyLimits,
         used: &mut Vec<Arc<OutboundResources>>,
-    ) -> (Vec<Arc<OutboundResources>>, LeftOut) {
-        let (routes, mut memory, mut made) =
-            (RouteInputs::new(self), MemoryEstimate::new(self.view, limits), Vec::new());
+    ) -> Vec<Arc<OutboundResources>> {
+        let (routes, mut made) = (RouteInputs::new(self), Vec::new());
         for outbound in self.outbounds.list.iter() {
-            if memory.skips(&outbound.destination) {
-                continue;
-            }
             let Some(port) = self.view.port(&outbound.destination) else { continue };
             let rules = self.rules_digest(&outbound.destination);
             let key = digest((outbound, port.client_hash, traits, rules, routes.of(&outbound.destination, rules)));
@@ -214,25 +165,18 @@ impl ProxyContext<'_> {
             if resources.backends.iter().map(|(_, rules)| rules).ne(&own) {
                 used.push(std::mem::replace(&mut resources, cached(digest((key, own)))));
             }
-            memory.add_outbound(&outbound.destination, &resources.listeners, &resources.clusters);
             used.push(Arc::clone(&resources));
-            made.push((&outbound.destination, resources));
+            made.push(resources);
         }
-        let left_out = memory.finish();
-        (made.into_iter().filter(|(port, _)| !left_out.has(port)).map(|(_, resources)| resources).collect(), left_out)
+        made
     }
 
-    fn make_outbound_part(
-        &self,
-        traits: InputsHash,
-        limits: &ProxyLimits,
-        affinity: Option<Arc<Affinity>>,
-    ) -> OutboundPart {
+    fn make_outbound_part(&self, traits: InputsHash, affinity: Option<Arc<Affinity>>) -> OutboundPart {
         self.view.cache.count(Count::OutboundPart);
         let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
-        let (outbounds, left_out) = self.fitting_outbounds(traits, limits, &mut part._kept);
+        let outbounds = self.outbound_resources(traits, &mut part._kept);
         let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
-        let destinations = self.usable_endpoints(&left_out);
+        let destinations = self.usable_endpoints();
         // Without rules that edit endpoints, all proxies have the same ones.
         let endpoint_traits = self.has_rules_for(Part::Endpoints).then(|| self.proxy_read_for(Part::Endpoints));
         for resources in outbounds {
@@ -249,36 +193,12 @@ impl ProxyContext<'_> {
             }
             part.faults.extend(resources.faults.iter().cloned());
         }
-        part.faults.extend(self.faults_of_items().chain(left_out.faults()));
-        part.faults.extend(affinity.iter().flat_map(|affinity| affinity.faults.iter().cloned()));
         part._affinity = affinity;
-        if self.identity.is_some() {
-            part.closed = self.closed_addresses(&left_out);
-        }
-        part.left_out = left_out;
         let cache = &self.view.cache;
         part.listeners = cache.intern_layer(listeners);
         part.clusters = cache.intern_layer(clusters);
         part.endpoints = cache.intern_layer(endpoints);
         part
-    }
-
-    /// A fault for each policy with items that exceed a limit.
-    pub(super) fn faults_of_items(&self) -> impl Iterator<Item = PolicyFault> {
-        let left_out = self.rules.values().flat_map(|rules| rules.to.left_out());
-        left_out.map(|(key, why)| PolicyFault {
-            key: key.clone(),
-            message: format!("an item of spec.to is left out: {why}"),
-        })
-    }
-
-    /// The addresses of the services with mTLS that get no listener.
-    fn closed_addresses(&self, left_out: &LeftOut) -> ClosedAddresses {
-        let too_large = self.outbounds.list.iter().filter(|outbound| left_out.has(&outbound.destination));
-        ClosedAddresses::new(too_large.chain(self.outbounds.beyond_limit.iter()).filter_map(|outbound| {
-            self.view.port(&outbound.destination)?.port.spiffe_ids.as_ref()?;
-            Some((self.view.settings().owner_of(&outbound.destination), outbound.address.parse().ok()?))
-        }))
     }
 
     fn rules_digest(&self, destination: &Kri) -> InputsHash {
@@ -303,9 +223,7 @@ impl ProxyContext<'_> {
         let backends = backends.map(|backend| (backend.clone(), self.rules_digest(backend))).collect();
         let listeners = set.listeners.into_values().map(|listener| {
             let message = listener.pack();
-            let encoded = self.encoded(ResourceType::Listener, &message.name, &message);
-            let scripts = encoded.body.pieces().map(|piece| of_scripts(piece, self.further_workers())).sum();
-            encoded.larger_by(scripts)
+            self.encoded(ResourceType::Listener, &message.name, &message)
         });
         let listeners = listeners.collect();
         let clusters = set.clusters.into_values().map(|cluster| {
@@ -328,7 +246,11 @@ impl ProxyContext<'_> {
         let of = |kind: Kind| self.rules.get(&kind).cloned().unwrap_or_else(|| Rules::none(kind));
         let (http, tcp) = (of(registry::MESH_HTTP_ROUTE), of(registry::MESH_TCP_ROUTE));
         let mut set = ResourceSet::new();
-        mesh_http_route::generate(&inputs, |outbound| self.http_rules(&http, &outbound.destination, faults), &mut set);
+        mesh_http_route::generate(
+            &inputs,
+            |outbound| HttpRules::of(http.to.compute(&outbound.destination)?, faults),
+            &mut set,
+        );
         mesh_tcp_route::generate(
             &inputs,
             |outbound| TcpRules::of(&tcp, &http, &outbound.destination, faults),
@@ -339,25 +261,6 @@ impl ProxyContext<'_> {
                 .extend([&http, &tcp].into_iter().flat_map(|rules| self.backend_faults(rules, &outbound.destination)));
         }
         set
-    }
-
-    /// The namespace of the proxy, if it has mirrors that apply only there. All other namespaces share their outbounds.
-    fn mirroring_namespace(&self) -> Option<&str> {
-        let routes = self.view.policies().of_kind(registry::MESH_HTTP_ROUTE)?;
-        self.entry.resource.label(NAMESPACE).filter(|namespace| routes.has_mirrors_for(namespace))
-    }
-
-    fn http_rules(&self, routes: &Rules, called: &Kri, faults: &mut Vec<PolicyFault>) -> Option<HttpRules> {
-        const WHY: &str = "its mirrors are left out: the owner of a service mirrors only the calls of his own namespace. \
-            Write them in the namespace of the client, or in that of the control plane";
-        let rule = routes.to.compute(called)?;
-        if !self.view.settings().trusts_producers
-            && let Some((rest, policies)) = rule.without_mirrors_of_others(self.mirroring_namespace())
-        {
-            faults.extend(policies.into_iter().map(|key| PolicyFault { key, message: WHY.to_owned() }));
-            return HttpRules::of(&rest, faults);
-        }
-        HttpRules::of(rule, faults)
     }
 
     /// The first backend of each item of a route that would have a destination if it named its namespace and zone.
@@ -382,7 +285,7 @@ impl ProxyContext<'_> {
     ) -> Arc<EncodedResource> {
         let endpoints = self.view.port(destination).map(|port| port.endpoints.hash);
         let rules = traits.map(|traits| (self.rules_digest(destination), traits, labels));
-        let key = digest((cluster, destination, endpoints, destinations.difference(destination), rules));
+        let key = digest((cluster, destination, endpoints, destinations.unusable(destination), rules));
         self.view.cache.endpoints(key, || {
             let mut set = ResourceSet::new();
             set.add_endpoints(EndpointsResource {

@@ -34,8 +34,6 @@ struct Last {
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
     reachable: Outbounds,
-    /// The hash of those that it calls.
-    called: InputsHash,
     rules: Arc<BTreeMap<Kind, Rules>>,
     said: RulesHashes,
     own: ProxyParts,
@@ -143,8 +141,7 @@ impl ProxyCache {
         entry: &Arc<DataplaneEntry>,
     ) -> Option<Arc<ProxyConfig>> {
         let last = self.last.as_mut().filter(|last| last.is_unaffected(view, inputs, entry))?;
-        let outbounds =
-            view.cache.made_class(last.class).filter(|made| made.left_out.holds_for(view, entry, &inputs.metadata))?;
+        let outbounds = view.cache.made_class(last.class)?;
         if !Arc::ptr_eq(&last.outbounds, &outbounds) {
             last.config = last.own.with(&outbounds, Some(&last.config));
             last.outbounds = outbounds;
@@ -175,8 +172,7 @@ impl ProxyCache {
             vips: Arc::clone(proxy.view.vips()),
             otel_backends: proxy.otel_backends.clone(),
             identity: proxy.identity.clone(),
-            reachable: proxy.reachable.clone(),
-            called: proxy.outbounds.hash,
+            reachable: proxy.outbounds.clone(),
             rules: Arc::clone(&proxy.rules),
             said,
             depends_on_others: proxy.depends_on_others(),
@@ -215,7 +211,7 @@ impl Last {
             && self.said.base == said.base
             && is_same(self.inputs.admin.as_ref(), proxy.inputs.admin.as_ref())
             && !proxy.depends_on_others();
-        let has_same_names = Arc::ptr_eq(&self.vips, proxy.view.vips()) && self.called == proxy.outbounds.hash;
+        let has_same_names = Arc::ptr_eq(&self.vips, proxy.view.vips()) && self.reachable.hash == proxy.outbounds.hash;
         let has_same_secrets = is_same_proxy
             && is_same(self.inputs.identity.as_ref(), proxy.inputs.identity.as_ref())
             && Arc::ptr_eq(&self.trusted_cas, proxy.view.trusted_cas());

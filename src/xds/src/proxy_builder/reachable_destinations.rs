@@ -18,7 +18,7 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, by_vip: bool) -
     }
     let own = view.own_addresses(entry);
     if entry.reach.all || entry.spec.networking.as_ref().is_none_or(|n| n.transparent_proxying.is_none()) {
-        return view.vip_outbounds_without(entry, &own);
+        return view.vip_outbounds_without(&own);
     }
     let mut found: BTreeMap<_, OutboundListener> = BTreeMap::new();
     for reference in &entry.reach.refs {

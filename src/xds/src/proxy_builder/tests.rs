@@ -3,10 +3,9 @@
 mod cost;
 mod egress;
 mod guards;
-mod memory;
+mod large_mesh;
 mod namespaces;
 mod outbounds;
-mod own_policies;
 mod policies;
 mod routes;
 mod zones;

@@ -8,10 +8,8 @@
 //!   as the credentials of a cloud. mTLS makes no exception: while a cluster changes to it, Envoy gives the new endpoints to the
 //!   former one too.
 //! - IPv6 addresses, if its machine has none. If the kernel has no IPv6, Envoy rejects all endpoints of a service for one of them.
-//! - Those that need too much of its memory.
 
 use std::collections::BTreeMap;
-use std::hash::Hash;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
@@ -20,8 +18,6 @@ use model::address::is_ipv6;
 use model::kinds::target_ref::BackendRef;
 
 use super::context::ProxyContext;
-use super::outbounds::checked_endpoints::check_only;
-use super::outbounds::envoy_memory::LeftOut;
 use crate::envoy::canonical_ip;
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{self, DestinationPort, Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
@@ -60,7 +56,6 @@ pub(super) struct UsableEndpoints<'a> {
     has_identity: bool,
     takes_ipv6: bool,
     scope: AddressScope,
-    too_large: &'a LeftOut,
 }
 
 impl ProxyContext<'_> {
@@ -99,7 +94,7 @@ impl ProxyContext<'_> {
         self.outbound_traits.bind_to_port.then(|| self.outbounds.list.iter()).into_iter().flatten()
     }
 
-    pub(super) fn usable_endpoints<'a>(&'a self, too_large: &'a LeftOut) -> UsableEndpoints<'a> {
+    pub(super) fn usable_endpoints(&self) -> UsableEndpoints<'_> {
         let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let own = self.addresses_with_outbounds();
         for listener in self.bound_outbounds() {
@@ -116,19 +111,11 @@ impl ProxyContext<'_> {
             has_identity: self.identity.is_some(),
             takes_ipv6: self.takes_ipv6_endpoints(),
             scope: self.outbound_scope(),
-            too_large,
         }
     }
 }
 
 impl UsableEndpoints<'_> {
-    /// How the endpoints that the proxy gets differ from all endpoints of a destination.
-    pub(super) fn difference(&self, destination: &Kri) -> impl Hash {
-        let sources = self.too_large.kept_sources(self.view, destination);
-        let kept: Option<Vec<_>> = sources.map(|sources| sources.iter().map(|source| source.endpoints.hash).collect());
-        (kept, self.unusable(destination), self.too_large.checked.only(self.view, destination))
-    }
-
     /// A fault of the destination, if it loses endpoints because they are not on other machines.
     pub(super) fn fault(&self, destination: &Kri) -> Option<PolicyFault> {
         const WHY: &str = "callers connect to no link-local address, to none in ipam.*.cidr, and to loopback only if they are on \
@@ -139,7 +126,8 @@ impl UsableEndpoints<'_> {
         Some(PolicyFault { key: service.key.clone(), message: WHY.to_owned() })
     }
 
-    fn unusable(&self, destination: &Kri) -> Vec<&Endpoint> {
+    /// The endpoints of a destination that the proxy does not get.
+    pub(super) fn unusable(&self, destination: &Kri) -> Vec<&Endpoint> {
         let Some(set) = self.view.port(destination).map(|port| &port.endpoints) else { return Vec::new() };
         if self.listeners.is_empty() && self.has_identity && set.are_remote && (self.takes_ipv6 || !set.has_ipv6) {
             return Vec::new();
@@ -187,20 +175,11 @@ impl Destinations for UsableEndpoints<'_> {
     }
 
     fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment> {
-        let checked = self.too_large.checked.only(self.view, destination);
-        let fitting = match self.too_large.kept_sources(self.view, destination) {
-            Some(sources) => sources.iter().map(|source| source.endpoints.endpoints.as_slice()).collect(),
-            None if checked.is_none() && self.unusable(destination).is_empty() => {
-                return Destinations::load_assignment(self.view, cluster, destination);
-            }
-            None => vec![self.endpoints(destination)],
-        };
-        let others = fitting.into_iter().flatten().filter(|endpoint| self.is_usable(endpoint, false));
-        let mut endpoints = outbound::load_assignment(cluster, &others.cloned().collect::<Vec<_>>());
-        if let Some(checked) = checked {
-            check_only(&checked, &mut endpoints);
+        if self.unusable(destination).is_empty() {
+            return Destinations::load_assignment(self.view, cluster, destination);
         }
-        Arc::new(endpoints)
+        let usable = self.endpoints(destination).iter().filter(|endpoint| self.is_usable(endpoint, false));
+        Arc::new(outbound::load_assignment(cluster, &usable.cloned().collect::<Vec<_>>()))
     }
 }
 

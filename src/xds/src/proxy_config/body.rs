@@ -32,11 +32,6 @@ impl Body {
         std::iter::once(&self.start).chain(self.rest.iter().flat_map(|rest| [&*rest.shared, &rest.end]))
     }
 
-    /// The bytes before the shared ones. They have the name and the address of a listener.
-    pub(crate) fn start(&self) -> &[u8] {
-        &self.start
-    }
-
     /// All bytes. They are copied if some are shared.
     pub fn bytes(&self) -> Cow<'_, [u8]> {
         match &self.rest {

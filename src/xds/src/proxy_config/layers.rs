@@ -15,15 +15,12 @@ pub struct Layer(pub(crate) Option<Arc<LayerData>>);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LayerData {
-    /// The sum for all entries. Each proxy needs it at each change.
-    envoy_bytes: usize,
     pub(crate) entries: Box<[VersionedResource]>,
 }
 
 impl Layer {
     fn of_ordered(entries: Vec<VersionedResource>) -> Self {
-        let envoy_bytes = entries.iter().map(|entry| entry.resource.envoy_bytes).sum();
-        Self((!entries.is_empty()).then(|| Arc::new(LayerData { envoy_bytes, entries: entries.into() })))
+        Self((!entries.is_empty()).then(|| Arc::new(LayerData { entries: entries.into() })))
     }
 
     pub fn entries(&self) -> &[VersionedResource] {
@@ -106,11 +103,6 @@ impl TypeConfig {
         Self(layers)
     }
 
-    /// About the memory of all resources in Envoy, in bytes. The layers are not merged for this, which would take much longer.
-    pub(super) fn envoy_bytes(&self) -> usize {
-        self.0.iter().flat_map(|layer| &layer.0).map(|data| data.envoy_bytes).sum()
-    }
-
     /// The resource of this name.
     pub fn get(&self, name: &str) -> Option<&VersionedResource> {
         self.0.iter().find_map(|layer| layer.get(name))
@@ -135,15 +127,6 @@ impl TypeConfig {
     pub fn iter(&self) -> impl Iterator<Item = &VersionedResource> {
         let last_first = self.0.iter().rev().flat_map(Layer::entries);
         last_first.map(|entry| (&entry.resource.name, entry)).collect::<BTreeMap<_, _>>().into_values()
-    }
-
-    /// Replaces or drops each resource, in its layer. A replacement must have the same name.
-    pub(super) fn filter_map<'a>(
-        &'a self,
-        replace: impl Fn(&'a VersionedResource) -> Option<VersionedResource>,
-    ) -> Self {
-        Self(self.0.each_ref().map(|layer| Layer::of_ordered(layer.entries().iter().filter_map(&replace).collect())))
-            .or_same(self)
     }
 
     /// Takes equal layers from `former`, so that later comparisons are cheap.
@@ -216,13 +199,8 @@ mod tests {
 
     fn entry(name: u8, version: u64) -> VersionedResource {
         let name = format!("n{name}").into();
-        let resource = EncodedResource {
-            ty: ResourceType::Cluster,
-            name,
-            hash: ContentHash(version),
-            body: Default::default(),
-            envoy_bytes: 0,
-        };
+        let resource =
+            EncodedResource { ty: ResourceType::Cluster, name, hash: ContentHash(version), body: Default::default() };
         VersionedResource { resource: Arc::new(resource), version: ContentHash(version) }
     }
 

@@ -115,7 +115,6 @@ mod tests {
             name: format!("n{name}").into(),
             hash: ContentHash(version),
             body: Default::default(),
-            envoy_bytes: 0,
         };
         VersionedResource { resource: Arc::new(resource), version: ContentHash(version) }
     }

@@ -17,7 +17,7 @@ use ResourceType::{Cluster, Endpoint, Listener, Secret};
 fn entry(ty: ResourceType, name: &str, text: &str) -> VersionedResource {
     let body = Bytes::copy_from_slice(text.as_bytes());
     let hash = ContentHash::of(&body);
-    let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body: body.into(), envoy_bytes: 0 });
+    let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body: body.into() });
     VersionedResource { resource, version: hash }
 }
 

@@ -1,12 +1,11 @@
 //! The endpoints of each port of a destination, and their SPIFFE IDs.
 
-mod members;
-
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::Labels;
 use model::address::is_ipv6;
 use model::kinds::data_source::{DataSourceType, SecureDataSource};
 use model::kinds::dataplane::Inbound;
@@ -14,14 +13,11 @@ use model::kinds::mesh_external_service::MeshExternalService;
 use model::kinds::mesh_service::MeshServiceSelector;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kinds::references::Material;
-use model::{Kri, Labels};
 
-use self::members::Members;
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
 use super::{MeshView, ViewSettings};
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY};
-use crate::proxy_config::PolicyFault;
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// Label with the zone of a dataplane or zone address.
@@ -30,16 +26,6 @@ const ZONE: &str = "kuma.io/zone";
 const SERVICE: &str = "kuma.io/service";
 /// Tag with the protocol of an endpoint.
 const PROTOCOL: &str = "kuma.io/protocol";
-
-/// So many inbounds of one Dataplane become endpoints of one port, and so many addresses of another zone. Their owners
-/// also choose the ports, and memory grows with the product of both numbers.
-const INBOUNDS_OF_PORT_MAX: usize = 4;
-const ZONE_ADDRESSES_MAX: usize = 64;
-
-/// The labels of one Dataplane are tags of its endpoint for each port of a service, in every client. Beyond so many bytes for
-/// all ports, only those are left that load balancing and retries usually read, and the mesh, which marks endpoints of this zone.
-const TAGS_LEN_MAX: usize = 64 << 10;
-const MAIN_TAGS: [&str; 5] = [model::labels::MESH, ZONE, model::labels::WORKLOAD, model::labels::NAMESPACE, PROTOCOL];
 
 /// The endpoints of a destination port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,8 +38,6 @@ pub struct EndpointSet {
     pub has_ipv6: bool,
     /// Whether all of them lead to other machines: none has a loopback, link-local or virtual address.
     pub are_remote: bool,
-    /// The number of tags of all of them.
-    pub tag_count: usize,
 }
 
 impl EndpointSet {
@@ -66,8 +50,7 @@ impl EndpointSet {
         let has_ipv6 = endpoints.iter().any(|endpoint| is_ipv6(&endpoint.address));
         let are_remote =
             endpoints.iter().all(|endpoint| endpoint.address.parse().is_ok_and(|ip| settings.is_remote(ip)));
-        let tag_count = endpoints.iter().map(|endpoint| endpoint.tags.len()).sum();
-        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6, are_remote, tag_count })
+        Arc::new(Self { hash: digest(hashes), endpoints, has_ipv6, are_remote })
     }
 }
 
@@ -85,19 +68,6 @@ fn endpoint_of(entry: &DataplaneEntry, inbound: &Inbound) -> Option<HashedEndpoi
     let endpoint = Endpoint { address: address.to_owned(), port, weight: 1, tags: Arc::new(tags), locality };
     let hash = digest(&endpoint);
     Some((endpoint, hash))
-}
-
-/// The endpoint for a service with so many ports.
-fn for_ports(known: &HashedEndpoint, ports: usize) -> HashedEndpoint {
-    let tags = &known.0.tags;
-    // Labels have at most 8 KiB, so few services need to count.
-    if ports <= 4 || ports * tags.iter().map(|(tag, value)| tag.len() + value.len()).sum::<usize>() <= TAGS_LEN_MAX {
-        return known.clone();
-    }
-    let main = MAIN_TAGS.iter().filter_map(|tag| Some(((*tag).to_owned(), tags.get(*tag)?.clone())));
-    let endpoint = Endpoint { tags: Arc::new(main.collect()), ..known.0.clone() };
-    let hash = digest(&endpoint);
-    (endpoint, hash)
 }
 
 fn client_hash(port: &DestinationPort) -> InputsHash {
@@ -120,8 +90,6 @@ pub struct PortEndpoints {
 pub struct DestinationEndpoints {
     /// In the order of the destination's ports.
     pub ports: Vec<Arc<PortEndpoints>>,
-    /// Empty unless it is a MeshMultiZoneService.
-    members: Arc<Members>,
 }
 
 impl DestinationEndpoints {
@@ -136,13 +104,13 @@ impl MeshView {
     pub(super) fn resolve_endpoints(&self, destination: &Destination) -> DestinationEndpoints {
         let none = EndpointSet::new(Vec::new(), &self.settings);
         let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(destination), &self.settings));
-        let members = Arc::new(Members::of(self, destination));
+        let (members, member_ids) = self.members(destination);
         let ports = destination.ports.iter().map(|port| {
             let kri = destination.port_kri(port);
             let (spiffe_ids, endpoints, local) = match &destination.details {
                 Details::Service { selector, tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
-                    let endpoints = self.local_endpoints(selector, port, destination.ports.len());
+                    let endpoints = self.local_endpoints(selector, port);
                     (ids, Arc::clone(&endpoints), endpoints)
                 }
                 Details::Service { spiffe_ids, .. } => {
@@ -155,11 +123,11 @@ impl MeshView {
                     (ids, EndpointSet::new(self.egress_endpoints(destination, spec), &self.settings), Arc::clone(&none))
                 }
                 Details::MultiZone(_) => {
-                    let ports = members.ports(self, &port.section);
+                    let ports: Vec<_> = members.iter().filter_map(|member| member.port(&port.section)).collect();
                     let endpoints = ports.iter().flat_map(|port| &port.endpoints.endpoints).cloned().collect();
                     let local = ports.iter().flat_map(|port| &port.local.endpoints).cloned().collect();
                     (
-                        Some(Arc::clone(&members.spiffe_ids)),
+                        Some(Arc::clone(&member_ids)),
                         EndpointSet::new(endpoints, &self.settings),
                         EndpointSet::new(local, &self.settings),
                     )
@@ -168,19 +136,16 @@ impl MeshView {
             let port = DestinationPort { kri, protocol: port.protocol, spiffe_ids };
             Arc::new(PortEndpoints { client_hash: client_hash(&port), port, endpoints, local })
         });
-        DestinationEndpoints { ports: ports.collect(), members }
+        DestinationEndpoints { ports: ports.collect() }
     }
 
     /// Ready inbounds of the dataplanes that a service selects.
-    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port, ports: usize) -> Arc<EndpointSet> {
+    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port) -> Arc<EndpointSet> {
         let Some(target) = &port.target else { return EndpointSet::new(Vec::new(), &self.settings) };
         let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
             let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints);
             let ready = inbounds.filter(|(inbound, _)| inbound.is_ready() && inbound.is_target_port(target));
-            ready
-                .take(INBOUNDS_OF_PORT_MAX)
-                .filter_map(|(inbound, known)| known.get_or_init(|| endpoint_of(entry, inbound)).as_ref())
-                .map(|known| for_ports(known, ports))
+            ready.filter_map(|(inbound, known)| known.get_or_init(|| endpoint_of(entry, inbound)).as_ref()).cloned()
         });
         let (endpoints, hashes): (Vec<_>, Vec<_>) = found.unzip();
         EndpointSet::hashed(endpoints, hashes, &self.settings)
@@ -209,8 +174,7 @@ impl MeshView {
             .get(zone)
             .into_iter()
             .flat_map(|addresses| {
-                // This is done for each service of the zone, which can send any number of both.
-                addresses.values().take(4 * ZONE_ADDRESSES_MAX).filter_map(|resource| {
+                addresses.values().filter_map(|resource| {
                     let spec = resource.spec::<MeshZoneAddress>()?;
                     spec.address.parse::<IpAddr>().ok()?;
                     Some((spec.address.as_str(), u16::try_from(spec.port).ok()?))
@@ -224,7 +188,7 @@ impl MeshView {
             tags: Arc::clone(&tags),
             locality: Some(Locality { zone: zone.to_string(), priority: OTHER_ZONE_PRIORITY, ..Locality::default() }),
         };
-        addresses.into_iter().take(ZONE_ADDRESSES_MAX).map(endpoint).collect()
+        addresses.into_iter().map(endpoint).collect()
     }
 
     /// The zone egresses, which alone can call external services. An external service without its TLS
@@ -249,24 +213,16 @@ impl MeshView {
         secrets_of(spec).all(|(name, takes)| self.secret_material(name, takes).is_some())
     }
 
-    /// The ports of MeshServices whose endpoints a port has: itself, or those of the members of a MeshMultiZoneService.
-    pub(crate) fn service_ports(&self, kri: &Kri) -> Vec<&PortEndpoints> {
-        match self.destination(kri).map(|destination| &destination.details).zip(self.port(kri)) {
-            Some((Details::Service { .. }, port)) => vec![port],
-            Some((Details::MultiZone(_), port)) => {
-                self.members(kri).map(|members| members.ports(self, &port.port.kri.section)).unwrap_or_default()
-            }
-            Some((Details::External(_), _)) | None => Vec::new(),
+    /// For a MeshMultiZoneService: the members that are in this zone or available in theirs, and the SPIFFE IDs of all members.
+    fn members(&self, destination: &Destination) -> (Vec<&DestinationEndpoints>, Arc<BTreeSet<String>>) {
+        let Details::MultiZone(selected) = &destination.details else { return Default::default() };
+        let (mut called, mut ids) = (Vec::new(), BTreeSet::new());
+        for member in selected.iter().filter_map(|kri| self.destinations.by_kri(kri)) {
+            let Details::Service { available, spiffe_ids, .. } = &member.details else { continue };
+            ids.extend(spiffe_ids.iter().cloned());
+            called.extend(self.endpoints_of(&member.key).filter(|_| member.is_local || *available));
         }
-    }
-
-    /// Why members of a MeshMultiZoneService are left out, if some are.
-    pub(crate) fn fault_of_members(&self, kri: &Kri) -> Option<&PolicyFault> {
-        self.members(kri)?.fault.as_ref()
-    }
-
-    fn members(&self, kri: &Kri) -> Option<&Members> {
-        Some(&self.endpoints_of(&self.destination(kri)?.key)?.members)
+        (called, Arc::new(ids))
     }
 }
 

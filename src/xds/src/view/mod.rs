@@ -16,7 +16,6 @@ mod identities;
 pub mod label_index;
 mod mesh_view;
 mod policies;
-mod port_limit;
 pub(crate) mod reachable_backends;
 mod settings;
 #[cfg(test)]
@@ -32,7 +31,6 @@ pub use identities::ZoneEgress;
 pub use mesh_view::MeshView;
 pub(crate) use mesh_view::{DESTINATION_KINDS, DestinationsVersion};
 pub use policies::Policies;
-pub(crate) use port_limit::Namespace;
 pub use reachable_backends::{BackendSelector, ReachableBackends};
 pub use settings::{Mode, ViewSettings};
 pub use touched::Touched;

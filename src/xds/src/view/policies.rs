@@ -177,7 +177,7 @@ impl Policies {
 }
 
 /// The hash of each rule is that of its items. The merged conf is not enough: items are merged again for routes, those of producers
-/// have limits, and routes and faults have the names of their policies.
+/// are restricted, and routes and faults have the names of their policies.
 fn rule_digests(rules: &ResourceRules) -> BTreeMap<Kri, InputsHash> {
     let mut known = BTreeMap::new();
     let mut of_item = |RuleOrigin { policy, rule_index }: &RuleOrigin| {

@@ -1,7 +1,6 @@
 //! Settings of the control plane that affect the configuration of proxies.
 
 use std::net::IpAddr;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -41,8 +40,6 @@ pub struct ViewSettings {
     pub resolves_backends_anywhere: bool,
     /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
     pub hardens_listeners: bool,
-    /// `policies.maxPortsPerNamespace`: how many ports of one namespace the proxies of others get without `reachableBackends`.
-    pub ports_of_namespace_max: Option<NonZeroUsize>,
 }
 
 impl ViewSettings {
@@ -72,7 +69,6 @@ impl Default for ViewSettings {
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,
-            ports_of_namespace_max: None,
             spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
         }
     }

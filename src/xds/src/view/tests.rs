@@ -225,10 +225,10 @@ fn resources_of_other_meshes_and_insights_are_left_out() {
 }
 
 #[test]
-fn ports_and_addresses_do_not_multiply() {
+fn a_port_leads_to_all_inbounds_and_zone_addresses() {
     let mut backend = dataplane("backend", "10.0.1.1");
     let inbounds = &mut backend["spec"]["networking"]["inbound"];
-    *inbounds = json!(vec![inbounds[0].clone(); 100]);
+    *inbounds = (1..=100).map(|n| json!({"address": format!("10.0.1.{n}"), "port": 8080})).collect();
     let mut local = service("backend", "backend", "241.0.0.1");
     local["spec"]["ports"] = json!(vec![local["spec"]["ports"][0].clone(); 100]);
     let mut remote = service("far", "far", "241.0.0.2");
@@ -240,7 +240,7 @@ fn ports_and_addresses_do_not_multiply() {
     let documents: Vec<_> = (1..100).map(address).chain([backend, local, remote.clone(), identity()]).collect();
     let view = World::new(&documents).view;
     let ports = view.destinations().flat_map(|destination| &view.endpoints_of(&destination.key).unwrap().ports);
-    assert_eq!(ports.map(|port| port.endpoints.endpoints.len()).collect::<Vec<_>>(), [4, 64]);
+    assert_eq!(ports.map(|port| port.endpoints.endpoints.len()).collect::<Vec<_>>(), [100, 99]);
 }
 
 #[test]

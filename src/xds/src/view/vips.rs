@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use model::Kri;
 use model::labels::IS_HEADLESS_SERVICE;
 
 use super::destinations::{Destination, Details, Port};
-use super::port_limit::{BeyondLimit, Namespace};
 use super::{DataplaneEntry, MeshView};
 use crate::generators::outbound::OutboundListener;
 use crate::proxy_config::PolicyFault;
@@ -21,8 +19,6 @@ pub struct Outbounds {
     pub list: Arc<Vec<OutboundListener>>,
     /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
-    /// At least one for each address of the services that exceed a limit.
-    pub beyond_limit: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
     pub faults: Vec<PolicyFault>,
     /// A hash of the other fields.
@@ -36,19 +32,7 @@ impl Outbounds {
         faults: Vec<PolicyFault>,
     ) -> Self {
         let hash = digest((&list, &names_only, &faults));
-        Self { list: Arc::new(list), names_only: Arc::new(names_only), beyond_limit: Arc::default(), faults, hash }
-    }
-
-    fn with_beyond_limit(self, beyond_limit: Arc<Vec<OutboundListener>>) -> Self {
-        Self { hash: digest((self.hash, &beyond_limit)), beyond_limit, ..self }
-    }
-
-    /// The same without these ports, which count as beyond a limit.
-    pub(crate) fn without_ports(&self, ports: &BTreeSet<&Kri>, why: PolicyFault) -> Self {
-        let (mut beyond, list): (Vec<_>, _) = self.list.iter().cloned().partition(|it| ports.contains(&it.destination));
-        beyond.extend_from_slice(&self.beyond_limit);
-        let faults = self.faults.iter().cloned().chain([why]).collect();
-        Self::new(list, self.names_only.to_vec(), faults).with_beyond_limit(Arc::new(beyond))
+        Self { list: Arc::new(list), names_only: Arc::new(names_only), faults, hash }
     }
 
     /// The same without listeners at these addresses.
@@ -59,7 +43,7 @@ impl Outbounds {
         }
         let (mut names_only, list): (Vec<_>, _) = self.list.iter().cloned().partition(is_left_out);
         names_only.extend_from_slice(&self.names_only);
-        Self::new(list, names_only, self.faults.clone()).with_beyond_limit(Arc::clone(&self.beyond_limit))
+        Self::new(list, names_only, self.faults.clone())
     }
 }
 
@@ -68,41 +52,13 @@ impl Outbounds {
 pub(crate) struct Vips {
     all: Outbounds,
     addresses: BTreeSet<String>,
-    beyond_limit: BTreeMap<Namespace, BeyondLimit>,
-    /// For proxies of namespaces within the limit.
-    limited: OnceLock<Outbounds>,
-    /// For those of the others, which get all services of their own.
-    with_own: BTreeMap<Namespace, OnceLock<Outbounds>>,
 }
 
 impl Vips {
     fn of(view: &MeshView) -> Self {
         let all = view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
         let addresses = all.list.iter().map(|outbound| outbound.address.clone()).collect();
-        let beyond_limit = view.beyond_port_limit();
-        let with_own = beyond_limit.keys().map(|namespace| (namespace.clone(), OnceLock::new())).collect();
-        Self { all, addresses, beyond_limit, limited: OnceLock::new(), with_own }
-    }
-
-    /// The outbounds for a proxy. Only its namespace matters.
-    fn for_proxy(&self, view: &MeshView, entry: &DataplaneEntry) -> &Outbounds {
-        if self.beyond_limit.is_empty() {
-            return &self.all;
-        }
-        let own = &view.namespace_of_proxy(entry);
-        self.with_own.get(own).unwrap_or(&self.limited).get_or_init(|| {
-            let others = self.beyond_limit.iter().filter(|(namespace, _)| *namespace != own).map(|(_, beyond)| beyond);
-            let left_out: BTreeSet<_> = others.clone().flat_map(|beyond| &beyond.services).collect();
-            let stays = |outbound: &&OutboundListener| {
-                view.destination(&outbound.destination).is_none_or(|service| !left_out.contains(&service.key))
-            };
-            let kept = |list: &[OutboundListener]| list.iter().filter(stays).cloned().collect();
-            let faults = others.map(|beyond| beyond.fault.clone()).collect();
-            let mut seen = BTreeSet::new();
-            let beyond = self.all.list.iter().filter(|outbound| !stays(outbound) && seen.insert(&outbound.address));
-            Outbounds::new(kept(&self.all.list), kept(&self.all.names_only), faults)
-                .with_beyond_limit(Arc::new(beyond.cloned().collect()))
-        })
+        Self { all, addresses }
     }
 }
 
@@ -173,19 +129,12 @@ impl MeshView {
         of_inbounds.chain([entry.spec.address()]).chain(of_services).collect()
     }
 
-    /// Whether a service is one of those that its namespace has too many.
-    pub(crate) fn is_beyond_port_limit(&self, service: &model::Key) -> bool {
-        let vips = self.vips.get_or_init(|| Vips::of(self));
-        vips.beyond_limit.values().any(|beyond| beyond.services.contains(service))
-    }
-
     /// The outbounds of a proxy that can call every destination, without those at its own addresses.
-    pub(crate) fn vip_outbounds_without(&self, entry: &DataplaneEntry, own: &BTreeSet<&str>) -> Outbounds {
+    pub(crate) fn vip_outbounds_without(&self, own: &BTreeSet<&str>) -> Outbounds {
         let vips = self.vips.get_or_init(|| Vips::of(self));
-        let outbounds = vips.for_proxy(self, entry);
         if !own.iter().any(|address| vips.addresses.contains(*address)) {
-            return outbounds.clone();
+            return vips.all.clone();
         }
-        outbounds.without(own)
+        vips.all.without(own)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::producer::{Footprint, costly_call};
+use model::producer::unsafe_headers;
 use model::{Document, Labels, labels, registry};
 use serde_json::{Value, json};
 
@@ -78,14 +78,15 @@ pub fn http_route(
     let mesh = mesh_of(&meta.labels, namespace_labels);
     let (rules, fault) = rules::rules(route, facts);
     // The MeshHTTPRoutes are in the system namespace, but their author has only the rights of his own.
-    let costly = rules.iter().find_map(|rule| costly_call(&rule["default"])).map(unsupported);
+    let unsafe_for_clients = rules
+        .iter()
+        .find_map(|rule| unsafe_headers(&rule["default"], "spec.rules[*]").into_result().err())
+        .map(unsupported);
     // The webhooks, which refuse other meshes, do not see what the control plane writes.
     let without_mesh = (!facts.meshes.contains(&mesh)).then(|| unsupported(format!("mesh {mesh:?} does not exist")));
     let invalid = without_mesh.or_else(|| check(&rules).err());
     let conf = json!({"rules": rules});
-    let [for_own, for_others] = [Footprint::of, Footprint::for_others].map(|of| of(registry::MESH_HTTP_ROUTE, &conf));
     let mut ports_left = STORED_LEN_MAX / (TARGET_LEN + stored_len(&conf));
-    let mut used: BTreeMap<String, Footprint> = BTreeMap::new();
     let mut parents = Vec::new();
     let mut routes: BTreeMap<String, (Value, Vec<Value>)> = BTreeMap::new();
     for parent in &route.spec.parent_refs {
@@ -93,24 +94,22 @@ pub fn http_route(
             Attachment::Foreign => continue,
             Attachment::Refused(reason) => Some(ReferenceFault::new("NoMatchingParent", reason)),
             Attachment::Attached { .. } if invalid.is_some() => invalid.clone(),
-            Attachment::Attached { target, .. } if target["kind"] == "Mesh" && costly.is_some() => costly.clone(),
+            Attachment::Attached { target, .. } if target["kind"] == "Mesh" && unsafe_for_clients.is_some() => {
+                unsafe_for_clients.clone()
+            }
             Attachment::Attached { name, target, mut to } => {
                 to.retain(|port| routes.get(&name).is_none_or(|(_, all)| !all.contains(port)));
-                let added = if to.len() > ports_left {
+                if to.len() > ports_left {
                     let why = format!(
                         "a route may have {STORED_LEN_MAX} bytes: its rules count for each port of each parent"
                     );
-                    Err(unsupported(why))
+                    Some(unsupported(why))
                 } else {
-                    let footprint = if target["kind"] == "Mesh" { for_others } else { for_own };
-                    used.entry(name.clone()).or_default().add(footprint, to.len()).map_err(unsupported)
-                };
-                if added.is_ok() {
                     ports_left -= to.len();
                     let (_, all) = routes.entry(name).or_insert_with(|| (target, Vec::new()));
                     all.extend(to);
+                    None
                 }
-                added.err()
             }
         };
         parents.push((parent, refusal));

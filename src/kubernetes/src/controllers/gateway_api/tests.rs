@@ -211,13 +211,16 @@ fn no_fault_of_a_reference_leads_into_another_namespace() {
 }
 
 #[test]
-fn a_route_has_the_limits_of_its_namespace() {
-    let set = json!({"set": [{"name": "b", "value": "%REQ(a)%".repeat(49)}]});
-    let costly = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]}]);
+fn an_unsafe_or_invalid_route_is_not_accepted() {
+    let set = json!({"set": [{"name": "content-length", "value": "0"}]});
+    let framing = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]}]);
     let many = (0..1025).map(|n| json!({"matches": [{"path": {"type": "Exact", "value": format!("/{n}")}}]}));
     let invalid = json!([{"matches": [{"path": {"type": "RegularExpression", "value": "(("}}]}]);
     let growing = json!([{"matches": vec![json!({"path": {"type": "RegularExpression", "value": ".*a.{20}"}}); 10]}]);
-    for rules in [costly, growing, invalid, many.collect()] {
+    for rules in [growing, many.collect()] {
+        assert_eq!(outcome(&route(json!([web()]), rules)).routes.len(), 1);
+    }
+    for rules in [framing, invalid] {
         let outcome = outcome(&route(json!([web()]), rules));
         assert!(outcome.routes.is_empty());
         assert_eq!(outcome.parents[0]["conditions"][0]["reason"], "UnsupportedValue");

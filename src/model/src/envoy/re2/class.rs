@@ -1,6 +1,5 @@
 //! Classes of characters: `[a-z]`, `\d`, `\p{Greek}`.
 
-use super::byte_set::ByteSet;
 use super::cursor::Cursor;
 use super::{Re2Error, escape, syntax};
 
@@ -33,48 +32,23 @@ const SMALL: u64 = 450;
 /// Instructions of a class of nearly all characters.
 const NEGATED: u64 = 12;
 
-/// The letters of `\d`, `\s` and `\w`, and their ranges.
-const SHORTHANDS: [(char, &[(char, char)]); 3] = [
-    ('d', &[('0', '9')]),
-    ('s', &[('\t', '\n'), ('\x0c', '\r'), (' ', ' ')]),
-    ('w', &[('0', '9'), ('A', 'Z'), ('_', '_'), ('a', 'z')]),
-];
-
-/// A class, or an item of one.
-#[derive(Clone, Copy)]
-pub(super) struct Class {
-    /// Its number of instructions.
-    pub(super) size: u64,
-    /// `None` if it has a class of POSIX or Unicode, whose members are not listed here.
-    pub(super) bytes: Option<ByteSet>,
-}
-
-impl Class {
-    fn negated_if(self, is_negated: bool) -> Self {
-        if is_negated { Self { size: self.size + NEGATED, bytes: self.bytes.map(ByteSet::negated) } } else { self }
-    }
-}
-
-/// Reads a class in brackets.
-pub(super) fn parse(rest: &mut Cursor<'_>, folds_case: bool) -> Result<Class, Re2Error> {
+/// Reads a class in brackets; its number of instructions.
+pub(super) fn parse(rest: &mut Cursor<'_>) -> Result<u64, Re2Error> {
     let start = *rest;
     rest.skip(1);
-    let is_negated = rest.skip_text("^");
-    let (mut size, mut bytes) = (0, Some(ByteSet::NONE));
+    let mut size = if rest.skip_text("^") { NEGATED } else { 0 };
     let mut is_first = true;
     while is_first || !rest.skip_text("]") {
         is_first = false;
-        let item = match posix(rest)? {
-            Some(size) => Class { size, bytes: None },
+        size += match posix(rest)? {
+            Some(size) => size,
             None => match parse_shorthand(rest)? {
-                Some(item) => item,
+                Some(size) => size,
                 None => range(rest, start)?,
             },
         };
-        size += item.size;
-        bytes = bytes.zip(item.bytes).map(|(all, added)| all | if folds_case { added.folded() } else { added });
     }
-    Ok(Class { size, bytes }.negated_if(is_negated))
+    Ok(size)
 }
 
 /// Reads `[:alpha:]` or `[:^alpha:]`; `None` when none stands here.
@@ -92,14 +66,13 @@ fn posix(rest: &mut Cursor<'_>) -> Result<Option<u64>, Re2Error> {
 }
 
 /// Reads `\d`, `\pL`, `\p{Greek}` and the like; `None` when none stands here.
-pub(super) fn parse_shorthand(rest: &mut Cursor<'_>) -> Result<Option<Class>, Re2Error> {
+pub(super) fn parse_shorthand(rest: &mut Cursor<'_>) -> Result<Option<u64>, Re2Error> {
     let start = *rest;
-    if let Some(letter) = rest.text().strip_prefix('\\').and_then(|escaped| escaped.chars().next())
-        && let Some((_, ranges)) = SHORTHANDS.iter().find(|(known, _)| known.eq_ignore_ascii_case(&letter))
-    {
-        rest.skip(2);
-        let bytes = ranges.iter().fold(ByteSet::NONE, |all, (low, high)| all | ByteSet::range(*low, *high));
-        return Ok(Some(Class { size: 4, bytes: Some(bytes) }.negated_if(letter.is_ascii_uppercase())));
+    if ["\\d", "\\s", "\\w"].iter().any(|known| rest.skip_text(known)) {
+        return Ok(Some(4));
+    }
+    if ["\\D", "\\S", "\\W"].iter().any(|known| rest.skip_text(known)) {
+        return Ok(Some(NEGATED + 4));
     }
     if !rest.skip_text("\\p") && !rest.skip_text("\\P") {
         return Ok(None);
@@ -111,24 +84,25 @@ pub(super) fn parse_shorthand(rest: &mut Cursor<'_>) -> Result<Option<Class>, Re
         rest.next().map(|_| letter.upto(*rest))
     };
     match name.filter(|name| GROUPS.split(' ').any(|known| known == *name)) {
-        Some(name) => Ok(Some(Class { size: if LARGE.0.contains(&name) { LARGE.1 } else { SMALL }, bytes: None })),
+        Some(name) if LARGE.0.contains(&name) => Ok(Some(LARGE.1)),
+        Some(_) => Ok(Some(SMALL)),
         None => Err(syntax("invalid character class range", start.upto(*rest))),
     }
 }
 
 /// Reads `a` or `a-z`.
-fn range(rest: &mut Cursor<'_>, class: Cursor<'_>) -> Result<Class, Re2Error> {
+fn range(rest: &mut Cursor<'_>, class: Cursor<'_>) -> Result<u64, Re2Error> {
     let start = *rest;
     let low = character(rest, class)?;
     if !rest.starts_with("-") || rest.starts_with("-]") || rest.text() == "-" {
-        return Ok(Class { size: low.len_utf8() as u64, bytes: Some(ByteSet::range(low, low)) });
+        return Ok(low.len_utf8() as u64);
     }
     rest.skip(1);
     let high = character(rest, class)?;
     if high < low {
         return Err(syntax("invalid character class range", start.upto(*rest)));
     }
-    Ok(Class { size: if high.is_ascii() { 1 } else { NEGATED }, bytes: Some(ByteSet::range(low, high)) })
+    Ok(if high.is_ascii() { 1 } else { NEGATED })
 }
 
 fn character(rest: &mut Cursor<'_>, class: Cursor<'_>) -> Result<char, Re2Error> {

@@ -9,9 +9,6 @@ use model::kinds::mesh_passthrough::{PassthroughMatch, PassthroughMatchType, Pas
 
 use crate::generators::transparent_proxy::IpFamily;
 
-/// Each is a cluster. A match without a port counts for each port of the others, so a short policy could make millions.
-pub(super) const MATCHES_MAX: usize = 10_000;
-
 /// What a filter chain matches, least specific first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Target {
@@ -46,8 +43,6 @@ pub(super) struct Matcher {
 #[derive(Debug, Default)]
 pub(super) struct Matchers {
     pub(super) list: Vec<Matcher>,
-    /// Whether there were more than [`MATCHES_MAX`].
-    pub(super) is_incomplete: bool,
 }
 
 type Place = (Option<u16>, Target);
@@ -71,8 +66,8 @@ impl Matchers {
         let mut gathered = Gathered::default();
         let for_all_ports = read.iter().filter(|(item, _)| item.port.is_none());
         let repeated = for_all_ports.flat_map(|matched| ports.iter().map(move |port| (matched, Some(*port))));
-        let mut all = read.iter().map(|matched| (matched, port_of(matched.0))).chain(repeated);
-        for ((item, target), port) in all.by_ref().take(MATCHES_MAX) {
+        let all = read.iter().map(|matched| (matched, port_of(matched.0))).chain(repeated);
+        for ((item, target), port) in all {
             gathered.add(item, port, target.clone());
         }
         let matcher =
@@ -83,7 +78,7 @@ impl Matchers {
             };
         let mut list: Vec<_> = gathered.list.into_iter().map(matcher).collect();
         list.sort_by(Matcher::order);
-        (Self { list, is_incomplete: all.next().is_some() }, gathered.refused)
+        (Self { list }, gathered.refused)
     }
 
     /// Ports of MySQL, where the server speaks first.

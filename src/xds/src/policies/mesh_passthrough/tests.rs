@@ -94,11 +94,3 @@ fn names_that_differ_in_case_are_one() {
         );
     }
 }
-
-#[test]
-fn names_and_ports_do_not_multiply_without_end() {
-    let item = |n: u16| json!({"type": "Domain", "value": format!("a{n}.test"), "port": (n > 200).then_some(n), "protocol": "tls"});
-    let items: Vec<_> = serde_json::from_value((0..400).map(item).collect()).unwrap();
-    let (matchers, _) = super::Matchers::of(&items);
-    assert_eq!((matchers.list.len(), matchers.is_incomplete), (10_000, true));
-}

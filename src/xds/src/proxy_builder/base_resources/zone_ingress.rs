@@ -19,7 +19,6 @@ use crate::generators::dataplane::zone_listeners;
 use crate::generators::outbound::{Endpoint, load_assignment};
 use crate::generators::zone_proxy::ingress::{self, IngressDestination};
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::outbounds::envoy_memory::MemoryEstimate;
 use crate::proxy_builder::usable_endpoints::AddressScope;
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
@@ -62,27 +61,14 @@ impl ProxyContext<'_> {
             Details::MultiZone(_) => true,
             Details::External(_) => false,
         };
-        let offered = self
-            .view
-            .destinations()
-            .filter(|d| is_offered(&d.details, d.is_local) && !self.view.is_beyond_port_limit(&d.key));
+        let offered = self.view.destinations().filter(|d| is_offered(&d.details, d.is_local));
         let destination_endpoints = offered.filter_map(|destination| self.view.endpoints_of(&destination.key));
-        let ports: Vec<_> = destination_endpoints.flat_map(|resolved| &resolved.ports).collect();
-        let limits = self.memory_limits();
-        let mut memory = MemoryEstimate::new(self.view, &limits);
-        ports.iter().for_each(|port| memory.add_offered(&port.port.kri));
-        let left_out = memory.finish();
-        faults.extend(left_out.faults());
-
         let scope = self.address_scope(listeners.iter().map(|listener| listener.address.as_str()));
         let usable = UsableAddresses { of_ingresses: self.ingress_addresses(), scope, settings: self.view.settings() };
         let (mut destinations, mut by_service) = (Vec::new(), BTreeMap::new());
-        for port in ports.iter().filter(|port| !left_out.has(&port.port.kri)) {
+        for port in destination_endpoints.flat_map(|resolved| &resolved.ports) {
             let kri = port.port.kri.clone();
-            let mut endpoints = match left_out.kept_sources(self.view, &kri) {
-                Some(sources) => sources.iter().flat_map(|source| &source.local.endpoints).cloned().collect(),
-                None => Cow::from(port.local.endpoints.as_slice()),
-            };
+            let mut endpoints = Cow::from(port.local.endpoints.as_slice());
             let unusable = endpoints.iter().find_map(|endpoint| Some((endpoint, usable.check(endpoint).err()?)));
             if let Some((Endpoint { address, port, .. }, why)) = unusable {
                 if let Some(service) = self.view.destination(&kri) {

@@ -57,27 +57,6 @@ fn listeners_for_others_accept_few_connections_at_once() {
 }
 
 #[test]
-fn a_tcp_outbound_takes_as_many_connections_as_its_largest_backend() {
-    let named = |name| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": name}});
-    let policy = |kind, to| json!({"type": kind, "name": "p", "spec": {"to": [to]}});
-    let mut world = World::new(&[dataplane("web", "10.0.0.1")]);
-    for (name, address) in [("a", "241.0.0.1"), ("b", "241.0.0.2")] {
-        let mut tcp = service(name, name, address);
-        tcp["spec"]["ports"][0]["appProtocol"] = json!("tcp");
-        world.put(&tcp);
-    }
-    let route = json!({"targetRef": named("a"), "rules": [{"default": {"backendRefs": [named("a"), named("b")]}}]});
-    let breaker = json!({"targetRef": named("b"), "default": {"connectionLimits": {"maxConnections": 9000}}});
-    for (policy, limit) in [(policy("MeshTCPRoute", route), "2048"), (policy("MeshCircuitBreaker", breaker), "10024")] {
-        world.put(&policy);
-        let config = world.config("web").unwrap();
-        let encoded = &config.get(ResourceType::Listener, "kri_msvc_m_east__a_http").unwrap().resource;
-        let listener = crate::json::to_json(&Listener::decode(&encoded.body.bytes()[..]).unwrap()).unwrap();
-        assert_eq!(listener["filterChains"][0]["filters"][0]["typedConfig"]["maxConnections"], limit);
-    }
-}
-
-#[test]
 fn direct_access_is_only_for_outbound_connections() {
     let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["transparentProxying"]["directAccessServices"] = json!(["*"]);

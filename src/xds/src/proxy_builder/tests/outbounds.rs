@@ -245,8 +245,8 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
 }
 
 #[test]
-fn labels_do_not_multiply_by_the_ports_of_a_service() {
-    for (ports, has_all_labels) in [(8, true), (16, false)] {
+fn endpoints_keep_their_labels_with_many_ports() {
+    for ports in [1, 64] {
         let (mut instance, mut api) = (dataplane("api", "10.0.0.2"), service("api", "api", "241.0.0.1"));
         instance["labels"]["long"] = json!("a".repeat(7000));
         api["spec"]["ports"] = (1..=ports).map(|port| json!({"port": port, "targetPort": 8080})).collect();
@@ -254,6 +254,6 @@ fn labels_do_not_multiply_by_the_ports_of_a_service() {
         let text =
             String::from_utf8_lossy(&config.of(ResourceType::Endpoint).iter().next().unwrap().resource.body.bytes())
                 .into_owned();
-        assert_eq!((text.contains("long"), text.contains("kuma.io/workload")), (has_all_labels, true));
+        assert!(text.contains("long"), "{ports}");
     }
 }

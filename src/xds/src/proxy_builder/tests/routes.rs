@@ -42,26 +42,6 @@ fn a_change_generates_only_the_routed_outbounds_that_depend_on_it() {
     }
 }
 
-#[test]
-fn a_producer_gets_no_outbound_that_was_cached_without_his_limits() {
-    let mesh = [
-        ("shop", service("api", "api", "241.0.0.1")),
-        ("shop", dataplane("own", "10.0.0.1")),
-        ("other", dataplane("web", "10.0.0.2")),
-    ];
-    let mut world = World::new(&mesh.map(|(namespace, document)| in_namespace(namespace, document)));
-    let conf = json!({"loadBalancer": {"type": "RingHash", "ringHash": {"maxRingSize": 20_000}},
-        "localityAwareness": {"localZone": {"affinityTags": [{"key": "app"}]}}});
-    let configs = ["consumer", "producer"].map(|role| {
-        world.put(&by((role, "shop"), policy("MeshLoadBalancingStrategy", "p", &named("MeshService", "api"), &conf)));
-        for client in ["own", "web"] {
-            assert!(world.config(client) == world.config_anew(client), "{role} {client}");
-        }
-        world.config("own")
-    });
-    assert!(configs[0] != configs[1]);
-}
-
 const SERVICES: &[&str] = &["api", "cache"];
 
 fn any_service() -> impl Strategy<Value = Value> {
@@ -123,7 +103,6 @@ fn no_policy_of_a_producer_keeps_clients_from_sharing_their_outbounds() {
         let cost = cost_of(kind.name, json!({}));
         assert!(cost.assembled_outbounds <= 1 && cost.generated_outbounds <= 1, "{kind} {cost:?}");
     }
-    assert_eq!(cost_of("MeshLoadBalancingStrategy", affinity("app")).assembled_outbounds, 1);
 }
 
 fn affinity(key: &str) -> Value {
@@ -131,7 +110,7 @@ fn affinity(key: &str) -> Value {
 }
 
 #[test]
-fn the_affinity_of_a_producer_makes_few_copies_of_his_endpoints() {
+fn clients_prefer_their_own_node_however_many_nodes_there_are() {
     let on_node = |name: &str, node: usize| {
         let mut pod = in_namespace("shop", dataplane(name, &format!("10.0.{}.{node}", name.len())));
         pod["name"] = json!(format!("{name}-{node}"));
@@ -147,20 +126,20 @@ fn the_affinity_of_a_producer_makes_few_copies_of_his_endpoints() {
         json!([{"key": "node"}, {"key": "rack"}]);
     let api = in_namespace("shop", service("api", "api", "241.0.0.1"));
     let mut world = World::new(&[api, by_node(("producer", "shop")), on_node("client", 1), on_node("client", 2)]);
-    for (changes, expected, faults) in [
-        (vec![on_node("api", 3)], [false, false], 0),
-        (vec![on_node("api", 2)], [false, true], 0),
-        (vec![on_node("api", 1)], [true, true], 0),
-        ((4..20).map(|node| on_node("api", node)).collect(), [true, true], 0),
-        (vec![two_tags], [false, false], 1),
-        (vec![by_node(("producer", "shop"))], [true, true], 0),
-        ((20..80).map(|node| on_node("api", node)).collect(), [false, false], 1),
-        (vec![by_node(("system", ""))], [true, true], 0),
+    for (changes, expected) in [
+        (vec![on_node("api", 3)], [false, false]),
+        (vec![on_node("api", 2)], [false, true]),
+        (vec![on_node("api", 1)], [true, true]),
+        ((4..20).map(|node| on_node("api", node)).collect(), [true, true]),
+        (vec![two_tags], [true, true]),
+        (vec![by_node(("producer", "shop"))], [true, true]),
+        ((20..80).map(|node| on_node("api", node)).collect(), [true, true]),
+        (vec![by_node(("system", ""))], [true, true]),
     ] {
         changes.iter().for_each(|change| _ = world.put(change));
         let prefers_own_node = [1, 2].map(|node| {
             let config = world.config(&format!("client-{node}")).unwrap();
-            assert_eq!(config.faults.len(), faults);
+            assert_eq!(config.faults, []);
             let endpoints = &config.get(ResourceType::Endpoint, "kri_msvc_m_east_shop_api_http").unwrap().resource;
             String::from_utf8_lossy(&endpoints.body.bytes()).contains(&format!("node={node}"))
         });
@@ -185,6 +164,5 @@ fn proxies_with_listeners_of_their_own_share_the_routes() {
         assert!(first.body != second.body && shared.map(|(piece, _)| piece.len()).sum::<usize>() > 9000);
         assert_eq!(crate::encode::hash(first.ty, &first.body.bytes()), first.hash, "the bytes are unchanged");
         assert!(first.body == first.body.bytes().to_vec().into());
-        assert!(!crate::encode::listener_address(first.body.start()).is_empty());
     }
 }
