@@ -210,11 +210,13 @@ impl DataplaneActor {
         self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() }]);
     }
 
-    /// Reports the faults of its policies, and why it gets no certificate.
+    /// Reports the faults of its policies, why it gets no certificate, and the memory warning.
     fn report_faults(&mut self, faults: &[PolicyFault]) {
         let of_certificate =
             self.identity.fault().map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
-        let all = || faults.iter().chain(&of_certificate);
+        let of_memory = self.offered.as_ref().and_then(|(_, config)| config.memory_warning(&self.inputs.metadata));
+        let of_memory = of_memory.map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
+        let all = || faults.iter().chain(&of_certificate).chain(&of_memory);
         if !self.faults.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
             let faults: Box<[_]> = all().cloned().collect();
             self.slot.publisher().faults(&self.slot, &faults);

@@ -3,6 +3,7 @@
 mod body;
 pub(crate) mod digest;
 mod layers;
+mod memory;
 
 use std::fmt;
 use std::hash::Hasher;

@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn the_memory_that_kumas_kuma_dp_names_counts() {
         let metadata = ProxyMetadata::parse(&generated(&params())["node"]["metadata"]).unwrap();
-        assert_eq!(metadata.usable_memory(), Some(512 << 20));
+        assert_eq!(metadata.memory_bytes(), Some(512 << 20));
     }
 
     #[test]

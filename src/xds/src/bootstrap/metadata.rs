@@ -235,11 +235,9 @@ impl ProxyMetadata {
         self.features.contains(feature.flag())
     }
 
-    /// The memory of the proxy in bytes, to compare with estimates of its resources. Kuma's `kuma-dp` does not say it.
-    ///
-    /// The estimates are for two worker threads. Each further one needs a 32nd more, so the memory counts as that much less.
-    pub fn usable_memory(&self) -> Option<usize> {
-        Some(self.number(dataplane_insight::MEMORY_BYTES)? / (self.workers() + 30) * 32)
+    /// The memory of the proxy, if its agent has reported it.
+    pub(crate) fn memory_bytes(&self) -> Option<usize> {
+        self.number(dataplane_insight::MEMORY_BYTES).filter(|bytes| *bytes > 0)
     }
 
     /// The worker threads of its Envoy, as a number from 2 to 1,024.
@@ -326,14 +324,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn many_workers_leave_less_memory() {
-        for (workers, expected) in [("", 6400), ("1", 6400), ("34", 3200), (&*usize::MAX.to_string(), 192)] {
-            let said = json!({"dynamicMetadata": {"memoryBytes": "6400", "workers": workers}});
-            assert_eq!(ProxyMetadata::parse(&said).unwrap().usable_memory(), Some(expected));
-        }
-    }
 
     #[test]
     fn what_the_bootstrap_writes_is_read_back() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use super::VersionedResource;
+use super::{VersionedResource, memory};
 
 /// An immutable list of resources of one type, ordered by unique name. Clones share the data.
 ///
@@ -15,12 +15,15 @@ pub struct Layer(pub(crate) Option<Arc<LayerData>>);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LayerData {
+    /// The sum for all entries, computed once for all proxies that share them.
+    estimated_memory: usize,
     pub(crate) entries: Box<[VersionedResource]>,
 }
 
 impl Layer {
     fn of_ordered(entries: Vec<VersionedResource>) -> Self {
-        Self((!entries.is_empty()).then(|| Arc::new(LayerData { entries: entries.into() })))
+        let estimated_memory = entries.iter().map(|entry| memory::estimate(&entry.resource)).sum();
+        Self((!entries.is_empty()).then(|| Arc::new(LayerData { estimated_memory, entries: entries.into() })))
     }
 
     pub fn entries(&self) -> &[VersionedResource] {
@@ -106,6 +109,10 @@ impl TypeConfig {
     /// The resource of this name.
     pub fn get(&self, name: &str) -> Option<&VersionedResource> {
         self.0.iter().find_map(|layer| layer.get(name))
+    }
+
+    pub(super) fn estimated_memory(&self) -> usize {
+        self.0.iter().flat_map(|layer| &layer.0).map(|data| data.estimated_memory).sum()
     }
 
     /// The same as [`Self::get`] for names in ascending order. Neighbours need no search.

@@ -115,3 +115,25 @@ fn direct_access_reaches_all_instances() {
     let names = world(instances(1500).chain([web])).names("web", ResourceType::Listener);
     assert_eq!(names.iter().filter(|name| name.starts_with("direct_access_")).count(), 1500);
 }
+
+/// A real sidecar needed 325 MiB for this mesh.
+#[test]
+fn the_memory_estimate_is_close_to_a_measurement_and_only_warns() {
+    let pods = instances(2).map(|mut pod| {
+        (0..10).for_each(|n| pod["labels"][format!("app.kubernetes.io/label-{n}")] = json!("some-value"));
+        pod
+    });
+    let services = services(1500).map(|mut service| {
+        service["spec"]["selector"]["dataplaneLabels"]["matchLabels"]["app"] = json!("api");
+        service
+    });
+    let mut world = world(pods.chain(services));
+    let config = world.config("web").unwrap();
+    assert!((290..360).contains(&(config.estimated_memory(2) >> 20)), "{}", config.estimated_memory(2) >> 20);
+    assert_eq!(config.memory_warning(&world.inputs("web").metadata), None);
+    assert_eq!(config.memory_warning(&Default::default()), None, "its memory is unknown");
+
+    world.set_memory("web", 384 << 20);
+    assert!(config.memory_warning(&world.inputs("web").metadata).unwrap().contains("MeshScope"));
+    assert!(world.config("web").unwrap() == config);
+}

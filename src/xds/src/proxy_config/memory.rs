@@ -1,0 +1,45 @@
+//! A rough estimate of the memory that a configuration needs in Envoy. It only warns, and never changes a configuration.
+//!
+//! Calibrated with Envoy 1.40 and two worker threads: a sidecar with mTLS and 1,500 HTTP ports of two Pods each needs
+//! 325 MiB. Connections, including those of health checks, come on top.
+
+use super::{EncodedResource, ProxyConfig, ResourceType, TypeConfig};
+use crate::bootstrap::ProxyMetadata;
+
+/// Envoy and `kuma-dp` without any service.
+const BASE_BYTES: usize = 22 << 20;
+/// The rest is needed for connections, and for old listeners while they drain.
+const WARNING_PERCENT: usize = 70;
+/// The warning is rounded to this step, so that it does not change with every endpoint.
+const STEP_MIB: usize = 32;
+
+pub(super) fn estimate(resource: &EncodedResource) -> usize {
+    let (fixed, per_encoded_byte) = match resource.ty {
+        ResourceType::Listener => (32 << 10, 8),
+        ResourceType::Cluster => (104 << 10, 8),
+        ResourceType::Endpoint => (0, 24),
+        ResourceType::Route | ResourceType::Secret => (0, 8),
+    };
+    fixed + per_encoded_byte * resource.body.len()
+}
+
+impl ProxyConfig {
+    /// The estimated memory of a proxy with this configuration, in bytes.
+    pub(crate) fn estimated_memory(&self, workers: usize) -> usize {
+        // Each worker thread beyond two adds about a 32nd.
+        BASE_BYTES + self.types.iter().map(TypeConfig::estimated_memory).sum::<usize>() / 32 * (30 + workers)
+    }
+
+    /// A warning if this configuration takes most of the memory that the proxy has reported.
+    pub fn memory_warning(&self, proxy: &ProxyMetadata) -> Option<String> {
+        let (available, needed) = (proxy.memory_bytes()?, self.estimated_memory(proxy.workers()));
+        (needed > available / 100 * WARNING_PERCENT).then(|| {
+            format!(
+                "the configuration needs about {} MiB and the proxy has {} MiB, so it may run out of memory: limit the \
+                 reachable services with a MeshScope (docs/large-meshes.md), or give the proxy more memory",
+                (needed >> 20).next_multiple_of(STEP_MIB),
+                available >> 20
+            )
+        })
+    }
+}
