@@ -58,6 +58,8 @@ pub struct ActorSettings {
     pub names_ttl: Duration,
     /// What resources may read of this machine.
     pub local_sources: LocalSources,
+    /// `quotas.token`: what proxies may register.
+    pub quotas: store::QuotaTracker,
     /// Maximum number of certificates that are issued at the same time; `None` means one per core.
     pub issuers: Option<usize>,
     /// Number of threads for actors; `None` means one per core.
@@ -98,6 +100,7 @@ impl Default for ActorSettings {
             health: Some(HealthSettings::default()),
             names: Arc::new(SystemResolver),
             names_ttl: Duration::from_secs(10),
+            quotas: store::QuotaTracker::default(),
             local_sources: LocalSources::default(),
             issuers: None,
             arbiters: None,

@@ -105,7 +105,7 @@ fn context(
     connected: &ConnectedZones,
     authentication: ZoneAuthentication,
 ) -> Arc<GlobalContext> {
-    context_with(instances, store, connected, authentication, crate::link::ZoneSize::MAX)
+    context_with(instances, store, connected, authentication, store::Quota::default())
 }
 
 fn context_with(
@@ -113,14 +113,14 @@ fn context_with(
     store: &Arc<dyn Store>,
     connected: &ConnectedZones,
     authentication: ZoneAuthentication,
-    zone_size_max: crate::link::ZoneSize,
+    zone_quota: store::Quota,
 ) -> Arc<GlobalContext> {
     let settings = GlobalSettings {
         instance_id: instances[0].to_owned(),
         version: "3.0.0".to_owned(),
         authentication,
         message_len_max: 10 * 1024 * 1024,
-        zone_size_max,
+        zone_quota,
         sends_all_secrets: false,
         skipped_labels: Arc::new([]),
         insight_flush_interval: Duration::from_millis(50),

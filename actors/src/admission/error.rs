@@ -121,6 +121,9 @@ pub enum RegistrationError {
     /// Its mesh does not exist.
     #[error("mesh of name {0} is not found")]
     NoMesh(String),
+    /// The token has registered too much.
+    #[error(transparent)]
+    Quota(store::QuotaExceeded),
     /// The store rejected the write.
     #[error(transparent)]
     Store(CommitError),

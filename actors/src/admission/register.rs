@@ -76,7 +76,9 @@ pub(crate) async fn register(
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };
         let owner = Some(mesh.clone());
         let put = Put { key: key.clone(), labels: labels.clone(), spec: spec.clone(), status, owner, times: None };
-        match shared.store.commit(credential.guard(txn.put_with(put), &state)).await {
+        let txn = txn.put_with(put);
+        settings.quotas.check(&state, &txn).map_err(RegistrationError::Quota)?;
+        match shared.store.commit(credential.guard(txn, &state)).await {
             Ok(committed) => {
                 ports_budget(shared, &inline.id).charge(cost);
                 shared.publisher(&inline.id.mesh).registrations.count();

@@ -216,6 +216,9 @@ impl DataplaneActor {
             self.identity.fault().map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
         let of_memory = self.offered.as_ref().and_then(|(_, config)| config.memory_warning(&self.inputs.metadata));
         let of_memory = of_memory.map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
+        if let Some(new) = of_memory.as_ref().filter(|new| !self.faults.as_ref().is_some_and(|old| old.contains(new))) {
+            tracing::warn!(proxy = %self.slot.id, "{}", new.message);
+        }
         let all = || faults.iter().chain(&of_certificate).chain(&of_memory);
         if !self.faults.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
             let faults: Box<[_]> = all().cloned().collect();

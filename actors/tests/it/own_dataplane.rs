@@ -120,3 +120,20 @@ async fn a_token_without_an_id_does_not_pass_for_a_user() {
     proxy.next_clusters().await;
     assert!(registering_token(world.store.snapshot().get(&key()).unwrap()).is_some());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_registers_no_more_dataplanes_than_its_quota() {
+    let one_object = store::Quota::new(|count| usize::from(count == "objects"));
+    let quotas =
+        store::QuotaTracker::new(&model::labels::Site::universal_zone("default"), Default::default(), one_object);
+    let (world, issue) = world_with_tokens(ActorSettings { quotas, ..settings() }).await;
+    let (token, document) = (issue(claims("")), dataplane_document("first", &[]));
+    let mut first =
+        Proxy::with(world.channel().await, Some("default.first"), &[(RESOURCE, &document)], &[&token]).await;
+    first.begin().await;
+    first.next_clusters().await;
+    let document = dataplane_document("web", &[]);
+    let refusal = connect(&world, &token, Some(&document)).await.end().await;
+    assert!(refusal.message().contains("quotas.token.objects"), "{refusal}");
+    connect(&world, &issue(claims("web")), Some(&document)).await.next_clusters().await;
+}

@@ -7,7 +7,7 @@ use identity::AccessRules;
 use identity::token::PublicKeyEntry;
 use model::labels::Site;
 use serde_json::Value;
-use store::Store;
+use store::{QuotaTracker, Store};
 use xds::ViewSettings;
 use xds::view::Mode;
 
@@ -64,6 +64,8 @@ pub struct Settings {
     pub store_type: String,
     /// `store.kubernetes.systemNamespace`: namespace of Kubernetes objects in responses.
     pub system_namespace: String,
+    /// `quotas.namespace`.
+    pub quotas: QuotaTracker,
     /// The whole effective configuration with masked secrets, for `/config`.
     pub config: Value,
     /// `hostname-xxxx`, shown by `/`.
@@ -94,6 +96,7 @@ impl Default for Settings {
             unsafe_delete: false,
             store_type: "raft".to_owned(),
             system_namespace: "kuma-system".to_owned(),
+            quotas: QuotaTracker::default(),
             config: Value::Object(serde_json::Map::new()),
             instance_id: String::new(),
             hostname: String::new(),

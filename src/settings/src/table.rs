@@ -1,6 +1,6 @@
 //! Every setting: its path, its environment variable, and its default. These are Kuma's settings, and our own
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
-//! `multizone.global.kds.auth`, `multizone.global.kds.maxZoneSize`, `multizone.global.kds.maxSharedSize`,
+//! `multizone.global.kds.auth`, `quotas`,
 //! `multizone.global.kds.sendAllSecrets`,
 //! `multizone.zone.kds.auth`, `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.hardenListeners`,
 //! `runtime.kubernetes.namespaceAllowList`,

@@ -9,6 +9,7 @@ mod feed;
 mod history;
 mod memory;
 mod query;
+mod quota;
 mod state;
 mod txn;
 
@@ -19,6 +20,7 @@ pub use history::memory_of;
 pub use memory::MemoryStore;
 pub use model::Change;
 pub use query::{Page, Query};
+pub use quota::{Quota, QuotaExceeded, QuotaTracker, QuotaUsage, Tenant};
 pub use state::{Observation, Revision, Snapshot, State};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 

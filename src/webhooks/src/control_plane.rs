@@ -8,6 +8,7 @@ use kubernetes_api::{ApiError, KubernetesApi};
 use model::labels::Site;
 use model::{Spec, Violations};
 use settings::{SettingsError, SettingsTree};
+use store::{QuotaTracker, Store};
 use tls_files::TlsFiles;
 use tokio_util::sync::CancellationToken;
 
@@ -53,6 +54,7 @@ impl ControlPlaneWebhooks {
         site: Site,
         rules_of_envoy: fn(&Spec) -> Violations,
         work_dir: &Path,
+        quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
     ) -> Result<Self, WebhookStartError> {
         let mut settings = WebhookSettings::read(tree, site, rules_of_envoy)?;
         let address = server_address(tree)?;
@@ -66,7 +68,7 @@ impl ControlPlaneWebhooks {
             }
             dir => (TlsFiles::in_dir(Path::new(dir)), None),
         };
-        let webhooks = Arc::new(Webhooks::new(settings, Arc::new(api.clone())));
+        let webhooks = Arc::new(Webhooks::new(settings, Arc::new(api.clone())).with_quotas(quotas));
         let server = WebhookServer::bind(address, certificate.clone(), router(&webhooks, &Webhook::ALL)).await?;
         Ok(Self { server, certificate, keeper })
     }

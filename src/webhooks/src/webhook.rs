@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kubernetes::admission::{self, AdmissionRequest, AdmissionSettings, Allowance, Refusal};
 use kubernetes::injector::{InjectorSettings, ProxyDefaults};
+use store::{QuotaTracker, Store, Txn};
 
 use crate::body::check_room;
 use crate::cluster::{ClusterReadError, ClusterReader};
@@ -71,6 +72,7 @@ pub struct Webhooks {
     pub(crate) settings: WebhookSettings,
     pub(crate) cluster: Arc<dyn ClusterReader>,
     lists: SharedLists,
+    quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
 }
 
 impl std::fmt::Debug for Webhooks {
@@ -82,7 +84,13 @@ impl std::fmt::Debug for Webhooks {
 impl Webhooks {
     /// Webhooks of a cluster.
     pub fn new(settings: WebhookSettings, cluster: Arc<dyn ClusterReader>) -> Self {
-        Self { settings, cluster, lists: SharedLists::new() }
+        Self { settings, cluster, lists: SharedLists::new(), quotas: None }
+    }
+
+    /// Enforces the quotas of namespaces for the resources in this store.
+    #[must_use]
+    pub fn with_quotas(self, quotas: Option<(QuotaTracker, Arc<dyn Store>)>) -> Self {
+        Self { quotas: quotas.filter(|(quotas, _)| !quotas.is_off()), ..self }
     }
 
     /// Whether a write may go on, and what is changed in the object.
@@ -103,7 +111,9 @@ impl Webhooks {
                     check_room(request)?;
                 }
                 let facts = Facts::of_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
-                admission::check_resource(request, settings, &facts.state())
+                let allowance = admission::check_resource(request, settings, &facts.state())?;
+                self.check_quota(request)?;
+                Ok(allowance)
             }
             Webhook::SecretValidator => admission::check_secret(request),
             Webhook::PodValidator => self.check_pod(request).await,
@@ -113,6 +123,16 @@ impl Webhooks {
                 self.inject(request).await
             }
         }
+    }
+
+    fn check_quota(&self, request: &AdmissionRequest) -> Result<(), Refusal> {
+        let Some((quotas, store)) = &self.quotas else { return Ok(()) };
+        let Some((key, labels, spec)) = admission::written_by_tenant(request, &self.settings.admission) else {
+            return Ok(());
+        };
+        quotas
+            .check(&store.snapshot(), &Txn::new().put(key, labels, spec))
+            .map_err(|error| Refusal::Denied(error.to_string()))
     }
 
     async fn check_pod(&self, request: &AdmissionRequest) -> Result<Allowance, Refusal> {

@@ -203,8 +203,7 @@ async fn take_resources(
     requests: mpsc::Sender<Result<DeltaDiscoveryRequest, Status>>,
 ) {
     let zone = credential.zone.as_str();
-    let inbox =
-        Inbox::of_zone(Arc::clone(&context.store), zone, context.settings.zone_size_max, &credential.budget).await;
+    let inbox = Inbox::of_zone(Arc::clone(&context.store), zone, context.settings.zone_quota, &credential.budget).await;
     let subscriber = Subscriber::new(zone, Direction::ToGlobal);
     let own = NodeMetadata::own(&context.settings.instance_id, &context.settings.version, "");
     let send = |request| kds::send(&requests, Ok(request));

@@ -111,7 +111,7 @@ impl LinkService {
         let entry =
             insight::connected(store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
         let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
-        let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max, &credential.budget).await;
+        let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_quota, &credential.budget).await;
         let caller = Caller::new(&of_zone.store, credential.token.as_deref());
         inbox.begin_with(caller).await.map_err(|error| error.to_string())?;
         let received = inbox.resumes_at().filter(|position| position.store == of_zone.store);

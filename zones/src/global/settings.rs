@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::admission::ZoneAuthentication;
 use crate::flow::ZonePeer;
-use crate::link::ZoneSize;
 
 /// Settings of the global side.
 #[derive(Clone, Debug)]
@@ -18,8 +17,8 @@ pub struct GlobalSettings {
     pub authentication: ZoneAuthentication,
     /// `multizone.global.kds.maxMsgSize`: the longest message of a zone of Kuma, in bytes.
     pub message_len_max: usize,
-    /// How much is taken from one zone.
-    pub zone_size_max: ZoneSize,
+    /// `quotas.zone`: what one zone may store here.
+    pub zone_quota: store::Quota,
     /// `multizone.global.kds.sendAllSecrets`.
     pub sends_all_secrets: bool,
     /// `multizone.global.kds.labels.skipPrefixes`.

@@ -7,12 +7,12 @@ use limits::Budget;
 use model::registry::{SECRET, ZONE};
 use model::{Key, Kind, Resource};
 use prost::Message;
-use store::{CommitError, Guard, Op, Revision, Snapshot, Store, Txn};
+use store::{CommitError, Guard, Op, Quota, Revision, Snapshot, Store, Txn};
 use wire::zone_link as proto;
 
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
 use super::position::{Caller, ExchangeState, Position};
-use super::quota::{Quota, ZoneSize};
+use super::quota::ZoneUsage;
 use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
 use super::steps::{Steps, Unparsed};
@@ -68,7 +68,7 @@ pub struct Inbox {
     version: Option<u64>,
     /// What was reported of what is not taken. That is done once, however often the same comes again.
     reported: Vec<RefusedResource>,
-    quota: Quota,
+    quota: ZoneUsage,
     /// For work that the sender can make long; `None` if it is trusted.
     budget: Option<Budget>,
 }
@@ -110,14 +110,14 @@ impl Inbox {
             exchange,
             version,
             reported,
-            quota: Quota::new(ZoneSize::MAX),
+            quota: ZoneUsage::new("", Quota::default()),
             budget: None,
         }
     }
 
-    /// Uses no more than about so much memory for the sender. What is beyond is refused.
-    pub fn limited_to(mut self, max: ZoneSize) -> Self {
-        self.quota = Quota::new(max);
+    /// Refuses the resources of a zone that exceed this quota.
+    pub fn limited_to(mut self, max: Quota) -> Self {
+        self.quota = ZoneUsage::new(self.sender.zone().unwrap_or_default(), max);
         self.count_stored();
         self
     }
@@ -129,7 +129,7 @@ impl Inbox {
     }
 
     /// The inbox for a zone, with its limit and its budget. It counts all that is stored of the zone, which can take long.
-    pub(crate) async fn of_zone(store: Arc<dyn Store>, zone: &str, max: ZoneSize, budget: &Budget) -> Self {
+    pub(crate) async fn of_zone(store: Arc<dyn Store>, zone: &str, max: Quota, budget: &Budget) -> Self {
         let inbox = Self::new(store, Sender::Zone { name: zone.into() }).charged_to(budget.clone());
         budget.run(|| inbox.limited_to(max)).await
     }
@@ -337,7 +337,7 @@ impl Inbox {
                 }
                 Ok(copy) => {
                     if let Err(over) = self.quota.replace(stored, &copy) {
-                        self.refuse(&id, &over);
+                        self.refuse(&id, &format_args!("{over} on the global control plane"));
                         continue;
                     }
                     self.exchange.refused.retain(|refused| !refused.is(&id));

@@ -22,7 +22,6 @@ pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResourc
 pub use outbox::Outbox;
 pub(crate) use position::{Caller, is_same_store};
 pub use position::{Position, PositionError, store_id};
-pub use quota::ZoneSize;
 pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;
 pub use sender::Sender;

@@ -283,9 +283,11 @@ async fn a_disabled_zone_is_hidden_from_the_others() {
     assert_eq!(names(&world.zone, MESH_SERVICE).len(), 1);
 }
 
-const TWO_SERVICES: ZoneSize = ZoneSize { stored: 50_000, ..ZoneSize::MAX };
+fn two_services() -> store::Quota {
+    store::Quota::new(|count| if count == "bytes" { 18_000 } else { 0 })
+}
 
-/// Services of the zone `east`, of which two fit into 50,000 bytes.
+/// Services of the zone `east`, of which two fit into 18,000 bytes.
 fn services(names: &[&str]) -> proto::Changes {
     let put = |name: &&str| {
         let labels: Labels = (0..108).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
@@ -299,13 +301,13 @@ fn services(names: &[&str]) -> proto::Changes {
 async fn what_is_stored_of_a_zone_is_limited() {
     let world = World::new().await;
     let mut inbox =
-        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     let received = inbox.receive(services(&["a", "b", "c"])).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 1));
-    assert!(received.refused[0].reason.contains("maxZoneSize"));
+    assert!(received.refused[0].reason.contains("quotas.zone.bytes"));
     // A new connection counts what is there.
     let mut inbox =
-        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     let received = inbox.receive(services(&["c"])).await.unwrap().unwrap();
     assert_eq!(received.refused.len(), 1);
     let deletes = services(&["a"]).puts.into_iter().filter_map(|put| put.id).collect();
@@ -319,7 +321,7 @@ async fn what_is_stored_of_a_zone_is_limited() {
 #[tokio::test]
 async fn a_status_that_a_zone_does_not_send_any_more_takes_no_room() {
     let global = World::new().await.global;
-    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     let long = json!({"addresses": [{"hostname": "x".repeat(15_000)}]}).to_string();
     for (name, label, status) in [("a", "one", Some(&long)), ("a", "two", None), ("b", "one", Some(&long))] {
         let copy = to_global(&resource(name, [(label.into(), "x".into())].into()), &ZoneIdentity::new("east")).unwrap();
@@ -470,11 +472,11 @@ async fn a_transaction_that_is_too_large_does_not_stop_the_link() {
 async fn what_the_store_has_refused_takes_no_room() {
     let global: Arc<dyn Store> = Arc::new(SmallTransactions(MemoryStore::new()));
     write(&global, ZONE, "", "east", &[], json!({})).await;
-    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     for sent in [["a", "bad"], ["b", "c"]] {
         inbox.receive(services(&sent)).await.unwrap();
     }
-    let refused: Vec<_> = inbox.refused().iter().map(|refused| refused.reason.contains("maxZoneSize")).collect();
+    let refused: Vec<_> = inbox.refused().iter().map(|refused| refused.reason.contains("quotas.zone.bytes")).collect();
     assert_eq!((names(&global, MESH_SERVICE).len(), refused), (2, vec![false, true]));
 }
 

@@ -5,14 +5,13 @@ use serde_json::json;
 use store::MemoryStore;
 
 use super::*;
-use crate::link::ZoneSize;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_refused_comes_when_there_is_room() {
     let global: Arc<dyn Store> = Arc::new(MemoryStore::new());
     let zone: Arc<dyn Store> = Arc::new(MemoryStore::new());
     write(&global, MESH, "", "default", json!({})).await;
-    let one_port = ZoneSize { shared: 50_000, ..ZoneSize::MAX };
+    let one_port = store::Quota::new(|count| usize::from(count == "ports"));
     let context = context_with(&["global-1"], &global, &ConnectedZones::default(), ZoneAuthentication::None, one_port);
     connect("east", &zone, &listen(&context, Protocol::Link).await, None);
     until(&zone, "the mesh comes", |state| state.count(MESH) == 1).await;

@@ -36,6 +36,7 @@ where
     let mut attempts = 1..ATTEMPTS_MAX;
     loop {
         let mut checked = check(state.clone()).await?;
+        call.api.settings.quotas.check(&state, &checked.txn).map_err(|error| Problem::quota_exceeded(&error))?;
         let mut txn = Txn::new().require_as_in(&state, key.clone());
         if let Some(revision) = expected {
             txn = txn.require_version(key.clone(), revision);

@@ -110,6 +110,11 @@ impl Problem {
         Self::new(StatusCode::FORBIDDEN, "Access Denied", reason)
     }
 
+    /// The write does not fit into a quota.
+    pub fn quota_exceeded(error: &store::QuotaExceeded) -> Self {
+        Self::new(StatusCode::FORBIDDEN, "Quota exceeded", error.to_string())
+    }
+
     /// The credential is invalid.
     pub fn unauthenticated() -> Self {
         Self::new(StatusCode::UNAUTHORIZED, "Invalid authentication data", "Unauthenticated")

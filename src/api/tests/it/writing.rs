@@ -206,3 +206,16 @@ async fn the_registration_of_a_dataplane_is_not_shown_and_loses_its_token_when_a
     assert_eq!(server.local("PUT /meshes/default/dataplanes/web", Some(dataplane("default", "web"))).await.status, 200);
     assert_eq!(server.store.snapshot().get(&key).unwrap().status(), Some(&registration("")));
 }
+
+#[tokio::test]
+async fn a_write_beyond_the_quota_is_refused_until_there_is_room() {
+    let one_port = store::Quota::new(|count| usize::from(count == "ports"));
+    let quotas = store::QuotaTracker::new(&Site::universal_zone("default"), one_port, store::Quota::default());
+    let server = Server::with(Settings { quotas, ..Settings::default() });
+    server.mesh("default").await;
+    server.dataplane("default", "a").await;
+    let refused = server.local("PUT /meshes/default/dataplanes/b", Some(dataplane("default", "b"))).await;
+    assert!(refused.status == 403 && refused.text.contains("quotas.namespace.ports"), "{}", refused.text);
+    server.local("DELETE /meshes/default/dataplanes/a", None).await;
+    server.dataplane("default", "b").await;
+}

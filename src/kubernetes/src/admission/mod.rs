@@ -21,4 +21,4 @@ pub use pod::check_pod;
 pub use review::{AdmissionRequest, Allowance, Refusal, RequestedKind, UserInfo, WriteOperation, answer, request};
 pub use secret::check_secret;
 pub use settings::{AdmissionSettings, ClusterState};
-pub use validator::{check_resource, needs_mesh};
+pub use validator::{check_resource, needs_mesh, written_by_tenant};

@@ -2,7 +2,7 @@
 
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
 use model::labels::{self, Namespace};
-use model::{Document, Form, Scope, Violations, names, producer, registry};
+use model::{Document, Form, Key, Labels, Scope, Spec, Violations, names, producer, registry};
 
 use super::resource_object::ResourceObject;
 use super::review::{AdmissionRequest, Allowance, Refusal, WriteOperation};
@@ -85,6 +85,18 @@ pub fn needs_mesh(request: &AdmissionRequest, settings: &AdmissionSettings) -> b
         _ => return false,
     };
     kind == registry::DATAPLANE || is_unchecked && !is_of_operator(request, settings)
+}
+
+/// The resource that a user writes in the namespace of an application, as the store will have it; `None` for other requests.
+pub fn written_by_tenant(request: &AdmissionRequest, settings: &AdmissionSettings) -> Option<(Key, Labels, Spec)> {
+    if request.operation == WriteOperation::Delete || request.namespace.is_empty() || is_of_operator(request, settings)
+    {
+        return None;
+    }
+    let mut resource = ResourceObject::read(request).ok()??;
+    resource.labels.insert(labels::NAMESPACE.to_owned(), request.namespace.clone());
+    let name = format!("{}.{}", resource.meta.name, request.namespace);
+    Some((Key::new(resource.kind, &resource.mesh, &name), resource.labels, resource.spec))
 }
 
 fn is_of_operator(request: &AdmissionRequest, settings: &AdmissionSettings) -> bool {

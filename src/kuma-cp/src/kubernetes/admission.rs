@@ -1,9 +1,12 @@
 //! The webhooks by which the API server asks this control plane.
 
+use std::sync::Arc;
+
 use anyhow::{Context, Result};
 use kubernetes_api::KubernetesApi;
 use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::{Spec, Violations};
+use store::Store;
 use webhooks::ControlPlaneWebhooks;
 use xds::policies::mesh_proxy_patch;
 
@@ -13,9 +16,15 @@ use crate::settings::Settings;
 ///
 /// # Errors
 /// If the port is taken, or there is no certificate.
-pub(super) async fn bind(api: &KubernetesApi, settings: &Settings) -> Result<ControlPlaneWebhooks> {
+pub(super) async fn bind(
+    api: &KubernetesApi,
+    store: Arc<dyn Store>,
+    settings: &Settings,
+) -> Result<ControlPlaneWebhooks> {
+    let quotas = Some((settings.quotas(), store));
     let bound =
-        ControlPlaneWebhooks::bind(api, &settings.tree, settings.site(), rules_of_envoy, &settings.work_dir).await;
+        ControlPlaneWebhooks::bind(api, &settings.tree, settings.site(), rules_of_envoy, &settings.work_dir, quotas)
+            .await;
     bound.context("could not start the admission webhooks (runtime.kubernetes.admissionServer)")
 }
 

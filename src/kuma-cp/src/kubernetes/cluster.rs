@@ -44,7 +44,7 @@ impl Cluster {
     /// # Errors
     /// If the port is taken, or there is no certificate.
     pub(crate) async fn webhooks(&self, settings: &Settings) -> Result<ControlPlaneWebhooks> {
-        admission::bind(&self.api, settings).await
+        admission::bind(&self.api, Arc::new(self.store.clone()), settings).await
     }
 
     /// Checks the tokens of Pods.

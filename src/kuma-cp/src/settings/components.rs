@@ -77,6 +77,7 @@ impl Settings {
             unsafe_delete: tree.flag("store.unsafeDelete"),
             store_type: tree.text("store.type").to_owned(),
             system_namespace: tree.text("store.kubernetes.systemNamespace").to_owned(),
+            quotas: self.quotas(),
             config: tree.masked(),
             instance_id: instance_id.to_owned(),
             hostname: hostname.to_owned(),
@@ -109,6 +110,7 @@ impl Settings {
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
                 .filter(|period| !period.is_zero()),
+            quotas: self.quotas(),
             local_sources: self.local_sources(),
             deregistration_delay: time("xdsServer.dataplaneDeregistrationDelay"),
             status_flush_interval: time("xdsServer.dataplaneStatusFlushInterval"),
@@ -119,6 +121,19 @@ impl Settings {
             names_ttl: time("general.dnsCacheTTL"),
             verify_views: tree.flag("xdsServer.verifyViews"),
             ..actors::ActorSettings::default()
+        })
+    }
+
+    /// The quotas of namespaces and tokens.
+    pub(crate) fn quotas(&self) -> store::QuotaTracker {
+        store::QuotaTracker::new(&self.site(), self.quota("namespace"), self.quota("token"))
+    }
+
+    fn quota(&self, section: &str) -> store::Quota {
+        store::Quota::new(|count| match (section, count) {
+            // Proxies write no routes.
+            ("token", "routeMatches") => 0,
+            _ => usize::try_from(self.tree.number(&format!("quotas.{section}.{count}"))).unwrap_or(0),
         })
     }
 
@@ -200,10 +215,7 @@ impl Settings {
                 _ => ZoneAuthentication::ZoneToken,
             },
             message_len_max: length("multizone.global.kds.maxMsgSize"),
-            zone_size_max: zones::link::ZoneSize {
-                stored: length("multizone.global.kds.maxZoneSize"),
-                shared: length("multizone.global.kds.maxSharedSize"),
-            },
+            zone_quota: self.quota("zone"),
             sends_all_secrets: tree.flag("multizone.global.kds.sendAllSecrets"),
             skipped_labels: tree.list("multizone.global.kds.labels.skipPrefixes").into(),
             insight_flush_interval: tree.time("multizone.global.kds.zoneInsightFlushInterval").to_std(),

@@ -70,8 +70,6 @@ pub(super) const KEYS: &[Entry] = &[
     list("multizone.global.kds.tlsCipherSuites", "MULTIZONE_GLOBAL_KDS_TLS_CIPHER_SUITES", &[]),
     time("multizone.global.kds.zoneInsightFlushInterval", "MULTIZONE_GLOBAL_KDS_ZONE_INSIGHT_FLUSH_INTERVAL", "10s"),
     number("multizone.global.kds.maxMsgSize", "MULTIZONE_GLOBAL_KDS_MAX_MSG_SIZE", 10485760),
-    number("multizone.global.kds.maxZoneSize", "MULTIZONE_GLOBAL_KDS_MAX_ZONE_SIZE", 1073741824),
-    number("multizone.global.kds.maxSharedSize", "MULTIZONE_GLOBAL_KDS_MAX_SHARED_SIZE", 134217728),
     flag("multizone.global.kds.sendAllSecrets", "MULTIZONE_GLOBAL_KDS_SEND_ALL_SECRETS", false),
     time("multizone.global.kds.msgSendTimeout", "MULTIZONE_GLOBAL_KDS_MSG_SEND_TIMEOUT", "60s"),
     time("multizone.global.kds.nackBackoff", "MULTIZONE_GLOBAL_KDS_NACK_BACKOFF", "5s"),

@@ -1,6 +1,9 @@
 //! What each webhook answers.
 
+use std::sync::Arc;
+
 use serde_json::{Value, json};
+use store::{MemoryStore, Quota, QuotaTracker, Store, Txn};
 use webhooks::{Webhook, types};
 
 use crate::cluster::{Objects, SYSTEM};
@@ -155,4 +158,29 @@ async fn a_resource_leaves_room_for_its_next_review() {
         assert_eq!(response["allowed"], is_allowed, "{response}");
     }
     serving.stop().await;
+}
+
+#[tokio::test]
+async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
+    let (settings, kind) = (crate::serving::settings(), model::registry::MESH_TIMEOUT);
+    let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
+    let labels = [(model::labels::NAMESPACE.to_owned(), "shop".to_owned())].into();
+    let spec = kind.codec.admit(timeout("1h")["spec"].clone()).unwrap();
+    store.commit(Txn::new().put(model::Key::new(kind, "default", "slow.shop"), labels, spec)).await.unwrap();
+    let one_object = Quota::new(|count| usize::from(count == "objects"));
+    let quotas = QuotaTracker::new(&settings.admission.site, one_object, Quota::default());
+    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_quotas(Some((quotas, store)));
+    for (operation, namespace, name, is_refused) in [
+        ("CREATE", "shop", "new", true),
+        ("UPDATE", "shop", "slow", false),
+        ("DELETE", "shop", "slow", false),
+        ("CREATE", "bank", "new", false),
+    ] {
+        let mut policy = timeout("2h");
+        policy["metadata"] = json!({"name": name, "namespace": namespace});
+        let request = serde_json::from_value(review(operation, namespace, policy)["request"].take()).unwrap();
+        let refusal = webhooks.review(Webhook::Validator, &request).await.err();
+        let names_quota = refusal.as_ref().map(|refusal| refusal.to_string().contains("quotas.namespace.objects"));
+        assert_eq!(names_quota, is_refused.then_some(true), "{operation} {namespace}: {refusal:?}");
+    }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Serving {
     _files: tempfile::TempDir,
 }
 
-fn settings() -> WebhookSettings {
+pub(crate) fn settings() -> WebhookSettings {
     WebhookSettings {
         admission: AdmissionSettings {
             site: Site::Zone { name: "east".to_owned(), federated: false, kubernetes: true },
