@@ -10,6 +10,7 @@ mod history;
 mod memory;
 mod query;
 mod span;
+mod quota;
 mod state;
 mod txn;
 
@@ -21,6 +22,7 @@ pub use memory::MemoryStore;
 pub use model::Change;
 pub use query::{Page, Query};
 pub use span::in_commit_span;
+pub use quota::{Quota, QuotaExceeded, QuotaTracker, QuotaUsage, Tenant};
 pub use state::{Observation, Revision, Snapshot, State};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 

@@ -2,7 +2,7 @@
 
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
 use model::labels::{self, Namespace};
-use model::{Document, Form, Scope, Violations, names, producer, registry};
+use model::{Document, Form, Key, Labels, Scope, Spec, Violations, names, producer, registry};
 
 use super::resource_object::ResourceObject;
 use super::review::{AdmissionRequest, Allowance, Refusal, WriteOperation};
@@ -46,9 +46,9 @@ pub fn check_resource(
     }
     faults.append((resource.kind.codec.validate)(&document));
     faults.append((settings.rules_of_envoy)(&resource.spec));
-    let is_for_clients = !settings.trusts_producers && is_for_clients(request, &resource, settings);
-    if is_for_clients {
-        faults.append(producer::disclosures(&resource.spec));
+    let is_for_clients = is_for_clients(request, &resource, settings);
+    if is_for_clients && !is_privileged && !settings.trusts_producers {
+        faults.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
     }
     if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator(request, settings)) {
         check_selector(&service.selector, &request.namespace, &mut faults);
@@ -60,11 +60,13 @@ pub fn check_resource(
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
     }
     let mut warnings = (resource.kind.codec.warn)(&document);
-    let namespace = &request.namespace;
-    if is_for_clients && let Some(why) = producer::confinement(resource.kind, &resource.spec, namespace) {
-        warnings.push(format!(
-            "applies only to clients in namespace {namespace:?}: for clients in other namespaces, {why}"
-        ));
+    if is_for_clients
+        && producer::stays_in_zone(resource.kind)
+        && matches!(settings.site, labels::Site::Zone { federated: true, .. })
+    {
+        warnings.push(
+            "applies only to clients in this zone: for all zones, create it on the global control plane".to_owned(),
+        );
     }
     Ok(Allowance { warnings, patch: Vec::new() })
 }
@@ -83,6 +85,18 @@ pub fn needs_mesh(request: &AdmissionRequest, settings: &AdmissionSettings) -> b
         _ => return false,
     };
     kind == registry::DATAPLANE || is_unchecked && !is_of_operator(request, settings)
+}
+
+/// The resource that a user writes in the namespace of an application, as the store will have it; `None` for other requests.
+pub fn written_by_tenant(request: &AdmissionRequest, settings: &AdmissionSettings) -> Option<(Key, Labels, Spec)> {
+    if request.operation == WriteOperation::Delete || request.namespace.is_empty() || is_of_operator(request, settings)
+    {
+        return None;
+    }
+    let mut resource = ResourceObject::read(request).ok()??;
+    resource.labels.insert(labels::NAMESPACE.to_owned(), request.namespace.clone());
+    let name = format!("{}.{}", resource.meta.name, request.namespace);
+    Some((Key::new(resource.kind, &resource.mesh, &name), resource.labels, resource.spec))
 }
 
 fn is_of_operator(request: &AdmissionRequest, settings: &AdmissionSettings) -> bool {
