@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use actix::prelude::*;
 use futures::stream::{StreamExt, once};
 use limits::Budget;
-use model::Timestamp;
+use model::{Timestamp, Unapplied, UnappliedReason};
 use store::Revision;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;
@@ -20,7 +20,7 @@ use tonic::Status;
 use tracing::{debug, error, info};
 use xds::session::{DeltaRequest, RequestKind};
 use xds::view::DataplaneEntry;
-use xds::{ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
+use xds::{ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
 
 use busy_addresses::AddressRetries;
 use certificates::Readiness;
@@ -73,8 +73,8 @@ pub(crate) struct DataplaneActor {
     newest: Option<Arc<PublishedView>>,
     /// The last configuration, and the number of its view.
     offered: Option<(u64, Arc<ProxyConfig>)>,
-    /// The faults that were reported last.
-    faults: Option<Box<[PolicyFault]>>,
+    /// What was last reported as not applied.
+    unapplied: Option<Box<[Unapplied]>>,
     readiness: Readiness,
     identity: CertificateState,
     admin: AdminCertificate,
@@ -137,7 +137,7 @@ impl DataplaneActor {
                 admin: AdminCertificate::default(),
                 newest: None,
                 offered: None,
-                faults: None,
+                unapplied: None,
                 readiness: Readiness::Uncertified,
                 identity: CertificateState::default(),
                 log: ExchangeLog::default(),
@@ -184,7 +184,7 @@ impl DataplaneActor {
                 self.propagation_timer.made(&published, started);
                 self.offered = Some((published.number, Arc::clone(&config)));
                 self.session.offer(published.revision.0, Arc::clone(&config));
-                self.report_faults(&config.faults);
+                self.report_unapplied(&config.faults);
             }
             None => {
                 self.inputs.identity = former_identity;
@@ -207,23 +207,25 @@ impl DataplaneActor {
             None => self.session.pass(revision.0),
         }
         let message = "the Dataplane was deleted, or its host name is not resolved: the proxy gets no changes";
-        self.report_faults(&[PolicyFault { key: self.slot.id.dataplane(), message: message.to_owned() }]);
+        self.report_unapplied(&[Unapplied::new(&self.slot.id.dataplane(), UnappliedReason::NoDataplane, message)]);
     }
 
-    /// Reports the faults of its policies, why it gets no certificate, and the memory warning.
-    fn report_faults(&mut self, faults: &[PolicyFault]) {
-        let of_certificate =
-            self.identity.fault().map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
+    /// Reports what is not applied, why it gets no certificate, and the memory warning.
+    fn report_unapplied(&mut self, unapplied: &[Unapplied]) {
+        let key = self.slot.id.dataplane();
+        let of_certificate = self.identity.problem().map(|(reason, message)| Unapplied::new(&key, reason, message));
         let of_memory = self.offered.as_ref().and_then(|(_, config)| config.memory_warning(&self.inputs.metadata));
-        let of_memory = of_memory.map(|message| PolicyFault { key: self.slot.id.dataplane(), message });
-        if let Some(new) = of_memory.as_ref().filter(|new| !self.faults.as_ref().is_some_and(|old| old.contains(new))) {
+        let of_memory = of_memory.map(|message| Unapplied::new(&key, UnappliedReason::HighMemoryUse, message));
+        if let Some(new) =
+            of_memory.as_ref().filter(|new| !self.unapplied.as_ref().is_some_and(|old| old.contains(new)))
+        {
             tracing::warn!(proxy = %self.slot.id, "{}", new.message);
         }
-        let all = || faults.iter().chain(&of_certificate).chain(&of_memory);
-        if !self.faults.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
-            let faults: Box<[_]> = all().cloned().collect();
-            self.slot.publisher().faults(&self.slot, &faults);
-            self.faults = Some(faults);
+        let all = || unapplied.iter().chain(&of_certificate).chain(&of_memory);
+        if !self.unapplied.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
+            let unapplied: Box<[_]> = all().cloned().collect();
+            self.slot.publisher().unapplied(&self.slot, &unapplied);
+            self.unapplied = Some(unapplied);
         }
     }
 
@@ -240,7 +242,11 @@ impl DataplaneActor {
 
     /// Sends all responses that may be sent now, and reports the state of the proxy.
     fn pump(&mut self, ctx: &mut Context<Self>) {
+        // Unless debug logging is on, this costs nothing for each proxy.
+        let revision = self.newest.as_ref().map(|published| published.revision.0);
+        let _span = tracing::debug_span!("push", proxy = %self.slot.id, revision).entered();
         while let Some(response) = self.session.next_response() {
+            debug!(type_url = response.ty.type_url(), "sending a response");
             let (ty, reservation) = (response.ty, self.counted.memory.reserve_for(&response));
             match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now(), reservation))) {
                 Ok(()) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::SpawnHandle;
-use model::{Kri, Timestamp};
+use model::{Kri, Timestamp, UnappliedReason};
 use xds::{IdentitySource, WorkloadIdentity};
 
 use super::IssuedCertificate;
@@ -32,6 +32,8 @@ pub(crate) struct CertificateState {
     /// Whether the proxy has the identity that it needs, or needs none.
     complete: bool,
     issuing: bool,
+    /// Whether the last attempt to issue a certificate failed.
+    has_failed: bool,
     /// Timer of the next renewal.
     pub(crate) timer: Option<SpawnHandle>,
 }
@@ -49,15 +51,18 @@ impl CertificateState {
     }
 
     /// What the operator has to know about a proxy that gets no certificate.
-    pub(crate) fn fault(&self) -> Option<String> {
-        let why = self.obstacle.as_ref().filter(|_| self.current.is_none() && self.spire.is_none())?;
-        Some(match self.kept {
-            Some(_) => {
-                format!("the proxy keeps its former certificate, which is not renewed and may have expired: {why}")
-            }
-            None => {
-                format!("the proxy gets no configuration and no changed permissions until it has a certificate: {why}")
-            }
+    pub(crate) fn problem(&self) -> Option<(UnappliedReason, String)> {
+        let failure = (self.has_failed && !self.complete).then_some("signing failed, see the log of the control plane");
+        let why = self.obstacle.as_deref().or(failure)?;
+        Some(match self.workload() {
+            Some(_) => (
+                UnappliedReason::CertificateNotRenewed,
+                format!("the proxy keeps its former certificate, which is not renewed and may have expired: {why}"),
+            ),
+            None => (
+                UnappliedReason::NoCertificate,
+                format!("the proxy gets no configuration and no changed permissions until it has a certificate: {why}"),
+            ),
         })
     }
 
@@ -139,6 +144,7 @@ impl CertificateState {
     /// Records the result of a request.
     pub(crate) fn issued(&mut self, issued: Option<Arc<IssuedCertificate>>) {
         self.issuing = false;
+        self.has_failed = issued.is_none();
         if issued.is_some() {
             self.current = issued;
         }

@@ -9,7 +9,7 @@ use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
-use xds::{ExcludedPolicies, MeshView, PolicyFault, Touched};
+use xds::{ExcludedPolicies, MeshView, Touched};
 
 use super::registration_burst::RegistrationBurst;
 use crate::admission::{ConnectionSlot, TokenHash};
@@ -127,7 +127,7 @@ impl MeshPublisher {
             id: ProxyId { mesh: Arc::clone(&self.mesh), name: Arc::clone(name) },
             answered: subscriber.answered(),
             rejections: Arc::clone(subscriber.rejections()),
-            faults: Arc::clone(subscriber.faults()),
+            unapplied: Arc::clone(subscriber.unapplied()),
         });
         members.collect()
     }
@@ -203,8 +203,8 @@ impl MeshPublisher {
     }
 
     /// Records what could not be applied to the proxy.
-    pub(crate) fn faults(&self, slot: &ConnectionSlot, faults: &[PolicyFault]) {
-        self.subscribers().faults(&slot.id.name, slot.stream, faults);
+    pub(crate) fn unapplied(&self, slot: &ConnectionSlot, unapplied: &[Unapplied]) {
+        self.subscribers().unapplied(&slot.id.name, slot.stream, unapplied);
     }
 
     /// Adds the propagation in this mesh to `total`.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::Unapplied;
 use store::Revision;
-use xds::PolicyFault;
 
 use super::RejectedResource;
 use crate::proxy_id::ProxyId;
@@ -19,7 +19,7 @@ pub struct ConnectedProxy {
     /// Resources that the proxy rejected, with its error messages and the causes.
     pub rejections: Arc<[RejectedResource]>,
     /// Policies and other resources that could not be applied to the proxy. The rest is in force.
-    pub faults: Arc<[PolicyFault]>,
+    pub unapplied: Arc<[Unapplied]>,
 }
 
 /// The propagation of a revision to the proxies connected to this process.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use model::Key;
+use model::{Key, Unapplied};
 use store::Revision;
-use xds::{PolicyFault, Touched};
+use xds::Touched;
 
 use super::revision_history::{KnownEffect, RevisionEffect, RevisionHistory};
 use super::{PendingProxy, Propagation, RejectedResource, RejectingProxy, RevisionQuery};
@@ -28,7 +28,7 @@ pub(crate) struct Subscriber<T> {
     behind_since: Instant,
     answered: Option<Revision>,
     rejections: Arc<[RejectedResource]>,
-    faults: Arc<[PolicyFault]>,
+    unapplied: Arc<[Unapplied]>,
 }
 
 /// The state of a proxy for a revision that affects it.
@@ -41,8 +41,8 @@ enum AckState {
 
 impl<T> Subscriber<T> {
     /// What could not be applied to the proxy.
-    pub(crate) fn faults(&self) -> &Arc<[PolicyFault]> {
-        &self.faults
+    pub(crate) fn unapplied(&self) -> &Arc<[Unapplied]> {
+        &self.unapplied
     }
 
     /// The newest fully answered revision; `None` before the first configuration was answered.
@@ -128,7 +128,7 @@ impl<T> Subscribers<T> {
             behind_since: now,
             answered: None,
             rejections: Arc::new([]),
-            faults: Arc::new([]),
+            unapplied: Arc::new([]),
         };
         self.by_name.insert(name, subscriber);
         true
@@ -207,10 +207,10 @@ impl<T> Subscribers<T> {
     }
 
     /// Records what could not be applied to the proxy.
-    pub(crate) fn faults(&mut self, name: &str, stream: u64, faults: &[PolicyFault]) {
+    pub(crate) fn unapplied(&mut self, name: &str, stream: u64, unapplied: &[Unapplied]) {
         let subscriber = self.by_name.get_mut(name).filter(|subscriber| subscriber.stream == stream);
-        if let Some(subscriber) = subscriber.filter(|subscriber| *subscriber.faults != *faults) {
-            subscriber.faults = faults.into();
+        if let Some(subscriber) = subscriber.filter(|subscriber| *subscriber.unapplied != *unapplied) {
+            subscriber.unapplied = unapplied.into();
         }
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use actors::{ActorSettings, ControlPlane, DnsResolver};
 use futures::future::{BoxFuture, FutureExt, pending, ready};
 use identity::token::DataplaneClaims;
+use model::Unapplied;
 use model::kinds::dataplane::Registration;
 use model::registry::{DATAPLANE, MESH_ZONE_ADDRESS};
 use serde_json::json;
@@ -119,8 +120,8 @@ async fn silent_names_of_one_token_keep_no_other_proxy_waiting() {
     }
     let mut waiting = world.proxy("evil-0").await;
     waiting.begin().await;
-    let says_why = |fault: &xds::PolicyFault| fault.message.contains("host name is not resolved");
-    world.until(|cp| cp.proxies().iter().any(|proxy| proxy.faults.iter().any(says_why))).await;
+    let says_why = |fault: &Unapplied| fault.message.contains("host name is not resolved");
+    world.until(|cp| cp.proxies().iter().any(|proxy| proxy.unapplied.iter().any(says_why))).await;
 
     world.put(DATAPLANE, "web", spec("web.example")).await;
     let mut proxy = world.proxy("web").await;

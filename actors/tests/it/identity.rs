@@ -16,7 +16,7 @@ use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus, TlsStatus};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE, MESH_TLS, SECRET};
-use model::{Key, Timestamp};
+use model::{Key, Timestamp, Unapplied};
 use prost::Message;
 use serde_json::json;
 use store::{KindFilter, State, Store, Txn};
@@ -138,15 +138,15 @@ async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plainte
     let revision = world.service("api", 80).await;
     world.until(|control_plane| control_plane.propagation(revision).folded).await;
     assert_eq!(world.control_plane.proxies()[0].answered, None);
-    let says_why = |fault: &xds::PolicyFault| fault.message.contains("until it has a certificate");
-    world.until(|control_plane| control_plane.proxies()[0].faults.iter().any(says_why)).await;
+    let says_why = |fault: &Unapplied| fault.message.contains("until it has a certificate");
+    world.until(|control_plane| control_plane.proxies()[0].unapplied.iter().any(says_why)).await;
     store_authority(&world, &authority).await;
     // As Envoy, it asks for the certificate only when it has a configuration.
     let first = proxy.next().await;
     proxy.answer(&first, None).await;
     proxy.ask(ResourceType::Secret, &[NAME]).await;
     assert!(next_certificate(&mut proxy).await.contains("BEGIN CERTIFICATE"));
-    assert!(world.control_plane.proxies()[0].faults.is_empty());
+    assert!(world.control_plane.proxies()[0].unapplied.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,7 @@ use identity::RsaPrivateKey;
 use identity::token::{DataplaneClaims, secret_data, token_id};
 use model::kinds::dataplane::{Registration, registering_token};
 use model::registry::{DATAPLANE, SECRET};
-use model::{Key, Spec, Timestamp};
+use model::{Key, Spec, Timestamp, Unapplied};
 use serde_json::json;
 use store::{Store, Txn};
 
@@ -84,8 +84,8 @@ async fn a_proxy_whose_dataplane_is_deleted_registers_again_or_has_a_fault() {
     let mut proxy = connect(&world, &token, None).await;
     proxy.next_clusters().await;
     world.delete(DATAPLANE, "web").await;
-    let says_so = |fault: &xds::PolicyFault| fault.message.contains("was deleted");
-    world.until(|control_plane| control_plane.proxies().iter().any(|proxy| proxy.faults.iter().any(says_so))).await;
+    let says_so = |fault: &Unapplied| fault.message.contains("was deleted");
+    world.until(|control_plane| control_plane.proxies().iter().any(|proxy| proxy.unapplied.iter().any(says_so))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

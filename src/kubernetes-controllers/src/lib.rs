@@ -17,4 +17,5 @@ mod work;
 mod write;
 
 pub use actions::{SidecarAway, Sidecars};
+pub use runner::errors::GenerationErrors;
 pub use runner::{KubernetesControllerSettings, run};

@@ -1,5 +1,7 @@
 //! Follows the cluster and the store, and does the work that their changes cause, while this control plane leads.
 
+pub(crate) mod errors;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -53,6 +55,8 @@ pub struct KubernetesControllerSettings {
     pub has_cni_plugin: bool,
     /// The Pods without which a node takes no others. `None` leaves nodes alone.
     pub cni_pods: Option<CniPods>,
+    /// Where errors are reported.
+    pub errors: errors::GenerationErrors,
 }
 
 /// Runs the controllers whenever this process leads. Ends when the store is closed.
@@ -130,6 +134,13 @@ struct Progress {
     rest: Plan,
     /// That of the last part that was not done.
     outcome: Outcome,
+}
+
+impl Drop for Runner<'_> {
+    /// The next leader reports its own errors.
+    fn drop(&mut self) {
+        self.settings.errors.clear();
+    }
 }
 
 impl Runner<'_> {
@@ -231,11 +242,16 @@ impl Runner<'_> {
             None => drop(self.faults.remove(work)),
         }
         if plan.is_empty() && is_told {
+            self.report(work);
             self.later.remove(work);
             return None;
         }
         let part = planner.next_part(&mut plan);
         Some((Task::Write(Box::new(part)), Progress { rest: plan, outcome: Outcome::Done }))
+    }
+
+    fn report(&self, work: &Work) {
+        self.settings.errors.set(work, self.faults.get(work).map(String::as_str));
     }
 
     fn finish(&mut self, work: Work, outcome: Outcome) {
@@ -249,12 +265,16 @@ impl Runner<'_> {
             return self.queue.add(work.clone(), self.view.addresses.urgency(&work));
         }
         match progress.outcome {
-            Outcome::Done => drop(self.later.remove(&work)),
+            Outcome::Done => {
+                self.report(&work);
+                self.later.remove(&work);
+            }
             Outcome::Found(owner) => {
                 self.view.learn_owner(*owner);
                 self.work.insert(work);
             }
             Outcome::Failed(asked) => {
+                self.settings.errors.set(&work, Some("it could not be written; see the events of its Pod or Service"));
                 let (_, mut backoff) = self.later.remove(&work).unwrap_or((Instant::now(), Backoff::default()));
                 let at = Instant::now() + backoff.failed(asked);
                 self.later.insert(work, (at, backoff));

@@ -108,6 +108,9 @@ fn api_state(
 ) -> ApiState {
     let store = &open.store;
     let mut state = ApiState::new(Arc::clone(store), settings.api(&context.instance_id, &hostname()));
+    if let Some(errors) = open.cluster.as_ref().map(|cluster| cluster.errors.clone()) {
+        state.unapplied_sources.push(Arc::new(move || errors.unapplied()));
+    }
     if let Some(group) = &open.group {
         state.group = Some(group.clone());
         state.peers = Some(group.clone());

@@ -9,8 +9,8 @@ mod feed;
 mod history;
 mod memory;
 mod query;
-mod span;
 mod quota;
+mod span;
 mod state;
 mod txn;
 
@@ -21,8 +21,8 @@ pub use history::memory_of;
 pub use memory::MemoryStore;
 pub use model::Change;
 pub use query::{Page, Query};
-pub use span::in_commit_span;
 pub use quota::{Quota, QuotaExceeded, QuotaTracker, QuotaUsage, Tenant};
+pub use span::in_commit_span;
 pub use state::{Observation, Revision, Snapshot, State};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 

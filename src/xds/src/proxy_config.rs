@@ -9,7 +9,7 @@ use std::fmt;
 use std::hash::Hasher;
 use std::sync::Arc;
 
-use model::Key;
+use model::Unapplied;
 
 pub use body::Body;
 pub(crate) use layers::LayerData;
@@ -157,26 +157,17 @@ impl VersionedResource {
     }
 }
 
-/// A policy or other resource that could not be applied to a proxy.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PolicyFault {
-    /// The resource.
-    pub key: Key,
-    /// The reason, for the owner of the resource.
-    pub message: String,
-}
-
 /// The configuration of one proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProxyConfig {
     /// By type, in the order of [`ResourceType::ALL`].
     types: [TypeConfig; ResourceType::ALL.len()],
     /// What could not be applied. The rest is in force.
-    pub faults: Vec<PolicyFault>,
+    pub faults: Vec<Unapplied>,
 }
 
 impl ProxyConfig {
-    pub fn new(types: impl IntoIterator<Item = (ResourceType, TypeConfig)>, faults: Vec<PolicyFault>) -> Self {
+    pub fn new(types: impl IntoIterator<Item = (ResourceType, TypeConfig)>, faults: Vec<Unapplied>) -> Self {
         let mut config = Self { faults, ..Self::default() };
         for (ty, resources) in types {
             config.types[ty as usize] = resources;

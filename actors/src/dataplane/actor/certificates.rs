@@ -62,8 +62,8 @@ impl DataplaneActor {
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
         let need = IdentityNeed::of(state, &self.slot.id, &self.shared.settings, &self.grants);
         let action = self.identity.step(need, Timestamp::now());
-        if !self.identity.may_generate() && self.identity.fault().is_some() {
-            self.report_faults(&[]);
+        if !self.identity.may_generate() && self.identity.problem().is_some() {
+            self.report_unapplied(&[]);
         }
         match action {
             CertificateAction::Ready => {

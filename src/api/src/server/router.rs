@@ -11,6 +11,7 @@ use axum::response::Response;
 use http::{HeaderValue, Method, header};
 use identity::User;
 use limits::{Client, Requester};
+use tracing::Instrument;
 
 use crate::request::auth;
 use crate::request::routes::{Routes, Template, base_path, template};
@@ -53,7 +54,10 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
     } else if let Some(page) = gui::page(&api.settings, request.uri().path()) {
         page
     } else {
-        cors.answer(request, |request| kuma_paths::route(request, next)).await
+        let span = tracing::info_span!("request", method, path = request.uri().path());
+        let response = cors.answer(request, |request| kuma_paths::route(request, next)).instrument(span.clone()).await;
+        tracing::debug!(parent: &span, status = response.status().as_u16(), elapsed = ?started.elapsed(), "answered");
+        response
     };
     // Proxies, zones and users have written parts of many answers. A browser must not run them as scripts.
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

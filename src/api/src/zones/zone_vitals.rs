@@ -28,7 +28,7 @@ pub(crate) struct VitalsOfAll {
     /// The connected zones.
     pub(crate) zones: BTreeMap<String, ZoneVitals>,
     /// Replicas that did not answer. Further zones may be connected to them.
-    unknown: Vec<Silent>,
+    pub(crate) unknown: Vec<Silent>,
 }
 
 /// Asks all replicas for the zones that are connected to them.

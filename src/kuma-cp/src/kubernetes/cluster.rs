@@ -7,6 +7,7 @@ use actors::TokenReviewer;
 use anyhow::{Context, Result};
 use api::DirectAdmin;
 use kubernetes_api::KubernetesApi;
+use kubernetes_controllers::{GenerationErrors, KubernetesControllerSettings};
 use kubernetes_store::{ElectionSettings, KubernetesStore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -22,6 +23,8 @@ use crate::settings::Settings;
 pub(crate) struct Cluster {
     pub(crate) api: KubernetesApi,
     pub(crate) store: KubernetesStore,
+    /// What its controllers cannot generate.
+    pub(crate) errors: GenerationErrors,
 }
 
 impl Cluster {
@@ -34,7 +37,7 @@ impl Cluster {
             let api = kubernetes_api::connect(None).await?;
             let election = ElectionSettings { identity: identity(), lease_duration, renew_deadline };
             let store = KubernetesStore::open(api.clone(), namespace, election).await?;
-            anyhow::Ok(Self { api, store })
+            anyhow::Ok(Self { api, store, errors: GenerationErrors::default() })
         };
         opening.await.context("could not open the store in Kubernetes (store.type)")
     }
@@ -59,7 +62,10 @@ impl Cluster {
             self.api.clone(),
             self.store.clone(),
             Arc::new(SidecarAdmin(admin)),
-            settings.kubernetes_controllers(&hostname()),
+            KubernetesControllerSettings {
+                errors: self.errors.clone(),
+                ..settings.kubernetes_controllers(&hostname())
+            },
         );
         let until = stop.clone();
         let controllers = Box::pin(controllers);

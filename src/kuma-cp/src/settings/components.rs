@@ -253,6 +253,7 @@ impl Settings {
         let at = |key: &str| format!("runtime.kubernetes.{key}");
         let concurrency = self.tree.number(&at("controllersConcurrency.podController"));
         KubernetesControllerSettings {
+            errors: Default::default(),
             dataplane: DataplaneSettings {
                 site: self.site(),
                 system_namespace: self.tree.text("store.kubernetes.systemNamespace").to_owned(),

@@ -35,8 +35,8 @@ reasons! {
     UnresolvedReference,
     /// A Secret does not exist, or has the wrong content.
     MissingSecret,
-    /// It would affect the traffic of another namespace or zone.
-    NotPermitted,
+    /// Proxies do not connect to the address of an endpoint.
+    UnusableEndpoint,
     /// It needs mTLS, but no MeshIdentity gives its proxies a certificate.
     NoIdentity,
     /// A MeshIdentity cannot issue certificates.
@@ -67,6 +67,8 @@ reasons! {
     HostnameSkipped,
     /// Warning: the services of another zone cannot be called from this one.
     ZoneUnreachable,
+    /// Warning: the policy of a service owner applies only to the clients in its namespace.
+    ConfinedToNamespace,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
     /// A reason of a newer control plane.
@@ -78,7 +80,14 @@ reasons! {
 impl UnappliedReason {
     /// Whether it can also occur in a working mesh, so that no command fails because of it.
     pub fn is_warning(self) -> bool {
-        matches!(self, Self::NoMatch | Self::HostnameSkipped | Self::ZoneUnreachable | Self::HighMemoryUse)
+        matches!(
+            self,
+            Self::NoMatch
+                | Self::HostnameSkipped
+                | Self::ZoneUnreachable
+                | Self::ConfinedToNamespace
+                | Self::HighMemoryUse
+        )
     }
 
     /// Whether the proxy gets no changes at all.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
 use model::registry::MESH_SERVICE;
+use model::{Unapplied, UnappliedReason};
 use policy::ResourceRule;
 use serde::de::DeserializeOwned;
 
@@ -12,7 +13,6 @@ use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{self, DestinationPort, OutboundListener, OutboundTraits, Split};
 use crate::generators::tls::TlsIdentity;
 use crate::names::Kri;
-use crate::proxy_config::PolicyFault;
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
 use crate::view::MeshView;
 
@@ -119,7 +119,7 @@ impl Clusters {
 
 /// Reads the merged conf of a route. If it is invalid, the policy with the highest precedence is
 /// reported.
-pub(super) fn read_conf<T>(rule: &ResourceRule, faults: &mut Vec<PolicyFault>) -> Option<Arc<T>>
+pub(super) fn read_conf<T>(rule: &ResourceRule, faults: &mut Vec<Unapplied>) -> Option<Arc<T>>
 where
     T: DeserializeOwned + Send + Sync + 'static,
 {
@@ -128,7 +128,11 @@ where
         Err(error) => error.to_string(),
     };
     if let Some(origin) = rule.origin.last() {
-        let fault = PolicyFault { key: origin.policy.resource.key.clone(), message: error };
+        let fault = Unapplied {
+            key: origin.policy.resource.key.clone(),
+            reason: UnappliedReason::InvalidConfiguration,
+            message: error,
+        };
         if !faults.contains(&fault) {
             faults.push(fault);
         }

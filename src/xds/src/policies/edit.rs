@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Key, Kri, Labels, Resource, labels, registry};
+use model::{Key, Kri, Labels, Resource, Unapplied, UnappliedReason, labels, registry};
 use policy::{Conf, InboundRules, Policy, ResourceRule, ResourceRules, Rules};
 use serde::de::DeserializeOwned;
 
@@ -16,7 +16,6 @@ use crate::generators::internal_addresses::InternalAddresses;
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
-use crate::proxy_config::PolicyFault;
 use crate::resource_set::{Origin, ResourceSet};
 
 /// What policies can read about a proxy. Each policy sees only what it declares.
@@ -92,9 +91,9 @@ impl ProxyTraits<'_> {
 
 /// What could not be applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PolicyFaults(pub Vec<PolicyFault>);
+pub struct UnappliedPolicies(pub Vec<Unapplied>);
 
-impl PolicyFaults {
+impl UnappliedPolicies {
     /// Reads a merged conf. If it is invalid, the policy with the highest precedence is reported.
     pub fn read<T>(&mut self, conf: &Conf, blamed: Option<&Arc<Policy>>) -> Option<Arc<T>>
     where
@@ -112,7 +111,11 @@ impl PolicyFaults {
     /// Reports an error of a policy, once.
     pub fn blame(&mut self, policy: Option<&Arc<Policy>>, message: &str) {
         if let Some(policy) = policy {
-            let fault = PolicyFault { key: policy.resource.key.clone(), message: message.to_owned() };
+            let fault = Unapplied {
+                key: policy.resource.key.clone(),
+                reason: UnappliedReason::InvalidConfiguration,
+                message: message.to_owned(),
+            };
             if !self.0.contains(&fault) {
                 self.0.push(fault);
             }
@@ -147,7 +150,7 @@ pub struct Edit<'a> {
     /// The resources to edit.
     pub set: &'a mut ResourceSet,
     /// What could not be applied.
-    pub faults: &'a mut PolicyFaults,
+    pub faults: &'a mut UnappliedPolicies,
 }
 
 /// Finds the rules for the routes of outbounds.

@@ -8,7 +8,7 @@ use model::{Key, Kind, Kri, Labels, Meta, Resource, Timestamp, registry};
 use policy::{MeshRules, PolicySet, PolicyTargets, ProxySubject, Rules, Shadow};
 use serde_json::{Value, json};
 
-use super::{Part, PolicyFaults, PolicyPlugin, ProxyTraits, apply};
+use super::{Part, PolicyPlugin, ProxyTraits, UnappliedPolicies, apply};
 use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::generators::envoy_builders::{cluster_route, prefix_match};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
@@ -120,13 +120,13 @@ impl World {
     }
 
     /// The resources after this policy, and its faults.
-    pub(super) fn edited_by(mut self, policy: PolicyPlugin) -> (ResourceSet, PolicyFaults) {
+    pub(super) fn edited_by(mut self, policy: PolicyPlugin) -> (ResourceSet, UnappliedPolicies) {
         let mut rules = self.rules();
         let own = rules.remove(&policy.kind).unwrap_or_else(|| Rules::none(policy.kind));
         let mut set = std::mem::take(&mut self.set);
-        let mut faults = PolicyFaults::default();
+        let mut faults = UnappliedPolicies::default();
         let shared = shared_traits();
-        let upstream_tls = super::mesh_tls::upstream_params(&own, &self.inbounds, &mut PolicyFaults::default());
+        let upstream_tls = super::mesh_tls::upstream_params(&own, &self.inbounds, &mut UnappliedPolicies::default());
         let proxy = ProxyTraits { upstream_tls: upstream_tls.as_ref(), ..self.traits(&shared) };
         (policy.edit)(&mut super::Edit { rules: &own, proxy: &proxy, set: &mut set, faults: &mut faults });
         (set, faults)
@@ -142,11 +142,11 @@ impl World {
     ) -> (ResourceSet, ResourceSet) {
         let rules = self.rules().remove(&policy.kind).unwrap_or_else(|| Rules::none(policy.kind));
         let shared = shared_traits();
-        let upstream_tls = super::mesh_tls::upstream_params(&rules, &self.inbounds, &mut PolicyFaults::default());
+        let upstream_tls = super::mesh_tls::upstream_params(&rules, &self.inbounds, &mut UnappliedPolicies::default());
         let proxy = ProxyTraits { upstream_tls: upstream_tls.as_ref(), ..self.traits(&shared) };
         let edited = |part| {
             let mut set = set.clone();
-            policy.apply(part, &rules, &proxy, &mut set, &mut PolicyFaults::default());
+            policy.apply(part, &rules, &proxy, &mut set, &mut UnappliedPolicies::default());
             set
         };
         (edited(Part::Whole), edited(part))
@@ -164,12 +164,12 @@ impl World {
     pub(super) fn edited(mut self) -> ResourceSet {
         let rules = self.rules();
         let mut set = std::mem::take(&mut self.set);
-        let upstream_tls = rules
-            .get(&registry::MESH_TLS)
-            .and_then(|rules| super::mesh_tls::upstream_params(rules, &self.inbounds, &mut PolicyFaults::default()));
+        let upstream_tls = rules.get(&registry::MESH_TLS).and_then(|rules| {
+            super::mesh_tls::upstream_params(rules, &self.inbounds, &mut UnappliedPolicies::default())
+        });
         let shared = shared_traits();
         let proxy = ProxyTraits { upstream_tls: upstream_tls.as_ref(), ..self.traits(&shared) };
-        apply(Part::Whole, &rules, &proxy, &mut set, &mut PolicyFaults::default());
+        apply(Part::Whole, &rules, &proxy, &mut set, &mut UnappliedPolicies::default());
         set
     }
 

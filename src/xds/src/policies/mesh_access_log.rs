@@ -12,7 +12,7 @@ use model::kinds::mesh_access_log::AccessLogConf;
 use model::registry;
 use policy::InboundRules;
 
-use super::{Edit, Part, PolicyFaults, PolicyPlugin, ProxyTraits, Reads};
+use super::{Edit, Part, PolicyPlugin, ProxyTraits, Reads, UnappliedPolicies};
 use crate::envoy::accesslog::AccessLog;
 use crate::envoy::tcp_proxy::tcp_proxy::TcpAccessLogOptions;
 use crate::generators::envoy_builders::tls_inspector;
@@ -80,7 +80,7 @@ fn log_rules(
     rules: &InboundRules,
     operators: &Operators,
     proxy: &ProxyTraits<'_>,
-    faults: &mut PolicyFaults,
+    faults: &mut UnappliedPolicies,
 ) -> Vec<ClusterResource> {
     let mut loggers = Vec::new();
     let mut clusters = Vec::new();

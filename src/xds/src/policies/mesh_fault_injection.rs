@@ -8,7 +8,7 @@ use model::registry;
 use policy::InboundRules;
 
 use super::predicate::{not, of, skip_filter_if};
-use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
+use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort};
 use crate::envoy::types::{FractionalPercent, fractional_percent::DenominatorType};
@@ -34,7 +34,7 @@ fn edit(edit: &mut Edit<'_>) {
 }
 
 /// Each fault of each rule becomes its own filter. They apply one after another.
-fn inject(listener: &mut ListenerResource, rules: &InboundRules, faults: &mut PolicyFaults) {
+fn inject(listener: &mut ListenerResource, rules: &InboundRules, faults: &mut UnappliedPolicies) {
     for rule in &rules.rules {
         let policy = &rule.origin.policy;
         let Some(conf) = faults.read::<FaultInjectionConf>(&rule.conf, Some(policy)) else { continue };

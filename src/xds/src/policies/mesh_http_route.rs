@@ -9,6 +9,7 @@ mod routes;
 
 use std::sync::Arc;
 
+use model::Unapplied;
 use model::kinds::mesh_http_route::HttpRouteRule;
 use policy::ResourceRule;
 use policy::matches_hash::matches_hash;
@@ -16,7 +17,6 @@ use serde::Deserialize;
 
 use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
 use crate::generators::outbound::{OutboundListener, http_listener};
-use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
 
 /// The merged rules for one destination.
@@ -45,7 +45,7 @@ pub struct HttpRules {
 
 impl HttpRules {
     /// Reads the merged rule for a destination. An invalid conf is reported and ignored.
-    pub fn of(rule: &ResourceRule, faults: &mut Vec<PolicyFault>) -> Option<Self> {
+    pub fn of(rule: &ResourceRule, faults: &mut Vec<Unapplied>) -> Option<Self> {
         let conf: Arc<HttpRouteConf> = read_conf(rule, faults)?;
         let matches = rule.conf.value()["rules"].as_array().into_iter().flatten().map(|rule| &rule["matches"]);
         let source = |matches| {

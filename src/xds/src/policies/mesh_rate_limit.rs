@@ -9,7 +9,7 @@ use policy::merge::{Strategy, merge};
 use policy::{InboundRule, InboundRules};
 
 use super::client_routes::{add, clients, forwarding};
-use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
+use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::core::RuntimeFractionalPercent;
 use crate::envoy::core::header_value_option::HeaderAppendAction;
 use crate::envoy::http::local_ratelimit::v3::LocalRateLimit as HttpRateLimit;
@@ -47,7 +47,7 @@ fn edit(edit: &mut Edit<'_>) {
 
 /// Limits a filter chain: with the rules for all clients, those for the SNI of the chain, and those for
 /// particular clients.
-fn limit(chain: &mut Chain, rules: &InboundRules, server_names: &[String], faults: &mut PolicyFaults) {
+fn limit(chain: &mut Chain, rules: &InboundRules, server_names: &[String], faults: &mut UnappliedPolicies) {
     let applies = |matched: Option<&Match>| match matched {
         None => true,
         Some(Match { spiffe_id: None, sni: Some(sni) }) => server_names.contains(&sni.value),

@@ -4,14 +4,13 @@
 
 use std::sync::Arc;
 
-use model::Kri;
 use model::kinds::mesh_tcp_route::TcpRouteRule;
 use model::kinds::target_ref::BackendRef;
+use model::{Kri, Unapplied};
 use policy::Rules;
 
 use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
 use crate::generators::outbound::{OutboundListener, Split, tcp_listener};
-use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
 
 /// The rules for one outbound.
@@ -27,7 +26,7 @@ pub struct TcpRules {
 
 impl TcpRules {
     /// The rules of the matching policies for a destination.
-    pub fn of(tcp: &Rules, http: &Rules, destination: &Kri, faults: &mut Vec<PolicyFault>) -> Self {
+    pub fn of(tcp: &Rules, http: &Rules, destination: &Kri, faults: &mut Vec<Unapplied>) -> Self {
         let rule = tcp.to.compute(destination);
         let last = rule.and_then(|rule| rule.origin.last());
         Self {

@@ -15,7 +15,7 @@ use policy::{InboundRules, ResourceRule};
 
 use super::client_routes::forwarding;
 use super::edit::RouteRules;
-use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
+use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::duration;
 use crate::envoy::route::Route;
 use crate::names;
@@ -108,7 +108,7 @@ fn edit(edit: &mut Edit<'_>) {
 
 /// The conf of an inbound for all clients. Without any rule for the inbound these are the defaults; if
 /// all rules are for particular clients, there is none.
-fn conf_for_all(rules: Option<&InboundRules>, faults: &mut PolicyFaults) -> Option<Arc<TimeoutConf>> {
+fn conf_for_all(rules: Option<&InboundRules>, faults: &mut UnappliedPolicies) -> Option<Arc<TimeoutConf>> {
     match rules {
         Some(rules) if rules.rules.iter().all(|rule| rule.matched.is_some()) && !rules.rules.is_empty() => None,
         Some(rules) => Some(faults.catch_all(rules).unwrap_or_default()),
@@ -156,7 +156,7 @@ fn zone_listeners(edit: &mut Edit<'_>) {
 
 fn destinations(edit: &mut Edit<'_>) {
     let rules = &edit.rules.to;
-    let timeouts = |rule: Option<&Arc<ResourceRule>>, faults: &mut PolicyFaults| {
+    let timeouts = |rule: Option<&Arc<ResourceRule>>, faults: &mut UnappliedPolicies| {
         Timeouts::of(&faults.to::<TimeoutConf>(rule).unwrap_or_default())
     };
     for (destination, cluster) in edit.set.destination_clusters_mut() {

@@ -11,7 +11,7 @@ use model::kinds::mesh_tls::{TlsConf, TlsMode};
 use model::registry;
 use policy::Rules;
 
-use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
+use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::core::transport_socket;
 use crate::envoy::listener::FilterChainMatch;
 use crate::envoy::tls::{TlsParameters, UpstreamTlsContext};
@@ -48,7 +48,7 @@ fn edit(edit: &mut Edit<'_>) {
     }
 }
 
-fn conf_of(rules: &Rules, inbound: &InboundListener, faults: &mut PolicyFaults) -> Arc<TlsConf> {
+fn conf_of(rules: &Rules, inbound: &InboundListener, faults: &mut UnappliedPolicies) -> Arc<TlsConf> {
     let rules = rules.inbound(&inbound.address, u32::from(inbound.port));
     rules.and_then(|rules| faults.catch_all(rules)).unwrap_or_default()
 }
@@ -58,7 +58,7 @@ fn conf_of(rules: &Rules, inbound: &InboundListener, faults: &mut PolicyFaults) 
 pub(crate) fn upstream_params(
     rules: &Rules,
     inbounds: &[InboundListener],
-    faults: &mut PolicyFaults,
+    faults: &mut UnappliedPolicies,
 ) -> Option<TlsParameters> {
     if inbounds.is_empty() {
         return tls_params(&*faults.read(&rules.without_inbound(), rules.policies.last())?);

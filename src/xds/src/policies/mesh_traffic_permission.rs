@@ -14,7 +14,7 @@ use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::registry;
 use policy::{InboundRule, InboundRules};
 
-use super::{Edit, Part, PolicyFaults, PolicyPlugin, Reads};
+use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
 use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
@@ -50,12 +50,12 @@ fn edit(edit: &mut Edit<'_>) {
     }
 }
 
-fn permissions(rules: Option<&InboundRules>, faults: &mut PolicyFaults) -> Permissions {
+fn permissions(rules: Option<&InboundRules>, faults: &mut UnappliedPolicies) -> Permissions {
     let rules = rules.map(|rules| rules.rules.as_slice()).unwrap_or_default();
     Permissions(rules.iter().map(|rule| permission(rule, faults)).collect())
 }
 
-fn permission(rule: &InboundRule, faults: &mut PolicyFaults) -> Permission {
+fn permission(rule: &InboundRule, faults: &mut UnappliedPolicies) -> Permission {
     let policy = &rule.origin.policy;
     let conf: Option<Arc<TrafficPermissionConf>> = faults.read(&rule.conf, Some(policy));
     Permission { policy: policy.kri.to_string(), conf }

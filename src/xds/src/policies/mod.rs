@@ -30,6 +30,6 @@ mod predicate;
 mod registry;
 mod scope;
 
-pub use edit::{Edit, PolicyFaults, ProxyTraits};
+pub use edit::{Edit, ProxyTraits, UnappliedPolicies};
 pub use registry::{POLICIES, PolicyPlugin, apply};
 pub use scope::{Part, Reads};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model::Kind;
 use policy::Rules;
 
-use super::{Edit, Part, PolicyFaults, ProxyTraits, Reads};
+use super::{Edit, Part, ProxyTraits, Reads, UnappliedPolicies};
 use crate::resource_set::ResourceSet;
 
 /// A policy that edits resources of a proxy.
@@ -44,7 +44,7 @@ pub fn apply(
     rules: &BTreeMap<Kind, Rules>,
     proxy: &ProxyTraits<'_>,
     set: &mut ResourceSet,
-    faults: &mut PolicyFaults,
+    faults: &mut UnappliedPolicies,
 ) {
     for policy in POLICIES {
         let none = Rules::none(policy.kind);

@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 use model::Labels;
 use policy::Rules;
 
-use super::{Edit, PolicyFaults, PolicyPlugin, ProxyTraits};
+use super::{Edit, PolicyPlugin, ProxyTraits, UnappliedPolicies};
 use crate::bootstrap::ProxyMetadata;
 use crate::resource_set::{Origin, ResourceSet};
 
@@ -93,7 +93,7 @@ impl PolicyPlugin {
         rules: &Rules,
         proxy: &ProxyTraits<'_>,
         set: &mut ResourceSet,
-        faults: &mut PolicyFaults,
+        faults: &mut UnappliedPolicies,
     ) {
         if let Some(visible) = self.visible_rules(part, rules) {
             let proxy = self.visible_traits(part, rules, proxy);

@@ -1,17 +1,18 @@
 //! Applies policies, and removes invalid resources before encoding.
 
+use model::{Unapplied, UnappliedReason};
+
 use super::context::ProxyContext;
 use crate::bootstrap::Feature;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
 use crate::generators::{admin, direct_access, transparent_proxy};
-use crate::policies::{self, Part, PolicyFaults, ProxyTraits, guards};
-use crate::proxy_config::PolicyFault;
+use crate::policies::{self, Part, ProxyTraits, UnappliedPolicies, guards};
 use crate::resource_set::ResourceSet;
 
 impl ProxyContext<'_> {
     /// Lets the policies edit a part of the configuration.
-    pub(super) fn edit(&self, part: Part, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
+    pub(super) fn edit(&self, part: Part, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
         self.edit_as(&self.traits(), part, set, faults);
     }
 
@@ -21,9 +22,9 @@ impl ProxyContext<'_> {
         traits: &ProxyTraits<'_>,
         part: Part,
         set: &mut ResourceSet,
-        faults: &mut Vec<PolicyFault>,
+        faults: &mut Vec<Unapplied>,
     ) {
-        let mut found = PolicyFaults::default();
+        let mut found = UnappliedPolicies::default();
         policies::apply(part, &self.rules, traits, set, &mut found);
         faults.extend(found.0);
         if self.view.settings().hardens_listeners {
@@ -70,10 +71,14 @@ impl ProxyContext<'_> {
 
     /// Removes resources that Envoy would reject. A cluster without endpoints, or endpoints without a
     /// cluster, would block all endpoints of the proxy.
-    pub(super) fn drop_invalid(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
+    pub(super) fn drop_invalid(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
         let key = &self.entry.resource.key;
         let mut refuse = |what: &str, name: &str, why: &str| {
-            faults.push(PolicyFault { key: key.clone(), message: format!("{what} \"{name}\" is left out: {why}") });
+            faults.push(Unapplied {
+                key: key.clone(),
+                reason: UnappliedReason::InvalidConfiguration,
+                message: format!("{what} \"{name}\" is left out: {why}"),
+            });
         };
         set.listeners.retain(|name, listener| {
             let is_valid = !name.is_empty() && listener.listener.address.is_some();

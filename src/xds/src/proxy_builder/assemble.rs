@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::Unapplied;
+
 use super::outbounds::OutboundPart;
-use crate::proxy_config::{
-    EncodedResource, LAYERS, Layer, PolicyFault, ProxyConfig, ResourceType, TypeConfig, VersionedResource,
-};
+use crate::proxy_config::{EncodedResource, LAYERS, Layer, ProxyConfig, ResourceType, TypeConfig, VersionedResource};
 
 /// The resource types that are generated.
 const TYPES: [ResourceType; 4] =
@@ -16,14 +16,14 @@ const TYPES: [ResourceType; 4] =
 #[derive(Debug, Default)]
 pub(super) struct EncodedPart {
     layers: [Layer; TYPES.len()],
-    faults: Vec<PolicyFault>,
+    faults: Vec<Unapplied>,
     /// Whether it contains the DNS names of destinations.
     pub(super) has_names: bool,
 }
 
 impl EncodedPart {
     /// A part with these resources. The version of each is the hash of its content.
-    pub(super) fn new(resources: Vec<Arc<EncodedResource>>, faults: Vec<PolicyFault>) -> Self {
+    pub(super) fn new(resources: Vec<Arc<EncodedResource>>, faults: Vec<Unapplied>) -> Self {
         let clusters = resources.iter().filter(|resource| resource.ty == ResourceType::Cluster);
         let clusters: BTreeMap<_, _> = clusters.map(|cluster| (&cluster.name, cluster)).collect();
         let entry = |resource: &Arc<EncodedResource>| match clusters

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
-use model::{Key, registry};
+use model::{Key, Unapplied, UnappliedReason, registry};
 
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
@@ -21,13 +21,12 @@ use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
-use crate::proxy_config::PolicyFault;
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
 
 impl ProxyContext<'_> {
     /// The base resources, before policies edit them.
-    pub(super) fn base_resources(&self, faults: &mut Vec<PolicyFault>) -> ResourceSet {
+    pub(super) fn base_resources(&self, faults: &mut Vec<Unapplied>) -> ResourceSet {
         let mut set = self.admin(faults);
         if let Some(inputs) = &self.passthrough {
             set.append(transparent_proxy::generate(inputs));
@@ -39,7 +38,7 @@ impl ProxyContext<'_> {
     }
 
     /// Certificates and trust bundles. Policies cannot edit them.
-    pub(super) fn secrets(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
+    pub(super) fn secrets(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
         let identity = self.inputs.identity.as_deref();
         match identity.map(|identity| (identity, &identity.source)) {
             Some((identity, IdentitySource::Issued { chain_pem, key_pem })) => {
@@ -63,7 +62,11 @@ impl ProxyContext<'_> {
             set.add_secret(Origin::MeshTrust, bundle);
         }
         let of_trusts = self.view.faults().filter(|(key, _)| key.kind == model::registry::MESH_TRUST);
-        faults.extend(of_trusts.map(|(key, why)| PolicyFault { key: key.clone(), message: why.to_owned() }));
+        faults.extend(of_trusts.map(|(key, why)| Unapplied {
+            key: key.clone(),
+            reason: UnappliedReason::InvalidResource,
+            message: why.to_owned(),
+        }));
     }
 
     /// Without any MeshTrust, the proxy accepts no certificate. `own_pem` is any certificate of its own.
@@ -73,11 +76,15 @@ impl ProxyContext<'_> {
         }
     }
 
-    fn fault(&self, message: impl ToString) -> PolicyFault {
-        PolicyFault { key: self.entry.resource.key.clone(), message: message.to_string() }
+    fn fault(&self, message: impl ToString) -> Unapplied {
+        Unapplied {
+            key: self.entry.resource.key.clone(),
+            reason: UnappliedReason::InvalidConfiguration,
+            message: message.to_string(),
+        }
     }
 
-    fn admin(&self, faults: &mut Vec<PolicyFault>) -> ResourceSet {
+    fn admin(&self, faults: &mut Vec<Unapplied>) -> ResourceSet {
         let metadata = &self.inputs.metadata;
         let none = AdminCerts::default();
         let readiness_socket_path = if self.has(Feature::ReadinessUnixSocket) {
@@ -139,7 +146,7 @@ impl ProxyContext<'_> {
         ListenerLocation { work_dir: &self.inputs.metadata.work_dir, ipv6: self.inputs.metadata.ipv6_enabled }
     }
 
-    fn zone_egress(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
+    fn zone_egress(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
         let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneEgress);
         let Some(identity) = self.identity.as_ref().filter(|_| !listeners.is_empty()) else { return };
         let mut services = Vec::new();
@@ -149,7 +156,11 @@ impl ProxyContext<'_> {
             match external_destination(resource, spec, |name, takes| self.view.secret_material(name, takes)) {
                 Ok(service) => services.push(service),
                 Err(error) => {
-                    faults.push(PolicyFault { key: destination.key.clone(), message: error.to_string() });
+                    faults.push(Unapplied {
+                        key: destination.key.clone(),
+                        reason: UnappliedReason::InvalidConfiguration,
+                        message: error.to_string(),
+                    });
                 }
             }
         }
@@ -168,7 +179,11 @@ impl ProxyContext<'_> {
                     || Key::new(registry::MESH_EXTERNAL_SERVICE, self.view.mesh(), &kri.name),
                     |destination| destination.key.clone(),
                 );
-                faults.push(PolicyFault { key, message: error.to_string() });
+                faults.push(Unapplied {
+                    key,
+                    reason: UnappliedReason::InvalidConfiguration,
+                    message: error.to_string(),
+                });
             }
         }
     }

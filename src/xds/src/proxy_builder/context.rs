@@ -17,7 +17,7 @@ use crate::generators::outbound::{OutboundTraits, kuma_tags};
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
-use crate::policies::{PolicyFaults, ProxyTraits, mesh_tls};
+use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
 use crate::resource_set::Origin;
 use crate::view::{DataplaneEntry, MeshView, Outbounds};
 
@@ -63,7 +63,7 @@ impl<'a> ProxyContext<'a> {
         // A policy that cannot be read is reported when it is applied.
         let upstream_tls = rules
             .get(&registry::MESH_TLS)
-            .and_then(|rules| mesh_tls::upstream_params(rules, &inbounds, &mut PolicyFaults::default()));
+            .and_then(|rules| mesh_tls::upstream_params(rules, &inbounds, &mut UnappliedPolicies::default()));
         let outbound_traits = OutboundTraits {
             bind_to_port: !is_transparent || binds_outbounds,
             internal: view.settings().internal_addresses.for_proxy(inputs.metadata.ipv6_enabled),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::Kind;
+use model::{Kind, Unapplied};
 
 use super::assemble::{EncodedPart, ProxyParts};
 use super::context::ProxyContext;
@@ -11,7 +11,7 @@ use super::mesh_cache::{Count, Counters};
 use super::proxy_cache::ProxyCache;
 use crate::names::DYNAMIC_CONFIG;
 use crate::policies::{POLICIES, Part, guards, otel};
-use crate::proxy_config::{PolicyFault, ProxyConfig, ResourceType};
+use crate::proxy_config::{ProxyConfig, ResourceType};
 use crate::resource_set::ResourceSet;
 use crate::view::MeshView;
 
@@ -88,7 +88,7 @@ impl ProxyContext<'_> {
     }
 
     /// Applies policies to a part, checks it, and encodes it.
-    pub(super) fn finished(&self, part: Part, set: ResourceSet, faults: Vec<PolicyFault>) -> EncodedPart {
+    pub(super) fn finished(&self, part: Part, set: ResourceSet, faults: Vec<Unapplied>) -> EncodedPart {
         let (set, faults) = self.edited(part, set, faults);
         self.encoded_part(set, faults)
     }
@@ -97,8 +97,8 @@ impl ProxyContext<'_> {
         &self,
         part: Part,
         mut set: ResourceSet,
-        mut faults: Vec<PolicyFault>,
-    ) -> (ResourceSet, Vec<PolicyFault>) {
+        mut faults: Vec<Unapplied>,
+    ) -> (ResourceSet, Vec<Unapplied>) {
         self.edit(part, &mut set, &mut faults);
         if part != Part::Inbounds {
             let rules = |kind: Kind| {
@@ -111,7 +111,7 @@ impl ProxyContext<'_> {
         (set, faults)
     }
 
-    pub(super) fn encoded_part(&self, mut set: ResourceSet, faults: Vec<PolicyFault>) -> EncodedPart {
+    pub(super) fn encoded_part(&self, mut set: ResourceSet, faults: Vec<Unapplied>) -> EncodedPart {
         if self.view.settings().hardens_listeners {
             guards::keep_sockets_private(&mut set);
         }

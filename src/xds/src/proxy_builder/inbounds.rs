@@ -4,6 +4,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::Unapplied;
+
 use super::assemble::EncodedPart;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
@@ -12,7 +14,7 @@ use crate::encode::{OwnFields, Template};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::names;
 use crate::policies::Part;
-use crate::proxy_config::{PolicyFault, ResourceType};
+use crate::proxy_config::ResourceType;
 use crate::resource_set::ResourceSet;
 use crate::view::InboundFields;
 
@@ -21,7 +23,7 @@ use crate::view::InboundFields;
 pub(super) struct InboundTemplates {
     listeners: Vec<Template>,
     clusters: Vec<Template>,
-    faults: Vec<PolicyFault>,
+    faults: Vec<Unapplied>,
 }
 
 impl ProxyContext<'_> {

@@ -8,7 +8,7 @@ mod route_inputs;
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
-use model::{Kind, Kri, Labels, registry};
+use model::{Kind, Kri, Labels, Unapplied, UnappliedReason, registry};
 use policy::backend::{self, Unresolved};
 use policy::{ResourceRules, Rules};
 use prost::Message;
@@ -26,7 +26,7 @@ use crate::policies::destinations::{Destinations, OutboundInputs};
 use crate::policies::mesh_http_route::{self, HttpRules};
 use crate::policies::mesh_tcp_route::{self, TcpRules};
 use crate::policies::{Part, ProxyTraits};
-use crate::proxy_config::{EncodedResource, Layer, PolicyFault, ResourceType, VersionedResource};
+use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
 use crate::view::{DestinationsVersion, MeshView};
 
@@ -38,7 +38,7 @@ pub(super) struct OutboundResources {
     clusters: Vec<(Arc<EncodedResource>, Option<Kri>)>,
     /// Other destinations that its routes lead to, and the hash of the rules with which their clusters were made.
     backends: Vec<(Kri, InputsHash)>,
-    faults: Vec<PolicyFault>,
+    faults: Vec<Unapplied>,
 }
 
 impl OutboundResources {
@@ -55,7 +55,7 @@ pub(super) struct OutboundPart {
     pub(super) listeners: Layer,
     pub(super) clusters: Layer,
     pub(super) endpoints: Layer,
-    pub(super) faults: Vec<PolicyFault>,
+    pub(super) faults: Vec<Unapplied>,
     /// Keeps the cached pieces alive while a view uses them.
     _kept: Vec<Arc<OutboundResources>>,
     _affinity: Option<Arc<Affinity>>,
@@ -239,7 +239,7 @@ impl ProxyContext<'_> {
         &self,
         outbounds: &[OutboundListener],
         destinations: &dyn Destinations,
-        faults: &mut Vec<PolicyFault>,
+        faults: &mut Vec<Unapplied>,
     ) -> ResourceSet {
         let inputs =
             OutboundInputs { outbounds, traits: &self.outbound_traits, identity: self.identity.as_ref(), destinations };
@@ -264,14 +264,18 @@ impl ProxyContext<'_> {
     }
 
     /// The first backend of each item of a route that would have a destination if it named its namespace and zone.
-    fn backend_faults(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = PolicyFault> {
+    fn backend_faults(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = Unapplied> {
         routes.to.compute(called).into_iter().flat_map(|rule| &rule.origin).filter_map(move |item| {
             let referrer = self.view.settings().referrer(&item.policy.kri.namespace, Some(called));
             let (index, why) = (item.rule_index, Unresolved::OnlyElsewhere);
             let backend = backend::of_route(&item.policy.spec.to[index].conf)
                 .find(|backend| referrer.resolve(backend, self.view.policies().destinations()).err() == Some(why))?;
             let message = format!("spec.to[{index}]: the backend {:?} is not used: {why}", backend.target.labels?);
-            Some(PolicyFault { key: item.policy.resource.key.clone(), message })
+            Some(Unapplied {
+                key: item.policy.resource.key.clone(),
+                reason: UnappliedReason::UnresolvedReference,
+                message,
+            })
         })
     }
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::labels::NAMESPACE;
+use model::{Unapplied, UnappliedReason};
 use policy::backend::Unresolved;
 
 use crate::generators::outbound::OutboundListener;
-use crate::proxy_config::PolicyFault;
 use crate::view::vips::vip_outbounds;
 use crate::view::{DESTINATION_KINDS, DataplaneEntry, MeshView, Outbounds, reachable_backends};
 
@@ -41,7 +41,11 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
         let meant = referrer.choose(reference.kind, &reference.labels, view.policies().destinations());
         if let Err(why @ Unresolved::OnlyElsewhere) = meant {
             let message = format!("networking.outbound[{index}].backendRef is not used: {why}");
-            fault = Some(PolicyFault { key: entry.resource.key.clone(), message });
+            fault = Some(Unapplied {
+                key: entry.resource.key.clone(),
+                reason: UnappliedReason::UnresolvedReference,
+                message,
+            });
         }
         let destination = view.destination(&meant.ok()?.kri)?;
         let port = destination.port(reference.section.as_deref().unwrap_or_default())?;
@@ -60,7 +64,7 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
     let of_repeated = repeated.first().map(|OutboundListener { port, destination, .. }| {
         let message =
             format!("networking.outbound with port {port} is not used: a later outbound leads to {destination} too");
-        PolicyFault { key: entry.resource.key.clone(), message }
+        Unapplied { key: entry.resource.key.clone(), reason: UnappliedReason::InvalidResource, message }
     });
     Outbounds::new(list, Vec::new(), fault.into_iter().chain(of_repeated).collect())
 }

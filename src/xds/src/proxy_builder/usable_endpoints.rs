@@ -13,16 +13,15 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use model::Kri;
 use model::address::is_ipv6;
 use model::kinds::target_ref::BackendRef;
+use model::{Kri, Unapplied, UnappliedReason};
 
 use super::context::ProxyContext;
 use crate::envoy::canonical_ip;
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{self, DestinationPort, Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
 use crate::policies::destinations::Destinations;
-use crate::proxy_config::PolicyFault;
 use crate::view::{MeshView, ViewSettings};
 
 /// Where a proxy may send bytes that others choose.
@@ -117,13 +116,13 @@ impl ProxyContext<'_> {
 
 impl UsableEndpoints<'_> {
     /// A fault of the destination, if it loses endpoints because they are not on other machines.
-    pub(super) fn fault(&self, destination: &Kri) -> Option<PolicyFault> {
+    pub(super) fn fault(&self, destination: &Kri) -> Option<Unapplied> {
         const WHY: &str = "callers connect to no link-local address, to none in ipam.*.cidr, and to loopback only if they are on \
             loopback themselves: give its Dataplanes, or the MeshZoneAddress of its zone, other addresses";
         let endpoints = &self.view.port(destination)?.endpoints;
         let loses_one = !endpoints.are_remote && !endpoints.endpoints.iter().all(|endpoint| self.is_in_scope(endpoint));
         let service = self.view.destination(destination).filter(|_| loses_one)?;
-        Some(PolicyFault { key: service.key.clone(), message: WHY.to_owned() })
+        Some(Unapplied { key: service.key.clone(), reason: UnappliedReason::UnusableEndpoint, message: WHY.to_owned() })
     }
 
     /// The endpoints of a destination that the proxy does not get.

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::Unapplied;
 use model::labels::IS_HEADLESS_SERVICE;
 
 use super::destinations::{Destination, Details, Port};
 use super::{DataplaneEntry, MeshView};
 use crate::generators::outbound::OutboundListener;
-use crate::proxy_config::PolicyFault;
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// The outbounds of a proxy. Proxies share equal ones.
@@ -20,17 +20,13 @@ pub struct Outbounds {
     /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
-    pub faults: Vec<PolicyFault>,
+    pub faults: Vec<Unapplied>,
     /// A hash of the other fields.
     pub hash: InputsHash,
 }
 
 impl Outbounds {
-    pub(crate) fn new(
-        list: Vec<OutboundListener>,
-        names_only: Vec<OutboundListener>,
-        faults: Vec<PolicyFault>,
-    ) -> Self {
+    pub(crate) fn new(list: Vec<OutboundListener>, names_only: Vec<OutboundListener>, faults: Vec<Unapplied>) -> Self {
         let hash = digest((&list, &names_only, &faults));
         Self { list: Arc::new(list), names_only: Arc::new(names_only), faults, hash }
     }

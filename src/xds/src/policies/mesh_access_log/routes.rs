@@ -14,7 +14,7 @@ use crate::envoy::core::{DataSource, data_source::Specifier};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::http::lua::v3::Lua;
 use crate::envoy::{pack, string_struct};
-use crate::policies::{PolicyFaults, ProxyTraits};
+use crate::policies::{ProxyTraits, UnappliedPolicies};
 use crate::resource_set::{ClusterResource, add_http_filter_first, routes_mut};
 
 const LUA: &str = "envoy.filters.http.lua";
@@ -34,7 +34,7 @@ pub(super) fn log(
     destination: &Kri,
     operators: &Operators,
     proxy: &ProxyTraits<'_>,
-    faults: &mut PolicyFaults,
+    faults: &mut UnappliedPolicies,
 ) -> Vec<ClusterResource> {
     hcm.access_log.extend(shared.filtered(Some(&of_other_routes())));
     let mut own: BTreeMap<String, Loggers> = BTreeMap::new();

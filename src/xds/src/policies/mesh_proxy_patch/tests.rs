@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::POLICY;
-use crate::policies::PolicyFaults;
+use crate::policies::UnappliedPolicies;
 use crate::policies::fixtures::{World, cluster, kri_of, listener};
 use crate::resource_set::ResourceSet;
 
-fn patched(modifications: Value) -> (ResourceSet, PolicyFaults) {
+fn patched(modifications: Value) -> (ResourceSet, UnappliedPolicies) {
     let spec = json!({"default": {"appendModifications": modifications}});
     World::new().policy(POLICY.kind, spec).edited_by(POLICY)
 }
@@ -18,7 +18,7 @@ fn clusters_are_added_removed_and_merged() {
         {"cluster": {"operation": "Add", "value": "{name: extra, connect_timeout: 3s, type: STATIC}"}},
         {"cluster": {"operation": "Remove", "match": {"name": "self_inbound_dp_db"}}},
         {"cluster": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "connectTimeout: 0.5s"}}]));
-    assert_eq!(faults, PolicyFaults::default());
+    assert_eq!(faults, UnappliedPolicies::default());
     assert_eq!(cluster(&set, "extra"), json!({"name": "extra", "connectTimeout": "3s", "type": "STATIC"}));
     assert!(!set.clusters.contains_key("self_inbound_dp_db"));
     let inbound = cluster(&set, "self_inbound_dp_80");
@@ -34,7 +34,7 @@ fn json_patches_may_reach_what_is_not_there() {
             {"op": "add", "path": "/metadata/filterMetadata/a/b", "value": "c"},
             {"op": "remove", "path": "/nothing/here"},
             {"op": "replace", "path": "/filterChains/-1/filters/0/name", "value": "renamed"}]}}]));
-    assert_eq!(faults, PolicyFaults::default());
+    assert_eq!(faults, UnappliedPolicies::default());
     let passthrough = listener(&set, "self_transparentproxy_passthrough_inbound_ipv4");
     assert_eq!(passthrough["metadata"], json!({"filterMetadata": {"a": {"b": "c"}}}));
     assert_eq!(passthrough["filterChains"][0]["filters"][0]["name"], "renamed");
@@ -48,7 +48,7 @@ fn filters_are_placed_and_merged_by_their_configuration() {
     let (set, faults) = patched(json!([
         {"httpFilter": {"operation": "AddBefore", "match": router, "value": lua}},
         {"networkFilter": {"operation": "Patch", "match": {"name": "envoy.filters.network.tcp_proxy", "origin": "inbound"}, "value": tcp}}]));
-    assert_eq!(faults, PolicyFaults::default());
+    assert_eq!(faults, UnappliedPolicies::default());
     let names = |name: &str| {
         let filters = listener(&set, name)["filterChains"][0]["filters"][0]["typedConfig"]["httpFilters"].clone();
         filters.as_array().expect("filters").iter().map(|filter| filter["name"].clone()).collect::<Vec<_>>()
@@ -65,7 +65,7 @@ fn a_patch_for_websockets_takes_the_place_of_what_proxies_allow_by_themselves() 
     let name = "envoy.filters.network.http_connection_manager";
     let (set, faults) =
         patched(json!([{"networkFilter": {"operation": "Patch", "match": {"name": name}, "value": hcm}}]));
-    assert_eq!(faults, PolicyFaults::default());
+    assert_eq!(faults, UnappliedPolicies::default());
     let inbound = listener(&set, "self_inbound_dp_80");
     let upgrades = &inbound["filterChains"][0]["filters"][0]["typedConfig"]["upgradeConfigs"];
     let expected =
@@ -78,7 +78,7 @@ fn virtual_hosts_are_found_by_origin_and_name() {
     let (set, faults) = patched(json!([
         {"virtualHost": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "retryPolicy: {retryOn: 5xx}"}},
         {"virtualHost": {"operation": "Add", "match": {"routeConfigurationName": "self_inbound_dp_80"}, "value": "{name: more, domains: [x]}"}}]));
-    assert_eq!(faults, PolicyFaults::default());
+    assert_eq!(faults, UnappliedPolicies::default());
     let hosts = |name: &str| {
         listener(&set, name)["filterChains"][0]["filters"][0]["typedConfig"]["routeConfig"]["virtualHosts"].clone()
     };

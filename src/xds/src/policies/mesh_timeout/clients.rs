@@ -9,7 +9,7 @@ use policy::{InboundRule, InboundRules};
 
 use crate::envoy::duration;
 use crate::envoy::route::Route;
-use crate::policies::PolicyFaults;
+use crate::policies::UnappliedPolicies;
 use crate::policies::client_routes::{add, clients, forwarding};
 use crate::resource_set::Chain;
 
@@ -21,7 +21,7 @@ const NAMESPACE: &str = "kuma.mesh_timeout";
 pub(super) fn conf_of_server_names(
     rules: &InboundRules,
     names: &[String],
-    faults: &mut PolicyFaults,
+    faults: &mut UnappliedPolicies,
 ) -> Option<Arc<TimeoutConf>> {
     let applies = |matched: Option<&Match>| match matched {
         None => true,
@@ -36,7 +36,11 @@ pub(super) fn conf_of_server_names(
 }
 
 /// Adds the routes for particular clients.
-pub(super) fn edit<'c>(rules: &InboundRules, chains: impl Iterator<Item = &'c mut Chain>, faults: &mut PolicyFaults) {
+pub(super) fn edit<'c>(
+    rules: &InboundRules,
+    chains: impl Iterator<Item = &'c mut Chain>,
+    faults: &mut UnappliedPolicies,
+) {
     let mut stated: Vec<(&Match, &InboundRule)> = Vec::new();
     for rule in &rules.rules {
         let Some(matched) = rule.matched.as_ref().filter(|matched| matched.spiffe_id.is_some()) else { continue };

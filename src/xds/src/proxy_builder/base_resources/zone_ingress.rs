@@ -11,7 +11,7 @@ use std::sync::Arc;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
-use model::{Resource, registry};
+use model::{Resource, Unapplied, UnappliedReason, registry};
 
 use crate::bootstrap::Feature;
 use crate::envoy::canonical_ip;
@@ -20,7 +20,6 @@ use crate::generators::outbound::{Endpoint, load_assignment};
 use crate::generators::zone_proxy::ingress::{self, IngressDestination};
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::usable_endpoints::AddressScope;
-use crate::proxy_config::PolicyFault;
 use crate::resource_set::ResourceSet;
 use crate::view::{Details, ViewSettings};
 
@@ -51,7 +50,7 @@ impl UsableAddresses<'_> {
 }
 
 impl ProxyContext<'_> {
-    pub(super) fn zone_ingress(&self, set: &mut ResourceSet, faults: &mut Vec<PolicyFault>) {
+    pub(super) fn zone_ingress(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
         let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneIngress);
         if listeners.is_empty() {
             return;
@@ -83,7 +82,11 @@ impl ProxyContext<'_> {
             let endpoints = load_assignment(&kri.to_string(), &endpoints).into();
             destinations.push(IngressDestination { kri, endpoints });
         }
-        faults.extend(by_service.into_iter().map(|(key, message)| PolicyFault { key, message }));
+        faults.extend(by_service.into_iter().map(|(key, message)| Unapplied {
+            key,
+            reason: UnappliedReason::UnusableEndpoint,
+            message,
+        }));
         for listener in &listeners {
             set.append(ingress::generate(listener, self.has(Feature::ReusePort), &destinations));
         }

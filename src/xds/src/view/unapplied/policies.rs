@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::UnappliedReason::{InvalidResource, NoIdentity, NoMatch, UnresolvedReference};
+use model::UnappliedReason::{ConfinedToNamespace, InvalidResource, NoIdentity, NoMatch, UnresolvedReference};
 use model::kinds::conditions::{ConditionStatus, ConditionsStatus};
 use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::target_ref::{BackendRef, RefKind};
@@ -38,6 +38,9 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         }
         if [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&key.kind) {
             found.extend(without_identity(view, policy, &plaintext));
+        }
+        if policy.is_confined && !view.settings().trusts_producers {
+            found.push(Unapplied::new(key, ConfinedToNamespace, "it applies only to clients in its own namespace"));
         }
         found.extend(missing_telemetry_backend(view, policy));
         check_targets(view, policy, found);

@@ -36,7 +36,9 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
                 for (name, _) in secrets_of(spec).filter(|(name, takes)| view.secret_material(name, *takes).is_none()) {
                     report(MissingSecret, &format!("spec.tls: the Secret {name:?} does not exist or cannot be used"));
                 }
-                if view.zone_egresses.is_empty() && view.dataplanes().next().is_some() {
+                if view.zone_egresses.iter().all(|egress| egress.spiffe_id.is_none())
+                    && view.dataplanes().next().is_some()
+                {
                     report(NoZoneEgress, "it cannot be called: the mesh has no ready zone egress with an identity");
                 }
             }
