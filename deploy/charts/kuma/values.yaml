@@ -32,6 +32,10 @@ controlPlane:
   zone: ""
   # Address of the global control plane: grpcs://HOST:PORT.
   kdsGlobalAddress: ""
+  # The Secret with the token that authenticates this zone to the global control plane, and its key there.
+  zoneToken:
+    secretName: ""
+    key: token
 
   image:
     repository: kuma-cp

@@ -31,7 +31,7 @@ pub async fn zone_settings(
         ("KUMA_MULTIZONE_ZONE_NAME", name.to_owned()),
         ("KUMA_MULTIZONE_ZONE_GLOBAL_ADDRESS", format!("grpcs://localhost:{port}")),
         ("KUMA_MULTIZONE_ZONE_KDS_ROOT_CA_FILE", global.ca_file().display().to_string()),
-        ("KUMA_MULTIZONE_ZONE_KDS_AUTH_TOKEN_FILE", token_file.display().to_string()),
+        ("KUMA_MULTIZONE_ZONE_KDS_AUTH_TOKEN_PATH", token_file.display().to_string()),
     ];
     Ok(ControlPlaneSettings { variables })
 }

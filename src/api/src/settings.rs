@@ -54,7 +54,7 @@ pub struct Settings {
     pub issue_user_tokens: bool,
     /// `dpServer.authn.dpProxy.dpToken.enableIssuer`.
     pub issue_dataplane_tokens: bool,
-    /// `dpServer.authn.zoneProxy.zoneToken.enableIssuer`.
+    /// `multizone.global.kds.auth.zoneToken.enableIssuer`.
     pub issue_zone_tokens: bool,
     /// `multizone.zone.disableOriginLabelValidation`.
     pub disable_origin_label_validation: bool,

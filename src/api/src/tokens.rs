@@ -128,7 +128,9 @@ pub(crate) async fn zone(call: Call) -> Answer {
     let valid_for = validity(&request.valid_for, &mut faults);
     refuse(faults)?;
     allowed(call.settings().issue_zone_tokens)?;
-    let claims = ZoneClaims { zone: request.zone, scope: request.scope };
+    let scope = request.scope.filter(|scope| !scope.is_empty());
+    let scope = scope.unwrap_or_else(|| vec![ZoneClaims::CONTROL_PLANE_SCOPE.to_owned()]);
+    let claims = ZoneClaims { zone: request.zone, scope: Some(scope) };
     signed(call, KeyRing::Zone, claims, valid_for.unwrap_or(TEN_YEARS)).await
 }
 

@@ -1,8 +1,8 @@
 //! Every setting: its path, its environment variable, and its default. These are Kuma's settings, and our own
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
-//! `multizone.global.kds.auth`, `multizone.global.kds.maxZoneSize`, `multizone.global.kds.maxSharedSize`,
+//! `multizone.global.kds.maxZoneSize`, `multizone.global.kds.maxSharedSize`,
 //! `multizone.global.kds.sendAllSecrets`,
-//! `multizone.zone.kds.auth`, `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.hardenListeners`,
+//! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.hardenListeners`,
 //! `policies.maxPortsPerNamespace`, `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 

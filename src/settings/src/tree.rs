@@ -95,7 +95,12 @@ impl SettingsTree {
     pub fn masked(&self) -> Value {
         let mut tree = self.clone();
         tree.set("store.postgres.password", Value::from(MASK));
-        for kind in ["apiServer.authn.tokens", "dpServer.authn.dpProxy.dpToken", "dpServer.authn.zoneProxy.zoneToken"] {
+        let zone_token = "multizone.zone.kds.auth.tokenInline";
+        if !tree.text(zone_token).is_empty() {
+            tree.set(zone_token, Value::from(MASK));
+        }
+        for kind in ["apiServer.authn.tokens", "dpServer.authn.dpProxy.dpToken", "multizone.global.kds.auth.zoneToken"]
+        {
             if let Some(Value::Array(public_keys)) = tree.get_mut(&format!("{kind}.validator.publicKeys")) {
                 let fields = public_keys.iter_mut().filter_map(Value::as_object_mut).flatten();
                 fields

@@ -173,7 +173,7 @@ impl SimulatedZone {
             name: name.as_str().into(),
             global_address: format!("grpcs://localhost:{port}"),
             trust: GlobalTrust::File(global.ca_file()),
-            token_file: None,
+            token: None,
             instance_id: format!("{name}-0"),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             config: "{}".to_owned(),

@@ -11,9 +11,6 @@ use model::{Change, Key, Kind, Resource, registry};
 
 use super::origin::{is_kept_back, is_of_global};
 
-/// Beginning of the names of all keys that sign zone tokens, and of their public halves.
-const ZONE_TOKENS: [&str; 2] = ["zone-token-signing-", "zone-token-revocations"];
-
 /// Beginning of the labels that name the only zones which get a Secret: `zone.kuma.io/east: enabled`.
 const FOR_ZONE: &str = "zone.kuma.io/";
 
@@ -55,10 +52,7 @@ impl SecretReferences {
             secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key)
         };
         // Keys of dataplane tokens count only as Secrets. Of a GlobalSecret with such a name, zones would get the private half.
-        secret.key.kind == registry::SECRET && is_for_tokens(name)
-            || is_revocation_list(name)
-            || secret.key.kind == registry::GLOBAL_SECRET && ZONE_TOKENS.iter().any(|prefix| name.starts_with(prefix))
-            || is_for_zone
+        secret.key.kind == registry::SECRET && is_for_tokens(name) || is_revocation_list(name) || is_for_zone
     }
 
     fn count(&mut self, resource: Option<&Resource>, by: i64) {

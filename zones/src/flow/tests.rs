@@ -53,7 +53,7 @@ fn of_keys_that_sign_tokens_zones_get_the_public_half() {
     };
     let zone = ZonePeer::new("east");
     let of_zones = secret(registry::GLOBAL_SECRET, "zone-token-signing-key-1");
-    assert_eq!(received(&of_zones, &zone), ("zone-token-signing-public-key-1".to_owned(), true));
+    assert_eq!(to_zone(&of_zones, &ZonePeer { gets_all_secrets: true, ..zone.clone() }), None);
     let of_dataplanes = secret(registry::SECRET, "dataplane-token-signing-key-default-1");
     let public = "dataplane-token-signing-public-key-default-1".to_owned();
     assert_eq!(received(&of_dataplanes, &zone), (public, true));
@@ -93,7 +93,7 @@ fn a_zone_gets_the_secrets_that_it_needs() {
         assert!(goes(registry::SECRET, name, TO_ALL), "{name}");
     }
     for (name, expected) in
-        [("zone-token-revocations", true), ("dataplane-token-revocations-default", true), ("other", false)]
+        [("zone-token-revocations", false), ("dataplane-token-revocations-default", true), ("other", false)]
     {
         assert_eq!(goes(registry::GLOBAL_SECRET, name, &[]), expected, "{name}");
     }

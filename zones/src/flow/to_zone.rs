@@ -17,8 +17,8 @@ use super::producer_policy::for_other_zones;
 use super::resource_copy::ResourceCopy;
 use super::secrets::{SecretReferences, is_secret};
 
-/// Beginning of the names of keys that sign zone tokens.
-const ZONE_SIGNING_KEY: &str = "zone-token-signing-key";
+/// Prefix of the GlobalSecrets that validate zone tokens. Only the global control plane needs them.
+const ZONE_TOKENS: &str = "zone-token-";
 /// Beginning of the names of keys that sign dataplane tokens.
 const DATAPLANE_SIGNING_KEY: &str = "dataplane-token-signing-key";
 
@@ -89,7 +89,8 @@ impl ZonePeer {
     /// Whether it may get a copy of the resource.
     pub(crate) fn admits(&self, resource: &Resource) -> bool {
         let kind = resource.key.kind;
-        if is_kept_back(resource) || stays(&resource.key) {
+        let is_for_zone_tokens = kind == registry::GLOBAL_SECRET && resource.key.name.starts_with(ZONE_TOKENS);
+        if is_kept_back(resource) || stays(&resource.key) || is_for_zone_tokens {
             return false;
         }
         if is_of_global(resource) {
@@ -137,10 +138,9 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
 
 /// Whether the zone gets only the public half of this secret.
 fn is_signing_key(key: &Key, keys_of_dataplanes: SigningKeys) -> bool {
-    key.kind == registry::GLOBAL_SECRET && key.name.starts_with(ZONE_SIGNING_KEY)
-        || key.kind == registry::SECRET
-            && key.name.starts_with(DATAPLANE_SIGNING_KEY)
-            && keys_of_dataplanes == SigningKeys::Public
+    key.kind == registry::SECRET
+        && key.name.starts_with(DATAPLANE_SIGNING_KEY)
+        && keys_of_dataplanes == SigningKeys::Public
 }
 
 /// A secret with the public half of its key. `None` when it holds no key: then it stays, whatever it is.

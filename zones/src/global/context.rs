@@ -65,8 +65,13 @@ impl GlobalContext {
 
     /// Finds out who makes a call, before any message of it is read, and adds the [`ZoneCredential`] to it.
     pub(crate) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
-        let admitted =
-            self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls, &self.budgets);
+        let admitted = self.settings.authentication.admit(
+            call.metadata(),
+            &self.settings.token_keys,
+            &self.store.snapshot(),
+            &self.calls,
+            &self.budgets,
+        );
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
         let stream = call
             .extensions()

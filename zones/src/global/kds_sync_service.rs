@@ -128,16 +128,27 @@ impl KdsSyncService for SyncService {
 }
 
 impl SyncService {
+    /// Kuma validates dataplane tokens only with their private keys. With these a zone can sign tokens for all zones, and any zone
+    /// can claim to run Kuma, so the operator has to opt in.
+    fn signing_keys(&self, zone: &str) -> SigningKeys {
+        let settings = &self.context.settings;
+        if settings.authentication == ZoneAuthentication::None || settings.sends_all_secrets {
+            return SigningKeys::Whole;
+        }
+        tracing::warn!(
+            zone,
+            "this zone runs Kuma and does not get the signing keys of dataplane tokens; if its proxies use such tokens, set \
+             multizone.global.kds.sendAllSecrets"
+        );
+        SigningKeys::Public
+    }
+
     /// What the zone understands of what can be sent.
     fn peer(&self, zone: &str, features: &BTreeSet<String>) -> ZonePeer {
         ZonePeer {
             takes_producer_policies: features.contains(PRODUCER_POLICIES),
             takes_multi_zone_generators: features.contains(MULTI_ZONE_GENERATORS),
-            signing_keys: match self.context.settings.authentication {
-                // Kuma's zones have no keys of their own, and cannot send a token.
-                ZoneAuthentication::None => SigningKeys::Whole,
-                ZoneAuthentication::ZoneToken => SigningKeys::Public,
-            },
+            signing_keys: self.signing_keys(zone),
             ..self.context.settings.peer(zone)
         }
     }

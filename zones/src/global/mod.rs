@@ -17,7 +17,7 @@ mod subscription;
 mod unanswered;
 mod zone_actor;
 
-pub use admission::{ZoneAuthentication, ZoneRefused};
+pub use admission::{ZoneAuthentication, ZoneRefused, ZoneTokenKeys};
 pub use connected_zones::{ConnectedZones, ZoneStatus};
 pub use insight::{GlobalInstances, GoneInstances, LiveInstances};
 pub use questions::QuestionError;

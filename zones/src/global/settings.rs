@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::admission::ZoneAuthentication;
+use super::admission::{ZoneAuthentication, ZoneTokenKeys};
 use crate::flow::ZonePeer;
 use crate::link::ZoneSize;
 
@@ -16,6 +16,8 @@ pub struct GlobalSettings {
     pub version: String,
     /// What zones must prove.
     pub authentication: ZoneAuthentication,
+    /// The keys that validate zone tokens.
+    pub token_keys: ZoneTokenKeys,
     /// `multizone.global.kds.maxMsgSize`: the longest message of a zone of Kuma, in bytes.
     pub message_len_max: usize,
     /// How much is taken from one zone.

@@ -23,7 +23,7 @@ use super::dial::{DialError, dial};
 use super::global_connection::GlobalStatus;
 use super::replies;
 use super::reports::{self, Brought};
-use super::settings::ZoneSettings;
+use super::settings::{ZoneSettings, ZoneToken};
 use crate::flow::{ZoneIdentity, is_governed_by_global};
 use crate::link::{
     Inbox, InboxError, Outbox, Position, PositionError, Receiver, RefusedResource, Sender, sent_id, store_id,
@@ -43,7 +43,7 @@ pub(super) enum LinkError {
     #[error(transparent)]
     Dial(#[from] DialError),
     /// The zone token cannot be read.
-    #[error("multizone.zone.kds.auth.tokenFile: {0}")]
+    #[error("multizone.zone.kds.auth: {0}")]
     Token(String),
     /// The global control plane refused, or does not speak this protocol.
     #[error("the global control plane refused the connection: {}", .0.message())]
@@ -195,14 +195,18 @@ pub(super) fn check_version(global: &str, own: &str) {
 pub(super) async fn introduced<T>(mut request: Request<T>, settings: &ZoneSettings) -> Result<Request<T>, LinkError> {
     let value = |text: &str| MetadataValue::try_from(text).map_err(|error| LinkError::Token(error.to_string()));
     request.metadata_mut().insert("client-id", value(&settings.name)?);
-    if let Some(file) = &settings.token_file {
-        let token = tokio::fs::read_to_string(file).await;
-        let token = token.map_err(|error| LinkError::Token(format!("could not read {}: {error}", file.display())))?;
-        if token.trim().is_empty() {
-            return Err(LinkError::Token(format!("{} is empty", file.display())));
-        }
-        request.metadata_mut().insert("authorization", value(&format!("Bearer {}", token.trim()))?);
-    }
+    let token = match &settings.token {
+        None => return Ok(request),
+        Some(ZoneToken::Inline(token)) => token.clone(),
+        Some(ZoneToken::File(file)) => match tokio::fs::read_to_string(file).await {
+            Ok(token) if !token.trim().is_empty() => token,
+            Ok(_) => return Err(LinkError::Token(format!("tokenPath {} is empty", file.display()))),
+            Err(error) => {
+                return Err(LinkError::Token(format!("could not read tokenPath {}: {error}", file.display())));
+            }
+        },
+    };
+    request.metadata_mut().insert("authorization", value(token.trim())?);
     Ok(request)
 }
 

@@ -14,4 +14,4 @@ mod unencrypted;
 pub use answers::{AdminPage, ConfigQuestion, ZoneAnswers, ZoneFacts};
 pub use former_global::forget_global;
 pub use global_connection::{GlobalStatus, run};
-pub use settings::{GlobalTrust, ZoneSettings};
+pub use settings::{GlobalTrust, ZoneSettings, ZoneToken};

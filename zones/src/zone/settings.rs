@@ -13,8 +13,8 @@ pub struct ZoneSettings {
     pub global_address: String,
     /// Whom it trusts to be the global control plane.
     pub trust: GlobalTrust,
-    /// `multizone.zone.kds.auth.tokenFile`; read at each connection, so that a token can be renewed.
-    pub token_file: Option<PathBuf>,
+    /// The token with which it authenticates.
+    pub token: Option<ZoneToken>,
     /// This instance, as it shows in the ZoneInsight.
     pub instance_id: String,
     /// Version of this control plane.
@@ -38,4 +38,22 @@ pub enum GlobalTrust {
     System,
     /// Anybody (`multizone.zone.kds.tlsSkipVerify`).
     InsecureSkipVerify,
+}
+
+/// The source of a zone token.
+#[derive(Clone)]
+pub enum ZoneToken {
+    /// `multizone.zone.kds.auth.tokenInline`.
+    Inline(String),
+    /// `multizone.zone.kds.auth.tokenPath`. The file is read for each connection, so that the token can be renewed.
+    File(PathBuf),
+}
+
+impl std::fmt::Debug for ZoneToken {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Inline(_) => f.debug_tuple("Inline").finish_non_exhaustive(),
+            Self::File(path) => f.debug_tuple("File").field(path).finish(),
+        }
+    }
 }

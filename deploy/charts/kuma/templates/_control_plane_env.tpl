@@ -42,6 +42,9 @@ KUMA_MULTIZONE_ZONE_GLOBAL_ADDRESS: {{ . | quote }}
 {{- if include "kuma.kds.secret" . }}
 KUMA_MULTIZONE_ZONE_KDS_ROOT_CA_FILE: /var/run/secrets/kuma.io/kds-client-tls-cert/ca.crt
 {{- end }}
+{{- if $cp.zoneToken.secretName }}
+KUMA_MULTIZONE_ZONE_KDS_AUTH_TOKEN_PATH: /var/run/secrets/kuma.io/zone-token/{{ $cp.zoneToken.key }}
+{{- end }}
 {{- if $cp.tls.kdsZoneClient.skipVerify }}
 KUMA_MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY: "true"
 {{- end }}

@@ -51,6 +51,11 @@ pub struct ZoneClaims {
     pub scope: Option<Vec<String>>,
 }
 
+impl ZoneClaims {
+    /// The scope with which a zone control plane connects to the global one. Kuma 3 has no other.
+    pub const CONTROL_PLANE_SCOPE: &str = "cp";
+}
+
 impl Claims for UserClaims {
     fn read(claims: &Map<String, Value>) -> Result<Self, String> {
         Ok(Self { name: text(claims, "Name")?, groups: list(claims, "Groups")? })

@@ -13,8 +13,8 @@ use xds::ViewSettings;
 use xds::bootstrap::BootstrapParams;
 use xds::generators::internal_addresses::InternalAddresses;
 use xds::health::HealthSettings;
-use zones::global::{GlobalSettings, ZoneAuthentication};
-use zones::zone::{GlobalTrust, ZoneSettings};
+use zones::global::{GlobalSettings, ZoneAuthentication, ZoneTokenKeys};
+use zones::zone::{GlobalTrust, ZoneSettings, ZoneToken};
 
 use super::typed::{Mode, Settings, StoreSettings};
 use crate::version::VERSION;
@@ -72,7 +72,7 @@ impl Settings {
             access: self.access.clone(),
             issue_user_tokens: tree.flag("apiServer.authn.tokens.enableIssuer"),
             issue_dataplane_tokens: tree.flag("dpServer.authn.dpProxy.dpToken.enableIssuer"),
-            issue_zone_tokens: tree.flag("dpServer.authn.zoneProxy.zoneToken.enableIssuer"),
+            issue_zone_tokens: tree.flag("multizone.global.kds.auth.zoneToken.enableIssuer"),
             disable_origin_label_validation: tree.flag("multizone.zone.disableOriginLabelValidation"),
             unsafe_delete: tree.flag("store.unsafeDelete"),
             store_type: tree.text("store.type").to_owned(),
@@ -205,6 +205,10 @@ impl Settings {
                 "none" => ZoneAuthentication::None,
                 _ => ZoneAuthentication::ZoneToken,
             },
+            token_keys: ZoneTokenKeys {
+                public_keys: self.zone_token_keys.as_slice().into(),
+                use_secrets: tree.flag("multizone.global.kds.auth.zoneToken.validator.useSecrets"),
+            },
             message_len_max: length("multizone.global.kds.maxMsgSize"),
             zone_size_max: zones::link::ZoneSize {
                 stored: length("multizone.global.kds.maxZoneSize"),
@@ -228,11 +232,13 @@ impl Settings {
             Some(file) => GlobalTrust::File(file),
             None => GlobalTrust::System,
         };
+        let inline_token = tree.text("multizone.zone.kds.auth.tokenInline").trim();
+        let inline_token = (!inline_token.is_empty()).then(|| ZoneToken::Inline(inline_token.to_owned()));
         Some(ZoneSettings {
             name: name.as_str().into(),
             global_address: address.clone(),
             trust,
-            token_file: file("multizone.zone.kds.auth.tokenFile"),
+            token: file("multizone.zone.kds.auth.tokenPath").map(ZoneToken::File).or(inline_token),
             instance_id: instance_id.to_owned(),
             version: VERSION.to_owned(),
             config: tree.masked().to_string(),

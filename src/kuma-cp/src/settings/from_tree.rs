@@ -41,6 +41,7 @@ impl Settings {
             mads: mads(&tree),
             client_limits: ClientLimits::of(&tree),
             zone_server: zone_server(&tree),
+            zone_token_keys: public_keys(&tree, "multizone.global.kds.auth.zoneToken.validator.publicKeys")?,
             access: access(&tree),
             skip_mesh_creation: tree.flag("defaults.skipMeshCreation"),
             skip_tenant_resources: tree.flag("defaults.skipTenantResources"),

@@ -177,6 +177,7 @@ fn pods_take_discovery_responses_of_any_size() {
 fn credentials_in_settings_are_masked() {
     let mut tree = load(None, &|_| None).unwrap().settings.tree;
     for (path, value) in [
+        ("multizone.zone.kds.auth.tokenInline", serde_json::json!("hunter2")),
         ("apiServer.authn.tokens.validator.publicKeys", serde_json::json!([{"Key": "hunter2"}])),
         ("runtime.kubernetes.injector.sidecarContainer.envVars", serde_json::json!({"HEADERS": "hunter2"})),
         ("multizone.zone.globalAddress", "grpcs://john:hunter2@global:5685".into()),

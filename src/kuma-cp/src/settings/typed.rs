@@ -35,6 +35,8 @@ pub(crate) struct Settings {
     pub(crate) client_limits: ClientLimits,
     /// The server for zones; only on a global control plane.
     pub(crate) zone_server: Option<ZoneServerSettings>,
+    /// Public keys of zone tokens.
+    pub(crate) zone_token_keys: Vec<PublicKeyEntry>,
     /// `access.static`.
     pub(crate) access: AccessRules,
     /// `defaults.skipMeshCreation`.

@@ -109,6 +109,7 @@ fn global(tree: &SettingsTree) -> Faults {
     let authentication = tree.text(&at("auth.type"));
     let known = ["zoneToken", "none"].contains(&authentication);
     check(&mut faults, known, format!("auth.type: expected zoneToken or none, got {authentication:?}"));
+    faults.extend(public_keys(tree, &at("auth.zoneToken.validator.publicKeys")));
     faults
 }
 

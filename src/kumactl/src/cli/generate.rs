@@ -52,8 +52,8 @@ pub(crate) enum GenerateCommand {
         /// how long the token will be valid (for example "24h")
         #[arg(long, value_parser = duration)]
         valid_for: Duration,
-        /// scope of resources which the token is bound to
-        #[arg(long, value_delimiter = ',')]
+        /// what the token is for: cp is the zone control plane
+        #[arg(long, default_value = "cp", value_delimiter = ',')]
         scope: Vec<String>,
         #[command(flatten)]
         offline: OfflineFlags,

@@ -37,8 +37,11 @@ pub(crate) async fn run(command: GenerateCommand, client: Result<Client>) -> Res
                 .context("failed to generate a dataplane token")?
         }
         GenerateCommand::ZoneToken { zone, valid_for, scope, offline } => {
-            if !scope.is_empty() {
-                bail!("invalid --scope values: [{}] (supported scopes: [])", scope.join(" "));
+            if scope.iter().any(|scope| scope != ZoneClaims::CONTROL_PLANE_SCOPE) {
+                bail!(
+                    "invalid --scope values: [{}] (supported scopes: [cp]); zone proxies use dataplane tokens",
+                    scope.join(" ")
+                );
             }
             let body = json!({"zone": zone, "scope": scope, "validFor": go(valid_for)});
             let claims = ZoneClaims { zone, scope: Some(scope) };

@@ -10,7 +10,7 @@ use store::State;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use super::credential::{ZoneCredential, check};
+use super::credential::{ZoneCredential, ZoneTokenKeys, check};
 
 /// The metadata with the name of the zone.
 const CLIENT_ID: &str = "client-id";
@@ -20,7 +20,7 @@ const CLIENT_ID: &str = "client-id";
 pub enum ZoneAuthentication {
     /// Each zone has a token with its name.
     ZoneToken,
-    /// Nothing: whoever reaches the port is the zone that it says. Kuma's zones need this.
+    /// Nothing: whoever reaches the port is the zone that it says. Zones of Kuma 2 need this.
     None,
 }
 
@@ -36,8 +36,8 @@ pub enum ZoneRefused {
     /// It has no token.
     #[error(
         "zone {zone:?} sent no zone token: create one on the global control plane with `kumactl generate zone-token \
-         --zone {zone} --valid-for 720h` and name its file in multizone.zone.kds.auth.tokenFile of the zone. Zones of \
-         Kuma cannot send one: for them set multizone.global.kds.auth.type to none"
+         --zone {zone} --valid-for 720h` and name its file in multizone.zone.kds.auth.tokenPath of the zone. Zones of \
+         Kuma 2 cannot send one: for them set multizone.global.kds.auth.type to none"
     )]
     WithoutToken {
         /// Name of the zone.
@@ -61,7 +61,7 @@ pub enum ZoneRefused {
     },
     /// Its token is for something else than its control plane.
     #[error(
-        "the zone token of zone {zone:?} is for {scopes}, and not for its control plane: create one without a scope"
+        "the zone token of zone {zone:?} is for {scopes}, and not for its control plane: create one with --scope cp"
     )]
     OtherScope {
         /// Name of the zone.
@@ -111,6 +111,7 @@ impl ZoneAuthentication {
     pub(crate) fn admit(
         self,
         headers: &MetadataMap,
+        keys: &ZoneTokenKeys,
         state: &State,
         calls: &OpenCalls,
         budgets: &Budgets,
@@ -125,11 +126,18 @@ impl ZoneAuthentication {
         if token.is_none() && self == Self::ZoneToken {
             return Err(ZoneRefused::WithoutToken { zone });
         }
-        check(&zone, token.as_deref(), state, Timestamp::now())?;
+        check(&zone, token.as_deref(), keys, state, Timestamp::now())?;
         // By token: the unread answers and the work of a thief must not keep the zone out.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
         let call = calls.open(&holder).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { budget: budgets.of(&holder), zone, token, call: Arc::new(call), _stream: None })
+        Ok(ZoneCredential {
+            budget: budgets.of(&holder),
+            zone,
+            keys: keys.clone(),
+            token,
+            call: Arc::new(call),
+            _stream: None,
+        })
     }
 }
 
@@ -164,8 +172,13 @@ mod tests {
                 let token = issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap();
                 headers.insert("authorization", format!("Bearer {token}").parse().unwrap());
             }
-            let admitted =
-                authentication.admit(&headers, &store.snapshot(), &OpenCalls::at_most(1), &Budgets::default());
+            let admitted = authentication.admit(
+                &headers,
+                &ZoneTokenKeys::default(),
+                &store.snapshot(),
+                &OpenCalls::at_most(1),
+                &Budgets::default(),
+            );
             admitted.map(|credential| credential.zone).map_err(|refused| refused.to_string())
         };
         for authentication in [ZoneAuthentication::ZoneToken, ZoneAuthentication::None] {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::token::{self, KeyRing, Validator, ZoneClaims, secret_data};
+use identity::token::{self, KeyRing, PublicKeyEntry, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
 use limits::{AuthenticatedStream, Budget, OpenCall};
 use model::registry::GLOBAL_SECRET;
@@ -12,15 +12,29 @@ use tonic::Status;
 
 use super::authentication::ZoneRefused;
 
-/// The scope of tokens with which control planes of zones connect.
-const CONTROL_PLANE: &str = "cp";
 /// A timer does not notice when the machine's clock is set, so the token is looked at again after this time.
 const TIMER_MAX: Duration = Duration::from_secs(3600);
+
+/// The keys that validate zone tokens (`multizone.global.kds.auth.zoneToken.validator`).
+#[derive(Clone, Debug)]
+pub struct ZoneTokenKeys {
+    /// Keys of tokens that were signed offline.
+    pub public_keys: Arc<[PublicKeyEntry]>,
+    /// Whether the stored signing keys are used too.
+    pub use_secrets: bool,
+}
+
+impl Default for ZoneTokenKeys {
+    fn default() -> Self {
+        Self { public_keys: Arc::new([]), use_secrets: true }
+    }
+}
 
 /// The zone that made a call, and its token if it sent one. The call counts as open until all clones are dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct ZoneCredential {
     pub(crate) zone: String,
+    pub(crate) keys: ZoneTokenKeys,
     pub(crate) token: Option<String>,
     /// For the work that the zone causes.
     pub(crate) budget: Budget,
@@ -40,7 +54,7 @@ impl ZoneCredential {
     /// send a zone older resources than it has.
     pub(crate) async fn confirm(&self, store: &dyn Store) -> Result<(), Status> {
         let state = store.caught_up().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        check(&self.zone, self.token.as_deref(), &state, Timestamp::now()).map_err(Status::from)
+        check(&self.zone, self.token.as_deref(), &self.keys, &state, Timestamp::now()).map_err(Status::from)
     }
 
     /// Waits until the token is no longer valid, and says why: it expired, it was revoked, or its key was deleted.
@@ -50,7 +64,7 @@ impl ZoneCredential {
         let mut secrets = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET]));
         loop {
             let now = Timestamp::now();
-            if let Err(refused) = check(&self.zone, self.token.as_deref(), &store.snapshot(), now) {
+            if let Err(refused) = check(&self.zone, self.token.as_deref(), &self.keys, &store.snapshot(), now) {
                 return refused;
             }
             let left = expiry.map(|expiry| Duration::try_from(expiry.duration_since(now)).unwrap_or_default());
@@ -66,19 +80,30 @@ impl ZoneCredential {
 }
 
 /// Whether a token is valid, for this zone, and for its control plane.
-pub(crate) fn check(zone: &str, token: Option<&str>, state: &State, now: Timestamp) -> Result<(), ZoneRefused> {
+pub(crate) fn check(
+    zone: &str,
+    token: Option<&str>,
+    keys: &ZoneTokenKeys,
+    state: &State,
+    now: Timestamp,
+) -> Result<(), ZoneRefused> {
     let Some(token) = token else { return Ok(()) };
     let name = || zone.to_owned();
-    let validator = Validator { ring: KeyRing::Zone, public_keys: &[], use_secrets: true, in_memory: false };
+    let validator = Validator {
+        ring: KeyRing::Zone,
+        public_keys: &keys.public_keys,
+        use_secrets: keys.use_secrets,
+        in_memory: false,
+    };
     let secret = |key: &model::Key| state.get(key).and_then(|secret| secret_data(secret));
     let claims = validator.validate::<ZoneClaims>(token, &secret, now);
     let claims = claims.map_err(|cause| ZoneRefused::BadToken { zone: name(), cause })?;
     if claims.zone != zone {
         return Err(ZoneRefused::TokenOfOther { zone: name(), of: claims.zone });
     }
-    // Tokens without a scope are for everything. `kumactl` makes no others.
+    // Some versions of Kuma's `kumactl` create tokens without a scope.
     let scopes = claims.scope.unwrap_or_default();
-    if !scopes.is_empty() && !scopes.iter().any(|scope| scope == CONTROL_PLANE) {
+    if !scopes.is_empty() && !scopes.iter().any(|scope| scope == ZoneClaims::CONTROL_PLANE_SCOPE) {
         return Err(ZoneRefused::OtherScope { zone: name(), scopes: scopes.join(", ") });
     }
     Ok(())
@@ -126,6 +151,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_the_configured_keys_validate_tokens() {
+        let key = |id: &str| SigningKey { id: id.to_owned(), key: RsaPrivateKey::generate().unwrap() };
+        let (stored, offline, store) = (key("1"), key("offline"), MemoryStore::new());
+        let secret = Spec::of(secret_spec(stored.key.to_pem().unwrap().as_bytes())).unwrap();
+        store.commit(Txn::new().put(KeyRing::Zone.secret("1"), Labels::new(), secret)).await.unwrap();
+        let public = PublicKeyEntry { key_id: offline.id.clone(), mesh: String::new(), key: offline.key.public_key() };
+        let offline_only = ZoneTokenKeys { public_keys: Arc::new([public]), use_secrets: false };
+        let claims = ZoneClaims { zone: "east".to_owned(), scope: Some(vec!["cp".to_owned()]) };
+        for (keys, expected) in [(ZoneTokenKeys::default(), [true, false]), (offline_only, [false, true])] {
+            let is_valid = |key| {
+                let token = issue(&claims, SignedDuration::from_hours(1), key, Timestamp::now()).unwrap();
+                check("east", Some(&token), &keys, &store.snapshot(), Timestamp::now()).is_ok()
+            };
+            assert_eq!([&stored, &offline].map(is_valid), expected);
+        }
+    }
+
+    #[tokio::test]
     async fn a_replica_that_is_behind_lets_no_zone_in_whose_key_is_deleted() {
         let key = SigningKey { id: "1".to_owned(), key: RsaPrivateKey::generate().unwrap() };
         let secret = Spec::of(secret_spec(key.key.to_pem().unwrap().as_bytes())).unwrap();
@@ -134,6 +177,7 @@ mod tests {
         let replica = Behind { own: group.snapshot(), group };
         let claims = ZoneClaims { zone: "east".to_owned(), scope: None };
         let credential = ZoneCredential {
+            keys: ZoneTokenKeys::default(),
             token: Some(issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap()),
             zone: claims.zone,
             budget: Budget::default(),

@@ -9,5 +9,6 @@ mod unpacking;
 pub use authentication::{ZoneAuthentication, ZoneRefused};
 pub(crate) use counted_answers::CountedAnswers;
 pub(crate) use credential::ZoneCredential;
+pub use credential::ZoneTokenKeys;
 pub(crate) use refusals::Refusals;
 pub(crate) use unpacking::{MESSAGE_BYTES, Unpacking};
