@@ -1,7 +1,7 @@
 //! The Dataplane that a proxy sends in its node metadata, and the labels that it is stored with.
 
 use model::kinds::dataplane::Dataplane;
-use model::labels::{self, DISPLAY_NAME, KDS_SYNC, LabelSubject, ORIGIN, ZONE};
+use model::labels::{self, DISPLAY_NAME, KDS_SYNC, LabelSubject, ORIGIN};
 use model::registry::DATAPLANE;
 use model::{Document, Labels, Resource, Spec, names};
 use serde_json::{Map, Value};
@@ -92,8 +92,7 @@ impl InlineDataplane {
         faults.into_result().map_err(|faults| RegistrationError::Invalid(faults.to_string()))
     }
 
-    /// The spec as it is stored: a delegated gateway gets the tag of its zone. Inbounds with health
-    /// checks keep their stored state, or start as not ready.
+    /// The spec as it is stored. Inbounds with health checks keep their stored state, or start as not ready.
     pub(crate) fn stored_spec(
         &self,
         settings: &ActorSettings,
@@ -102,9 +101,6 @@ impl InlineDataplane {
         let invalid = |why: serde_json::Error| RegistrationError::Invalid(why.to_string());
         let Some(given) = self.spec.get::<Dataplane>() else { return Ok(self.spec.clone()) };
         let mut dataplane = given.clone();
-        if let Some(gateway) = dataplane.networking.as_mut().and_then(|networking| networking.gateway.as_mut()) {
-            gateway.tags.insert(ZONE.to_owned(), settings.zone.to_string());
-        }
         if settings.health.is_some() {
             dataplane = health::brought(dataplane, stored.and_then(|stored| stored.spec()));
         }
@@ -150,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn delegated_gateway_says_in_which_zone_it_is() {
+    fn gateway_of_an_older_agent_is_an_ordinary_dataplane() {
         let inline = InlineDataplane::parse(
             &json!({"type": "Dataplane", "mesh": "default", "name": "gw", "networking": {"address": "10.0.0.1",
                 "gateway": {"tags": {"kuma.io/service": "gw"}}}})
@@ -159,7 +155,7 @@ mod tests {
         .unwrap();
         let spec =
             inline.stored_spec(&ActorSettings { zone: "east".into(), ..ActorSettings::default() }, None).unwrap();
-        assert!(spec.json().contains(r#""kuma.io/zone":"east""#), "{}", spec.json());
+        assert_eq!(spec.json(), r#"{"networking":{"address":"10.0.0.1"}}"#);
     }
 
     #[test]

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kubernetes::controllers::{
-    DataplaneFacts, DataplaneFault, DataplaneSettings, Derived, DerivedObject, KnownOwners, MeshServiceFacts,
-    MeshServices, MeshZoneAddressFacts, UnknownOwner, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services,
-    mesh_zone_address, missing_annotations, workload,
+    DataplaneFacts, DataplaneFault, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshServices,
+    MeshZoneAddressFacts, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address,
+    missing_annotations, workload,
 };
 use kubernetes::objects::ObjectMeta;
 use model::kinds::dataplane::Dataplane;
@@ -62,8 +62,6 @@ pub(crate) struct Plan {
     pub(crate) fault: Option<Report>,
     /// Why a resource that follows from the object cannot be stored.
     pub(crate) invalid: Option<String>,
-    /// Who has to be known first.
-    pub(crate) unknown_owner: Option<PodOwner>,
     /// The object that the work is about, for messages.
     pub(crate) source: Option<(&'static str, ObjectMeta)>,
     /// What else this object needs.
@@ -94,14 +92,6 @@ fn no_dataplane(pod: &ObjectMeta, why: &dyn std::fmt::Display) -> Report {
         note: format!("Failed to generate Kuma Dataplane: {why}"),
         reporter: "k8s.kuma.io/dataplane-generator",
     }
-}
-
-/// A ReplicaSet or a Job that runs a Pod.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PodOwner {
-    pub(crate) namespace: String,
-    pub(crate) kind: String,
-    pub(crate) name: String,
 }
 
 /// What a plan is made from.
@@ -215,7 +205,6 @@ impl Planner<'_> {
             services: &space.services,
             endpoint_slices: &space.slices,
             node_labels: node.map(|node| &node.metadata.labels),
-            owners: KnownOwners { replica_sets: &space.replica_sets, jobs: &space.jobs },
         };
         let source = Some(("Pod", pod.metadata.clone()));
         match dataplane(pod, &facts, self.settings) {
@@ -226,10 +215,6 @@ impl Planner<'_> {
                 let finished = stored.iter().filter(|_| is_only_sidecar_left(pod));
                 let actions = finished.map(|own| Action::EndSidecar(Arc::clone(own))).collect();
                 Plan { source, actions, ..self.exactly(wanted, &stored) }
-            }
-            Err(DataplaneFault::Owner(UnknownOwner { kind, name })) => {
-                let unknown_owner = Some(PodOwner { namespace: namespace.to_owned(), kind, name });
-                Plan { unknown_owner, ..Plan::default() }
             }
             Err(fault) => Plan { fault: Some(no_dataplane(&pod.metadata, &fault)), ..Plan::default() },
         }

@@ -22,7 +22,7 @@ use crate::actions::Sidecars;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::plan::{Plan, Planner, is_generated};
 use crate::queue::{FairQueue, OfNamespace, Pauses, Urgency};
-use crate::task::{Outcome, Task, TaskContext};
+use crate::task::{Outcome, TaskContext};
 use crate::view::ClusterView;
 use crate::work::{Work, source_of};
 use crate::{gateway_api, network_definitions};
@@ -205,7 +205,7 @@ impl Runner<'_> {
     }
 
     /// Decides what has to be done now; `None` when nothing has to wait for the API server.
-    fn begin(&mut self, work: &Work) -> Option<(Task, Progress)> {
+    fn begin(&mut self, work: &Work) -> Option<(Plan, Progress)> {
         if let Work::Search { namespace } = work {
             self.view.search(namespace, &mut self.work);
             self.enqueue();
@@ -217,12 +217,9 @@ impl Runner<'_> {
         let planner = Planner { view: &self.view, state: &state, settings, allowed_namespaces, zone };
         if let Some(mut progress) = self.unfinished.remove(work) {
             let part = planner.next_part(&mut progress.rest);
-            return Some((Task::Write(Box::new(part)), progress));
+            return Some((part, progress));
         }
         let mut plan = planner.plan(work);
-        if let Some(owner) = plan.unknown_owner.take() {
-            return Some((Task::FindOwner(owner), Progress { rest: plan, outcome: Outcome::Done }));
-        }
         let note = plan.fault.as_ref().map(|fault| fault.note.clone());
         // Users are told once, until it changes.
         let is_told = self.faults.get(work) == note.as_ref();
@@ -235,7 +232,7 @@ impl Runner<'_> {
             return None;
         }
         let part = planner.next_part(&mut plan);
-        Some((Task::Write(Box::new(part)), Progress { rest: plan, outcome: Outcome::Done }))
+        Some((part, Progress { rest: plan, outcome: Outcome::Done }))
     }
 
     fn finish(&mut self, work: Work, outcome: Outcome) {
@@ -250,10 +247,6 @@ impl Runner<'_> {
         }
         match progress.outcome {
             Outcome::Done => drop(self.later.remove(&work)),
-            Outcome::Found(owner) => {
-                self.view.learn_owner(*owner);
-                self.work.insert(work);
-            }
             Outcome::Failed(asked) => {
                 let (_, mut backoff) = self.later.remove(&work).unwrap_or((Instant::now(), Backoff::default()));
                 let at = Instant::now() + backoff.failed(asked);

@@ -3,24 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubernetes::objects::{MetadataView, ObjectMeta, OwnerReference};
-use kubernetes_api::{KubernetesApi, is_object_name};
+use kubernetes::objects::ObjectMeta;
+use kubernetes_api::KubernetesApi;
 use model::Kind;
 use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};
 use serde_json::Value;
 
 use crate::actions::Sidecars;
 use crate::events::Report;
-use crate::plan::{Plan, PodOwner};
+use crate::plan::Plan;
 use crate::write::{WriteFault, Written, write};
-
-/// One task.
-#[derive(Debug)]
-pub(crate) enum Task {
-    Write(Box<Plan>),
-    /// Read the ReplicaSet or the Job that runs a Pod.
-    FindOwner(PodOwner),
-}
 
 /// What came out of a task.
 #[derive(Debug)]
@@ -28,16 +20,6 @@ pub(crate) enum Outcome {
     Done,
     /// It has to be done again, not before the time that the API server asks for.
     Failed(Option<Duration>),
-    /// Who runs a Pod.
-    Found(Box<FoundOwner>),
-}
-
-/// The object that runs a Pod.
-#[derive(Debug)]
-pub(crate) struct FoundOwner {
-    pub(crate) owner: PodOwner,
-    /// Its name, and its own Deployment or CronJob.
-    pub(crate) metadata: ObjectMeta,
 }
 
 /// What tasks need.
@@ -50,32 +32,7 @@ pub(crate) struct TaskContext {
 }
 
 impl TaskContext {
-    pub(crate) async fn perform(self, task: Task) -> Outcome {
-        match task {
-            Task::Write(plan) => self.write(*plan).await,
-            Task::FindOwner(owner) => self.find(owner).await,
-        }
-    }
-
-    async fn find(&self, owner: PodOwner) -> Outcome {
-        let PodOwner { namespace, kind, name } = &owner;
-        let folder = if kind == "Job" { "/apis/batch/v1" } else { "/apis/apps/v1" };
-        let path = format!("{folder}/namespaces/{namespace}/{}s/{name}", kind.to_lowercase());
-        // The author of a Pod can write any text as the name of its owner.
-        let found = if is_object_name(name) { self.api.find::<MetadataView>(&path).await } else { Ok(None) };
-        let above = match found {
-            Ok(found) => found.map(|found| found.metadata.owner_references).unwrap_or_default(),
-            Err(error) => return Outcome::Failed(error.retry_after()),
-        };
-        let top =
-            above.into_iter().find(|top| ["Deployment", "CronJob"].contains(&&*top.kind) && is_object_name(&top.name));
-        let top = top.map(|top| OwnerReference { kind: top.kind, name: top.name, ..OwnerReference::default() });
-        let metadata =
-            ObjectMeta { name: name.clone(), owner_references: top.into_iter().collect(), ..ObjectMeta::default() };
-        Outcome::Found(Box::new(FoundOwner { owner, metadata }))
-    }
-
-    async fn write(&self, plan: Plan) -> Outcome {
+    pub(crate) async fn perform(self, plan: Plan) -> Outcome {
         if let Some(fault) = &plan.fault {
             self.report(fault).await;
         }

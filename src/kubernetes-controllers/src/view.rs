@@ -9,7 +9,6 @@ use kubernetes_api::Sight;
 
 use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
-use crate::task::FoundOwner;
 use crate::work::{self, Unsearched, Work};
 
 /// The objects of a namespace.
@@ -20,9 +19,6 @@ pub(crate) struct NamespaceView {
     pub(crate) pods: Vec<PodView>,
     pub(crate) services: Vec<ServiceView>,
     pub(crate) slices: Vec<EndpointSliceView>,
-    /// Who runs delegated gateways. Nobody else's owners are read.
-    pub(crate) replica_sets: Vec<ObjectMeta>,
-    pub(crate) jobs: Vec<ObjectMeta>,
     pub(crate) unsearched: Unsearched,
 }
 
@@ -58,16 +54,6 @@ impl ClusterView {
     /// Notes all Pods and Services.
     pub(crate) fn everything(&self, work: &mut BTreeSet<Work>) {
         work.extend(self.namespaces.iter().flat_map(|(namespace, space)| space.everything(namespace)));
-    }
-
-    /// Takes the object that runs a Pod, and forgets those that run none any more.
-    pub(crate) fn learn_owner(&mut self, found: FoundOwner) {
-        let Some(space) = self.namespaces.get_mut(&found.owner.namespace) else { return };
-        let owners = space.pods.iter().filter_map(|pod| pod.metadata.owner_references.first());
-        let used: BTreeSet<_> = owners.map(|owner| &owner.name).collect();
-        let list = if found.owner.kind == "Job" { &mut space.jobs } else { &mut space.replica_sets };
-        list.retain(|known| known.name != found.metadata.name && used.contains(&known.name));
-        list.push(found.metadata);
     }
 
     /// Does a [`Work::Search`].
@@ -242,22 +228,6 @@ impl ClusterView {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::PodOwner;
-
-    #[test]
-    fn owners_that_run_no_pod_are_forgotten() {
-        let mut view = ClusterView::default();
-        let pod = serde_json::json!({"metadata": {"ownerReferences": [{"kind": "Job", "name": "used"}]}});
-        view.namespaces.entry("shop".to_owned()).or_default().pods.push(serde_json::from_value(pod).unwrap());
-        for name in ["used", "a", "b", "c"].map(str::to_owned) {
-            let metadata = ObjectMeta { name: name.clone(), ..ObjectMeta::default() };
-            view.learn_owner(FoundOwner {
-                owner: PodOwner { namespace: "shop".into(), kind: "Job".into(), name },
-                metadata,
-            });
-        }
-        assert_eq!(view.namespaces["shop"].jobs.iter().map(|job| &job.name).collect::<Vec<_>>(), ["used", "c"]);
-    }
 
     #[test]
     fn a_list_replaces_all_objects_and_leaves_the_search_for_the_turn_of_their_namespace() {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use kubernetes::annotations::{GATEWAY, ZONE_PROXY_TYPE};
+use kubernetes::annotations::ZONE_PROXY_TYPE;
 use kubernetes::controllers::CniPods;
 use kubernetes::objects::{EndpointSliceView, PodView, ServiceView};
 use model::Resource;
@@ -94,9 +94,8 @@ pub(crate) fn of_pod(
     let Some(pod) = new.or(old) else { return };
     let (namespace, name) = (&pod.metadata.namespace, &pod.metadata.name);
     work.insert(Work::pod(namespace, name));
-    let is_gateway = |pod: &PodView| pod.metadata.annotations.contains_key(GATEWAY);
     let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
-    if old.map(is_gateway) != new.map(is_gateway) || old.map(addresses) != new.map(addresses) {
+    if old.map(addresses) != new.map(addresses) {
         if view.unsearched.pods.len() < UNSEARCHED_MAX {
             view.unsearched.pods.insert(name.clone());
         } else {

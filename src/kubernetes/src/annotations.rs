@@ -13,8 +13,10 @@ pub const SIDECAR_INJECTED: &str = "kuma.io/sidecar-injected";
 pub const TRANSPARENT_PROXY_CONFIG: &str = "traffic.kuma.io/transparent-proxy-config";
 /// Type of the zone proxy behind a Service: `ingress` or `egress`. A label.
 pub const ZONE_PROXY_TYPE: &str = "k8s.kuma.io/zone-proxy-type";
-/// Whether a Pod is a delegated gateway.
+/// Marked a delegated gateway in Kuma 2. It has no effect.
 pub const GATEWAY: &str = "kuma.io/gateway";
+/// Ports of a Pod whose traffic bypasses its proxy.
+pub const EXCLUDE_INBOUND_PORTS: &str = "traffic.kuma.io/exclude-inbound-ports";
 /// Whether a Service is left alone.
 pub const IGNORE: &str = "kuma.io/ignore";
 /// Port on which the proxy answers the probes of the application.
@@ -168,27 +170,6 @@ impl<'a> Annotations<'a> {
         };
         text.split(';').map(pair).collect()
     }
-}
-
-/// A gateway that is no part of the mesh, and who runs it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DelegatedGateway {
-    /// It is found by its Services.
-    ByService,
-    /// It is found by its Deployment.
-    ByDeployment,
-}
-
-/// Whether a Pod is a delegated gateway.
-///
-/// # Errors
-/// [`AnnotationError::Value`] for a value that is not known.
-pub fn delegated_gateway(annotations: Annotations<'_>) -> Result<Option<DelegatedGateway>, AnnotationError> {
-    if annotations.text(GATEWAY) == Some("provided") {
-        return Ok(Some(DelegatedGateway::ByDeployment));
-    }
-    let is_gateway = annotations.enabled(GATEWAY)?.unwrap_or_default();
-    Ok(is_gateway.then_some(DelegatedGateway::ByService))
 }
 
 /// The mesh of an object: by its own label, that of its namespace, or the default one.

@@ -52,10 +52,6 @@ pub const PROPAGATED_KEY_PREFIX: &str = "kuma.io/pkey-";
 pub const SERVICE_NAME: &str = "k8s.kuma.io/service-name";
 /// Whether that Service is headless.
 pub const IS_HEADLESS_SERVICE: &str = "k8s.kuma.io/is-headless-service";
-/// Tag of a delegated gateway's service.
-pub const SERVICE_TAG: &str = "kuma.io/service";
-/// Tag of a protocol.
-pub const PROTOCOL_TAG: &str = "kuma.io/protocol";
 
 /// Value of [`ORIGIN`] on global.
 pub const ORIGIN_GLOBAL: &str = "global";

@@ -34,7 +34,6 @@ pub struct ProxySubject {
     zone_origin: bool,
     /// Section names of inbounds and listeners.
     inbounds: BTreeMap<InboundKey, Arc<str>>,
-    is_delegated_gateway: bool,
     trusts_producers: bool,
 }
 
@@ -50,20 +49,6 @@ struct RawNetworking {
     address: String,
     inbound: Vec<RawInbound>,
     listeners: Vec<RawInbound>,
-    gateway: Option<RawGateway>,
-}
-
-#[derive(Deserialize)]
-#[serde(default)]
-struct RawGateway {
-    #[serde(rename = "type")]
-    ty: String,
-}
-
-impl Default for RawGateway {
-    fn default() -> Self {
-        Self { ty: "DELEGATED".to_owned() }
-    }
 }
 
 #[derive(Default, Deserialize)]
@@ -93,7 +78,6 @@ impl ProxySubject {
             labels,
             zone_origin: PolicyOrigin::of(dataplane) == PolicyOrigin::Zone,
             inbounds: inbounds.collect(),
-            is_delegated_gateway: networking.gateway.is_some_and(|gateway| gateway.ty == "DELEGATED"),
             trusts_producers: false,
         })
     }
@@ -109,10 +93,9 @@ impl ProxySubject {
         self.inbounds.iter().map(|(key, section)| (key, &**section))
     }
 
-    /// Whether an inbound has this section name. A delegated gateway has no inbounds and matches every
-    /// name.
+    /// Whether an inbound has this section name.
     fn has_section(&self, section: &str) -> bool {
-        self.is_delegated_gateway || self.inbounds.values().any(|name| **name == *section)
+        self.inbounds.values().any(|name| **name == *section)
     }
 
     fn label(&self, key: &str) -> Option<&str> {

@@ -1,11 +1,8 @@
 //! What a control plane takes from the other side.
 
-use std::collections::btree_map::Entry;
-
 use model::crd::KEPT_AS_ANNOTATIONS;
-use model::kinds::dataplane::Dataplane;
 use model::labels::{self, NAMESPACE, ORIGIN, ORIGIN_ZONE, ZONE};
-use model::{Document, KdsFlags, Kind, Labels, Resource, Scope, Spec, Violations, names, registry};
+use model::{Document, KdsFlags, Kind, Labels, Resource, Scope, Violations, names, registry};
 
 use super::copy_name::{BadCopyName, check_copy_name};
 use super::direction::{Direction, flows};
@@ -92,9 +89,6 @@ pub fn from_zone(mut copy: ResourceCopy, zone: &str, stored: Option<&Resource>) 
     copy.labels.insert(ZONE.to_owned(), zone.to_owned());
     check_copy_name(&copy.key, &copy.labels)?;
     check_texts(&copy).into_result().map_err(Refused::Invalid)?;
-    if let Some(spec) = with_own_zone(&copy.spec, zone) {
-        copy.spec = spec;
-    }
     // The stored status would stay otherwise, also one that a thief of the zone's token has sent.
     if copy.status.is_none() && stored.is_some_and(|stored| stored.status.is_some()) {
         copy.status = (kind.codec.decode_status)(serde_json::json!({})).ok();
@@ -146,20 +140,6 @@ pub fn looks_like_zone<'a>(
 ) -> Option<&'a str> {
     let namespace = copy.labels.get(NAMESPACE)?;
     zones.find(|other| other.strip_prefix(zone).is_some_and(|rest| !rest.is_empty() && namespace.starts_with(rest)))
-}
-
-/// A Dataplane whose gateway claims another zone, corrected; `None` when there is nothing to correct.
-fn with_own_zone(spec: &Spec, zone: &str) -> Option<Spec> {
-    let mut dataplane = spec.get::<Dataplane>()?.clone();
-    let gateway = dataplane.networking.as_mut()?.gateway.as_mut()?;
-    let Entry::Occupied(mut tag) = gateway.tags.entry(ZONE.to_owned()) else { return None };
-    if tag.get() == zone {
-        return None;
-    }
-    tracing::warn!(claimed = tag.get(), zone, "a gateway claimed another zone than its own, corrected");
-    metrics::counter!("kds_zone_attribution_rewrites_total", "resource_type" => registry::DATAPLANE.name).increment(1);
-    tag.insert(zone.to_owned());
-    Spec::of(dataplane).ok()
 }
 
 fn check(copy: &ResourceCopy) -> Result<(), Refused> {

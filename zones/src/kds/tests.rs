@@ -8,7 +8,7 @@ use envoy_types::pb::google::protobuf::Any;
 use model::labels::{ENABLED, KDS_SYNC, ORIGIN, ZONE as ZONE_LABEL};
 use model::registry::{
     CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT,
-    SECRET, SERVICE_INSIGHT, ZONE,
+    SECRET, ZONE,
 };
 use model::{Form, Key, Kind, Labels, registry};
 use prost::Message;
@@ -40,7 +40,6 @@ fn examples() -> Vec<(Kind, Value)> {
     let labels = json!({"a": "1", "b": "2", "c": "3"});
     let dataplane = json!({"networking": {
         "address": "10.0.0.1",
-        "gateway": {"tags": labels},
         "inbound": [{
             "port": 80, "servicePort": 8080, "serviceAddress": "127.0.0.2", "address": "10.0.0.2",
             "health": {"ready": true},
@@ -53,7 +52,6 @@ fn examples() -> Vec<(Kind, Value)> {
         }],
         "transparentProxying": {
             "redirectPortInbound": 15006, "redirectPortOutbound": 15001, "directAccessServices": ["*"],
-            "ipFamilyMode": "IPv4",
             "reachableBackends": {"refs": [
                 {"kind": "MeshService", "name": "api", "namespace": "shop", "port": 80, "labels": labels},
             ]},
@@ -405,7 +403,6 @@ async fn an_unknown_kind_gets_no_answer() {
     };
     assert!(subscribe("MeshNovelty").is_empty());
     assert!(subscribe(DATAPLANE.name).is_empty(), "zones do not get it");
-    assert!(matches!(&subscribe(SERVICE_INSIGHT.name)[..], [response] if response.resources.is_empty()));
 }
 
 #[tokio::test]

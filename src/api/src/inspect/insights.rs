@@ -6,9 +6,7 @@ use std::sync::Arc;
 use axum::response::Response;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::kinds::mesh_insight::{
-    DataplaneStat, DataplanesByType, DpVersions, MeshInsight, MeshMtlsStat, ResourceStat,
-};
+use model::kinds::mesh_insight::{DataplaneStat, DpVersions, MeshInsight, MeshMtlsStat, ResourceStat};
 use model::kinds::mesh_service::MeshServiceStatus;
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Meta, Resource, Scope, Spec, Timestamp, document, registry};
@@ -64,7 +62,6 @@ fn of_mesh(state: &State, mesh: &Resource) -> Option<Arc<Resource>> {
 
 fn count(state: &State, mesh: &str) -> MeshInsight {
     let mut all = DataplaneStat::default();
-    let (mut standard, mut delegated) = (DataplaneStat::default(), DataplaneStat::default());
     let (mut versions, mut mtls) = (DpVersions::default(), MeshMtlsStat::default());
     for dataplane in state.in_mesh(registry::DATAPLANE, mesh) {
         let Some(spec) = dataplane.spec::<Dataplane>() else { continue };
@@ -72,7 +69,6 @@ fn count(state: &State, mesh: &str) -> MeshInsight {
         let insight = insight.and_then(|insight| insight.spec::<DataplaneInsight>());
         let health = Health::of(spec, insight);
         health.count(&mut all);
-        health.count(if spec.is_delegated_gateway() { &mut delegated } else { &mut standard });
         let version = insight.and_then(|i| i.last_subscription()).and_then(|s| s.version.as_ref());
         let kuma_dp = version.and_then(|v| v.kuma_dp.as_ref()).map_or("", |v| &v.version);
         let envoy = version.and_then(|v| v.envoy.as_ref()).map_or("", |v| &v.version);
@@ -91,11 +87,6 @@ fn count(state: &State, mesh: &str) -> MeshInsight {
         dataplanes: Some(all),
         dp_versions: Some(versions),
         mtls: Some(mtls),
-        dataplanes_by_type: Some(DataplanesByType {
-            standard: Some(standard),
-            gateway: Some(delegated),
-            gateway_delegated: Some(delegated),
-        }),
         resources: totals.filter(|(_, stat)| stat.total > 0).collect(),
     }
 }
@@ -162,32 +153,24 @@ pub(crate) async fn global_insights(call: Call) -> Answer {
 pub(crate) async fn global_insight(call: Call) -> Answer {
     let state = call.state().await?;
     let insights: Vec<_> = state.of_kind(registry::MESH).map(|mesh| count(&state, &mesh.key.name)).collect();
-    let sum = |pick: fn(&DataplanesByType) -> Option<DataplaneStat>| {
-        let stats = insights.iter().filter_map(|insight| insight.dataplanes_by_type.as_ref().and_then(pick));
-        full(stats.fold(DataplaneStat::default(), add))
-    };
-    let delegated = sum(|by_type| by_type.gateway_delegated);
+    let dataplanes = insights.iter().filter_map(|insight| insight.dataplanes).fold(DataplaneStat::default(), add);
     let resources = resources(&state, &insights);
     let policies: u64 = meta::served().filter(|kind| kind.is_policy).map(|kind| state.count(kind) as u64).sum();
     let zones = state.count(registry::ZONE);
     let online =
         state.of_kind(registry::ZONE_INSIGHT).filter(|z| z.spec::<ZoneInsight>().is_some_and(ZoneInsight::is_online));
-    let none = json!({ "online": 0, "total": 0 });
     Ok(answer(&json!({
         "createdAt": Timestamp::now().to_string(),
-        "dataplanes": { "standard": sum(|by_type| by_type.standard), "gatewayDelegated": delegated },
+        "dataplanes": full(dataplanes),
         "meshes": { "total": insights.len() },
         "policies": { "total": policies },
         "resources": resources,
         "services": {
             "external": { "total": state.count(registry::MESH_EXTERNAL_SERVICE) },
-            "gatewayDelegated": delegated,
             "internal": full(services(&state)),
         },
         "zones": {
             "controlPlanes": { "online": online.count(), "total": zones },
-            "zoneEgresses": none,
-            "zoneIngresses": none,
         },
     })))
 }

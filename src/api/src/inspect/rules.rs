@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::kinds::dataplane::GatewayType;
 use model::registry;
 use policy::matches_hash::matches_hash;
 use policy::{InboundKey, InboundRule, InboundRules, ResourceRule, ResourceRules, Rules};
@@ -100,8 +99,7 @@ fn of_kind<'a>(view: &'a DataplaneView, rules: &'a Rules) -> Option<impl Seriali
 /// An inbound by port, and by name if it has one. Listeners of zone proxies have only a port.
 fn inbound(view: &DataplaneView, key: &InboundKey) -> Value {
     let networking = view.dataplane().networking.as_ref();
-    let gateway = networking.and_then(|n| n.gateway.as_ref()).filter(|g| g.kind == GatewayType::Delegated);
-    let mut shown = json!({ "port": key.port, "tags": gateway.map(|gateway| &gateway.tags) });
+    let mut shown = json!({ "port": key.port, "tags": null });
     let named = networking.and_then(|n| {
         n.inbound.iter().find(|inbound| inbound.port == key.port && *n.inbound_address(inbound) == *key.address)
     });

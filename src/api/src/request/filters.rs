@@ -1,27 +1,17 @@
-//! Filters of lists: `name`, `filter[labels.…]`, and for dataplanes `gateway` and `tag`.
+//! Filters of lists: `name`, `filter[labels.…]`, and for dataplanes `tag`.
 
 use std::collections::BTreeMap;
 
 use model::{Kind, Resource, Violations, registry};
-use serde_json::Value;
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
-
-/// Values of the parameter `gateway`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Gateway {
-    Any,
-    None,
-    Delegated,
-}
 
 /// The filters of a list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filters {
     name: String,
     labels: BTreeMap<String, String>,
-    gateway: Option<Gateway>,
     tags: BTreeMap<String, String>,
 }
 
@@ -39,25 +29,13 @@ impl Filters {
             }
         }
         if kind == registry::DATAPLANE {
-            filters.parse_dataplane(call, &mut faults);
+            filters.parse_tags(call);
         }
         faults.into_result().map_err(|faults| Problem::invalid(title, faults))?;
         Ok(filters)
     }
 
-    fn parse_dataplane(&mut self, call: &Call, faults: &mut Violations) {
-        let gateway = call.query.get("gateway").unwrap_or_default().to_lowercase();
-        self.gateway = match gateway.as_str() {
-            "" => None,
-            "true" => Some(Gateway::Any),
-            "false" => Some(Gateway::None),
-            "delegated" => Some(Gateway::Delegated),
-            other => {
-                let why = format!("should use `true`, `false` or `delegated` instead of {other}");
-                faults.add(format!("{}.gateway", call.template), why);
-                None
-            }
-        };
+    fn parse_tags(&mut self, call: &Call) {
         self.tags = call
             .query
             .all("tag")
@@ -75,29 +53,13 @@ impl Filters {
     pub(crate) fn admit(&self, resource: &Resource) -> bool {
         resource.key.name.contains(&self.name)
             && self.labels.iter().all(|(key, value)| resource.label(key) == Some(value))
-            && self.admit_dataplane(resource)
+            && self.has_tags(resource)
     }
 
-    fn admit_dataplane(&self, resource: &Resource) -> bool {
-        if self.gateway.is_none() && self.tags.is_empty() {
-            return true;
-        }
-        let spec: Value = serde_json::from_str(resource.spec.json()).unwrap_or_default();
-        let gateway = &spec["networking"]["gateway"];
-        let fits = match self.gateway {
-            None => true,
-            Some(Gateway::Any) => !gateway.is_null(),
-            Some(Gateway::None) => gateway.is_null(),
-            // Delegated is the only gateway type in Kuma 3 and the default, so it is usually omitted.
-            Some(Gateway::Delegated) => {
-                !gateway.is_null() && matches!(gateway["type"].as_str(), None | Some("DELEGATED"))
-            }
-        };
-        fits && (self.fits_tags(|key| gateway["tags"][key].as_str()) || self.fits_tags(|key| resource.label(key)))
-    }
-
-    fn fits_tags<'a>(&self, value_of: impl Fn(&str) -> Option<&'a str>) -> bool {
-        self.tags.iter().all(|(key, wanted)| value_of(key).is_some_and(|value| wanted == "*" || value.contains(wanted)))
+    fn has_tags(&self, resource: &Resource) -> bool {
+        self.tags
+            .iter()
+            .all(|(key, wanted)| resource.label(key).is_some_and(|value| wanted == "*" || value.contains(wanted)))
     }
 }
 

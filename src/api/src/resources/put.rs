@@ -44,7 +44,7 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|faults| Problem::invalid(title, faults))?;
-    let spec = prepare(key, body.spec.clone(), stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
+    let spec = prepare(key, body.spec.clone(), stored.is_none()).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     let mut warnings = (key.kind.codec.warn)(&document);
     warnings.extend(check_authority(&state, key, &spec, site)?);
@@ -95,15 +95,12 @@ fn compute_labels(key: &Key, body: &Submission, stored: Option<&Resource>, site:
 }
 
 /// Fields of a spec that the control plane sets.
-fn prepare(key: &Key, spec: Spec, creates: bool, site: &Site) -> Result<Spec, serde_json::Error> {
+fn prepare(key: &Key, spec: Spec, creates: bool) -> Result<Spec, serde_json::Error> {
     let Some(dataplane) = spec.get::<Dataplane>().filter(|_| key.kind == registry::DATAPLANE) else {
         return Ok(spec);
     };
     let mut dataplane = dataplane.clone();
     if let Some(networking) = &mut dataplane.networking {
-        if let (Some(gateway), Site::Zone { name, .. }) = (&mut networking.gateway, site) {
-            gateway.tags.insert(labels::ZONE.to_owned(), name.clone());
-        }
         // An inbound with a probe receives no traffic before the first successful probe.
         for inbound in networking.inbound.iter_mut().filter(|inbound| creates && inbound.service_probe.is_some()) {
             inbound.state = InboundState::NotReady;

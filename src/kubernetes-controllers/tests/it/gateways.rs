@@ -1,4 +1,4 @@
-//! Delegated gateways, and the public addresses of zone ingresses.
+//! Gateways, and the public addresses of zone ingresses.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -8,52 +8,33 @@ use crate::running::{KUMA, cluster, create_mesh, request, start, until};
 const SERVICES: &str = "/api/v1/namespaces/shop/services";
 
 #[tokio::test]
-async fn a_delegated_gateway_is_found_by_its_deployment_and_has_no_service_in_the_mesh() {
+async fn excluded_ports_are_no_inbounds_and_an_ignored_service_is_not_in_the_mesh() {
     let Some(cluster) = cluster().await else { return };
     create_mesh(&cluster).await;
     let container = json!({"containers": [{"name": "kong", "image": "kong"}]});
-    let template = json!({"metadata": {"labels": {"app": "kong"}}, "spec": container});
-    let replica_set = json!({
-        "apiVersion": "apps/v1",
-        "kind": "ReplicaSet",
-        "metadata": {"name": "kong-1", "ownerReferences": [
-            {"apiVersion": "apps/v1", "kind": "Deployment", "name": "kong", "uid": "1", "controller": true},
-        ]},
-        "spec": {"selector": {"matchLabels": {"app": "kong"}}, "template": template},
-    });
-    let replica_set = request(&cluster, Method::POST, "/apis/apps/v1/namespaces/shop/replicasets", replica_set).await;
     let pod = json!({
         "metadata": {
             "name": "kong-1-a",
             "labels": {"app": "kong"},
-            "annotations": {"kuma.io/sidecar-injected": "true", "kuma.io/gateway": "provided"},
-            "ownerReferences": [
-                {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "kong-1", "uid": replica_set["metadata"]["uid"]},
-            ],
+            "annotations": {"kuma.io/sidecar-injected": "true", "traffic.kuma.io/exclude-inbound-ports": "80"},
         },
         "spec": container,
     });
     let pods = "/api/v1/namespaces/shop/pods";
-    let pod = request(&cluster, Method::POST, pods, pod).await;
+    request(&cluster, Method::POST, pods, pod).await;
     let status = json!({"status": {"phase": "Running", "podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}});
     request(&cluster, Method::PATCH, &format!("{pods}/kong-1-a/status"), status).await;
-    for name in ["kong", "web"] {
-        let service = json!({"metadata": {"name": name}, "spec": {"selector": {"app": name}, "ports": [{"port": 80}]}});
+    for (name, ignore) in [("kong", "true"), ("web", "false")] {
+        let ports = json!([{"name": "proxy", "port": 80}, {"name": "status", "port": 81}]);
+        let service = json!({"metadata": {"name": name, "annotations": {"kuma.io/ignore": ignore}},
+            "spec": {"selector": {"app": "kong"}, "ports": ports}});
         request(&cluster, Method::POST, SERVICES, service).await;
     }
-    let slice = json!({
-        "metadata": {"name": "kong", "labels": {"kubernetes.io/service-name": "kong"}},
-        "addressType": "IPv4",
-        "endpoints": [{"addresses": ["10.0.0.1"],
-            "targetRef": {"kind": "Pod", "namespace": "shop", "name": "kong-1-a", "uid": pod["metadata"]["uid"]}}],
-    });
-    request(&cluster, Method::POST, "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices", slice).await;
 
     let _running = start(&cluster).await;
     let dataplane = format!("{KUMA}/dataplanes/kong-1-a");
-    let service_of = "/spec/networking/gateway/tags/kuma.io~1service-name";
-    until(&cluster, &dataplane, service_of, json!("kong_shop_svc")).await;
-    until(&cluster, &dataplane, "/spec/networking/inbound", Value::Null).await;
+    until(&cluster, &dataplane, "/spec/networking/inbound/0/port", json!(81)).await;
+    until(&cluster, &dataplane, "/spec/networking/inbound/1", Value::Null).await;
     // Those of others come later in the alphabet.
     until(&cluster, &format!("{KUMA}/meshservices/web"), "/spec/ports/0/port", json!(80)).await;
     until(&cluster, &format!("{KUMA}/meshservices/kong"), "/metadata", Value::Null).await;

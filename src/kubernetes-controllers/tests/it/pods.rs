@@ -173,27 +173,6 @@ async fn resources_with_the_addresses_of_a_former_pod_are_deleted_whenever_they_
 }
 
 #[tokio::test]
-async fn the_name_of_an_owner_leads_to_no_other_request() {
-    let Some(cluster) = cluster().await else { return };
-    create_mesh(&cluster).await;
-    let (store, _) = start(&cluster).await;
-    for (name, owner) in [("watch", "?watch=true"), ("list", "?limit=1")] {
-        pod(&cluster, name, "10.0.0.1").await;
-        let owners = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": owner, "uid": "1"}]);
-        let metadata = json!({"annotations": {"kuma.io/gateway": "provided"}, "ownerReferences": owners});
-        request(
-            &cluster,
-            Method::PATCH,
-            &format!("/api/v1/namespaces/shop/pods/{name}"),
-            json!({"metadata": metadata}),
-        )
-        .await;
-        until(&cluster, &format!("{KUMA}/dataplanes/{name}"), "/spec/networking/gateway", json!({})).await;
-    }
-    store.close().await;
-}
-
-#[tokio::test]
 async fn a_sidecar_that_never_answers_does_not_keep_the_address_of_its_pod() {
     let Some(cluster) = cluster().await else { return };
     create_mesh(&cluster).await;

@@ -2,17 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::kinds::dataplane::{
-    Dataplane, EnvoyAdminPort, Gateway, GatewayType, Networking, ReachableBackendRefs, TransparentProxying,
-};
+use model::kinds::dataplane::{Dataplane, EnvoyAdminPort, Networking, ReachableBackendRefs, TransparentProxying};
 use model::labels::{self, LabelSubject, MixedRoles, Namespace, Site};
 use model::{Labels, Spec, registry};
 
 use super::derived::{Derived, DerivedObject, owner, without_computed};
-use super::owners::{KnownOwners, TopOwner, UnknownOwner, top_owner};
 use super::workload::workload_name;
 use super::{inbounds, zone_proxies};
-use crate::annotations::{self, AnnotationError, Annotations, DelegatedGateway, ENVOY_ADMIN_PORT};
+use crate::annotations::{self, AnnotationError, Annotations, ENVOY_ADMIN_PORT};
 use crate::objects::{EndpointSliceView, ObjectMeta, OwnerReference, PodView, ServiceView};
 
 /// What the operator sets.
@@ -43,8 +40,6 @@ pub struct DataplaneFacts<'a> {
     pub endpoint_slices: &'a [EndpointSliceView],
     /// Labels of the Pod's Node; `None` when it is not known.
     pub node_labels: Option<&'a BTreeMap<String, String>>,
-    /// Who runs Pods of the namespace.
-    pub owners: KnownOwners<'a>,
 }
 
 /// Why a Pod has no Dataplane.
@@ -62,9 +57,6 @@ pub enum DataplaneFault {
     /// Its Node is not known yet.
     #[error("unable to get Node {0}")]
     NodeNotFound(String),
-    /// Who runs it is not known yet.
-    #[error(transparent)]
-    Owner(#[from] UnknownOwner),
     /// A Service is labelled as the one of an unknown zone proxy.
     #[error(
         "service {service} has invalid k8s.kuma.io/zone-proxy-type label value {value:?}; allowed: \"ingress\", \"egress\""
@@ -148,7 +140,7 @@ pub fn dataplane_object(
     settings: &DataplaneSettings,
 ) -> Result<DerivedObject, DataplaneFault> {
     let written = |error: serde_json::Error| DataplaneFault::Spec(error.to_string());
-    let dataplane = Dataplane { networking: Some(networking(pod, services, facts.owners)?) };
+    let dataplane = Dataplane { networking: Some(networking(pod, services)?) };
     let spec = Spec::of(dataplane).map_err(written)?;
     let reference =
         OwnerReference { controller: Some(true), block_owner_deletion: Some(true), ..owner("Pod", &pod.metadata) };
@@ -192,24 +184,20 @@ fn services_of<'a>(
 }
 
 /// What the proxy of a Pod listens on and calls.
-fn networking(pod: &PodView, services: &[&ServiceView], owners: KnownOwners<'_>) -> Result<Networking, DataplaneFault> {
+fn networking(pod: &PodView, services: &[&ServiceView]) -> Result<Networking, DataplaneFault> {
     let annotations = Annotations(&pod.metadata.annotations);
     annotations.check_size()?;
     let mut transparent_proxying = outbound_settings(annotations)?;
     let mut networking = Networking { address: pod.status.pod_ip.clone(), ..Networking::default() };
-    if let Some(gateway) = annotations::delegated_gateway(annotations)? {
-        networking.gateway = Some(Gateway { kind: GatewayType::Delegated, tags: tags(pod, gateway, owners)? });
-    } else {
-        let (zone_proxies, regular): (Vec<_>, Vec<_>) =
-            services.iter().partition(|service| service.metadata.labels.contains_key(annotations::ZONE_PROXY_TYPE));
-        networking.listeners = zone_proxies::listeners(pod, &zone_proxies)?;
-        if !regular.is_empty() || zone_proxies.is_empty() {
-            networking.inbound = inbounds::inbounds(pod, &regular);
-        } else if !networking.listeners.is_empty() {
-            // Nothing runs beside a zone proxy that would call services.
-            let own = transparent_proxying.get_or_insert_default();
-            own.reachable_backends.get_or_insert_default();
-        }
+    let (zone_proxies, regular): (Vec<_>, Vec<_>) =
+        services.iter().partition(|service| service.metadata.labels.contains_key(annotations::ZONE_PROXY_TYPE));
+    networking.listeners = zone_proxies::listeners(pod, &zone_proxies)?;
+    if !regular.is_empty() || zone_proxies.is_empty() {
+        networking.inbound = inbounds::inbounds(pod, &regular);
+    } else if !networking.listeners.is_empty() {
+        // Nothing runs beside a zone proxy that would call services.
+        let own = transparent_proxying.get_or_insert_default();
+        own.reachable_backends.get_or_insert_default();
     }
     networking.transparent_proxying = transparent_proxying;
     networking.admin = annotations.number(ENVOY_ADMIN_PORT)?.map(|port| EnvoyAdminPort { port });
@@ -229,22 +217,6 @@ fn outbound_settings(annotations: Annotations<'_>) -> Result<Option<TransparentP
     };
     let is_set = !direct_access_services.is_empty() || reachable_backends.is_some();
     Ok(is_set.then(|| TransparentProxying { direct_access_services, reachable_backends, ..Default::default() }))
-}
-
-fn tags(
-    pod: &PodView,
-    gateway: DelegatedGateway,
-    owners: KnownOwners<'_>,
-) -> Result<BTreeMap<String, String>, DataplaneFault> {
-    if gateway == DelegatedGateway::ByService {
-        return Ok(BTreeMap::new());
-    }
-    Ok(match top_owner(pod, owners)? {
-        TopOwner { kind, name } if kind == "Deployment" => {
-            BTreeMap::from([("kuma.io/service-name".to_owned(), format!("{name}_{}_svc", pod.metadata.namespace))])
-        }
-        _ => BTreeMap::new(),
-    })
 }
 
 fn labels_of(

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::kinds::dataplane::{Inbound, InboundHealth, InboundState};
 use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::protocol::Protocol;
+use transparent_proxy::PortList;
 
+use crate::annotations::EXCLUDE_INBOUND_PORTS;
 use crate::injector::SIDECAR;
 use crate::objects::{PodView, PortRef, ServicePortView, ServiceView};
 
@@ -71,11 +73,14 @@ fn is_sidecar_ready(pod: &PodView) -> bool {
 /// The inbounds of a Pod, one a port. Of several Services on a port, the first that can take traffic counts.
 pub(super) fn inbounds(pod: &PodView, services: &[&ServiceView]) -> Vec<Inbound> {
     let (mut found, mut places, ports) = (Vec::<Inbound>::new(), BTreeMap::new(), PodPorts::of(pod));
+    // Envoy gets no traffic on these. The injector refuses an invalid list.
+    let excluded = pod.metadata.annotations.get(EXCLUDE_INBOUND_PORTS).and_then(|text| text.parse::<PortList>().ok());
+    let excluded: BTreeSet<u16> = excluded.into_iter().flat_map(|ports| ports.0).collect();
     for service in services.iter().filter(|service| service.spec.service_type != "ExternalName") {
         let is_selected = service.matches(&pod.metadata.labels, &[]);
         // A Service with more has no MeshService.
         for port in service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX + 1) {
-            let Some(target) = ports.find(port) else { continue };
+            let Some(target) = ports.find(port).filter(|target| !excluded.contains(&target.number)) else { continue };
             // The Dataplane will be refused.
             if found.len() > PORTS_MAX {
                 return found;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::derived::{DerivedObject, owner, set_managed, without_computed};
 use super::headless_names::headless_name;
 use super::inbounds::known_protocol;
-use crate::annotations::{self, Annotations, GATEWAY, SIDECAR_INJECTION, ZONE_PROXY_TYPE};
+use crate::annotations::{self, Annotations, SIDECAR_INJECTION, ZONE_PROXY_TYPE};
 use crate::objects::{
     EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServiceView, SliceEndpoint, TargetObject,
 };
@@ -85,13 +85,9 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
     if !is_in_mesh || !facts.meshes.contains(mesh) || is_true(&meta.annotations, annotations::IGNORE) {
         return MeshServices::default();
     }
-    // A MeshService that stayed would keep an address that Kubernetes gives to somebody else.
-    if meta.annotations.contains_key(GATEWAY) {
-        return MeshServices::default();
-    }
     let endpoints = endpoints(service, facts.endpoint_slices);
     let pods: Pods<'_> = facts.pods.iter().map(|pod| (pod.metadata.name.as_str(), pod)).collect();
-    if meta.labels.contains_key(ZONE_PROXY_TYPE) || leads_to_gateway(&endpoints, &pods) {
+    if meta.labels.contains_key(ZONE_PROXY_TYPE) {
         return MeshServices::default();
     }
     let (own, is_headless) = match service.spec.cluster_ip.as_str() {
@@ -104,12 +100,6 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
 
 fn endpoints<'a>(service: &ServiceView, slices: &'a [EndpointSliceView]) -> Vec<&'a SliceEndpoint> {
     slices.iter().filter(|slice| slice.is_of(&service.metadata.name)).flat_map(|slice| &slice.endpoints).collect()
-}
-
-/// Whether the first Pod behind a Service is a delegated gateway: those are no part of the mesh.
-fn leads_to_gateway(endpoints: &[&SliceEndpoint], pods: &Pods<'_>) -> bool {
-    let mut targets = endpoints.iter().filter_map(|endpoint| pods.get(endpoint.pod()?.name.as_str()));
-    targets.next().is_some_and(|pod| pod.metadata.annotations.contains_key(GATEWAY))
 }
 
 /// The MeshService of a Service with an address. Without a selector, only the endpoints tell what is behind it: one

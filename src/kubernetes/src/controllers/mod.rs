@@ -9,7 +9,6 @@ mod inbounds;
 mod mesh_service;
 mod mesh_zone_address;
 mod node_taint;
-mod owners;
 mod service_upstream;
 #[cfg(test)]
 mod tests;
@@ -22,6 +21,5 @@ pub use finished_pod::is_only_sidecar_left;
 pub use mesh_service::{MeshServiceFacts, MeshServices, mesh_services};
 pub use mesh_zone_address::{MeshZoneAddressFacts, mesh_zone_address};
 pub use node_taint::CniPods;
-pub use owners::{KnownOwners, TopOwner, UnknownOwner, top_owner};
 pub use service_upstream::missing_annotations;
 pub use workload::{WorkloadOutcome, workload, workload_name};

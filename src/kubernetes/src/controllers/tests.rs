@@ -41,7 +41,6 @@ fn derived(pod: &Value, services: &[ServiceView], slices: &[EndpointSliceView]) 
         services,
         endpoint_slices: slices,
         node_labels: Some(&BTreeMap::from([("topology.kubernetes.io/zone".to_owned(), "a".to_owned())])),
-        owners: KnownOwners::default(),
     };
     dataplane(&read(pod).unwrap(), &facts, &settings())
 }

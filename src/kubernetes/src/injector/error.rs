@@ -64,9 +64,6 @@ pub enum InjectionError {
         /// What is wrong.
         reason: BadFamilyMode,
     },
-    /// Gateways are not probed through the proxy.
-    #[error("application probe proxies probes can't be enabled in gateway mode")]
-    ProbeProxyOnGateway,
     /// The application listens where the proxy should.
     #[error(
         "cannot override Pod's probes. Port for probe cannot be set to {0}. It is reserved for the dataplane that will serve pods without mTLS."

@@ -6,13 +6,11 @@ use model::kinds::duration::GoDuration;
 
 use super::error::InjectionError;
 use super::settings::{InjectorSettings, ProxyDefaults};
-use crate::annotations::{Annotations, CONTAINER_PATCHES, ENVOY_ADMIN_PORT, PROBE_PROXY_PORT, delegated_gateway};
+use crate::annotations::{Annotations, CONTAINER_PATCHES, ENVOY_ADMIN_PORT, PROBE_PROXY_PORT};
 
 /// What the annotations of a Pod ask for, over what the operator set.
 #[derive(Clone, Debug)]
 pub(super) struct PodOptions {
-    /// Whether it is a delegated gateway: its inbound traffic is not redirected.
-    pub(super) is_gateway: bool,
     /// Port on which the proxy answers the application's probes; 0 for none.
     pub(super) probe_proxy_port: u16,
     /// Port of Envoy's admin API.
@@ -40,11 +38,7 @@ impl PodOptions {
         defaults: &ProxyDefaults,
     ) -> Result<Self, InjectionError> {
         let text = |key| annotations.text(key).filter(|text| !text.is_empty()).map(str::to_owned);
-        let is_gateway = delegated_gateway(annotations)?.is_some();
         let wanted_probe_port = annotations.number::<u16>(PROBE_PROXY_PORT)?;
-        if is_gateway && wanted_probe_port.is_some_and(|port| port > 0) {
-            return Err(InjectionError::ProbeProxyOnGateway);
-        }
         let probe_port = wanted_probe_port.unwrap_or(settings.application_probe_proxy_port);
         let admin_port = annotations.number::<u16>(ENVOY_ADMIN_PORT)?.filter(|port| *port != 0);
         let sidecar = &settings.sidecar_container;
@@ -52,8 +46,7 @@ impl PodOptions {
         container_patches.extend(annotations.list(CONTAINER_PATCHES));
         let waits = annotations.enabled("kuma.io/wait-for-dataplane-ready")?;
         Ok(Self {
-            is_gateway,
-            probe_proxy_port: if is_gateway { 0 } else { probe_port },
+            probe_proxy_port: probe_port,
             admin_port: admin_port.unwrap_or(defaults.admin_port),
             concurrency: annotations.number("kuma.io/sidecar-proxy-concurrency")?,
             drain_time: annotations.duration("kuma.io/sidecar-drain-time")?.unwrap_or(sidecar.drain_time),

@@ -72,7 +72,7 @@ fn names(containers: &Value) -> Vec<&str> {
 #[test]
 fn pods_that_cannot_be_injected_are_refused_with_the_reason() {
     for (key, value, reason) in [
-        ("kuma.io/gateway", "maybe", "annotation \"kuma.io/gateway\" has wrong value \"maybe\""),
+        ("kuma.io/init-first", "maybe", "annotation \"kuma.io/init-first\" has wrong value \"maybe\""),
         ("traffic.kuma.io/drop-invalid-packets", "enabled", "has wrong value \"enabled\""),
         ("kuma.io/sidecar-proxy-concurrency", "-1", "parsing \"-1\": invalid syntax"),
         ("kuma.io/envoy-admin-port", "70000", "parsing \"70000\": value out of range"),
@@ -134,10 +134,11 @@ fn a_classic_sidecar_is_a_container_and_waits_when_asked() {
 }
 
 #[test]
-fn gateways_of_others_take_their_traffic_themselves() {
-    let pod = injected(&pod(json!({"kuma.io/gateway": "provided"})));
-    assert_eq!(pod["metadata"]["annotations"]["kuma.io/application-probe-proxy-port"], "0");
-    assert_eq!(pod["spec"]["containers"][0]["readinessProbe"]["httpGet"]["port"], "http");
+fn the_gateway_annotation_has_no_effect() {
+    let [marked, plain] = [json!({"kuma.io/gateway": "enabled"}), json!({})].map(|own| injected(&pod(own)));
+    assert_eq!(marked["spec"], plain["spec"]);
+    let config = |pod: &Value| pod["metadata"]["annotations"][TRANSPARENT_PROXY_CONFIG].clone();
+    assert_eq!(config(&marked), config(&plain));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use transparent_proxy::{BadTproxySettings, DirectionConfig, FamilyMode, PortList
 use super::error::InjectionError;
 use super::options::PodOptions;
 use super::settings::InjectorSettings;
-use crate::annotations::Annotations;
+use crate::annotations::{Annotations, EXCLUDE_INBOUND_PORTS};
 
 const FAMILY_MODE: &str = "kuma.io/transparent-proxying-ip-family-mode";
 
@@ -59,13 +59,10 @@ pub(super) fn redirection(
     if let Some(uids) = annotations.text("traffic.kuma.io/exclude-outbound-ports-for-uids") {
         redirect.outbound.exclude_ports_for_uids = uids.split(';').map(Value::from).collect();
     }
-    if options.is_gateway {
-        redirect.inbound.enabled = false;
-    }
     if redirect.inbound.enabled {
         redirect.inbound.port = sidecar.redirect_port_inbound;
         let inbound = Exclusions {
-            ports_key: "traffic.kuma.io/exclude-inbound-ports",
+            ports_key: EXCLUDE_INBOUND_PORTS,
             ips_key: "traffic.kuma.io/exclude-inbound-ips",
             ports: &traffic.exclude_inbound_ports,
             ips: &traffic.exclude_inbound_ips,

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::metadata::{ObjectMeta, or_default};
 
-/// A Namespace, a ReplicaSet or another object of which only the metadata matter.
+/// A Namespace or another object of which only the metadata matter.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct MetadataView {

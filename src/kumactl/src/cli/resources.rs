@@ -101,9 +101,6 @@ pub(crate) struct InspectFlags {
     /// only dataplanes with this tag, as key=value
     #[arg(long, action = ArgAction::Append)]
     pub(crate) tag: Vec<String>,
-    /// only gateways
-    #[arg(long)]
-    pub(crate) gateway: bool,
     /// only ingresses
     #[arg(long)]
     pub(crate) ingress: bool,

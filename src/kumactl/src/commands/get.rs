@@ -130,16 +130,9 @@ fn rows(kind: Kind, documents: &[Value], states: Option<&ZoneStates>, now: Times
     table(&headers, &documents.iter().map(row).collect::<Vec<_>>())
 }
 
-/// Labels and the tags of a gateway, as `key=value`, sorted.
+/// Labels as `key=value`, sorted.
 pub(crate) fn tags(dataplane: &Value) -> String {
-    let networking = dataplane.get("networking");
-    let gateway = networking.and_then(|n| n.pointer("/gateway/tags"));
-    let mut all = std::collections::BTreeMap::<&str, std::collections::BTreeSet<&str>>::new();
-    for pairs in [dataplane.get("labels"), gateway].into_iter().flatten().filter_map(Value::as_object) {
-        for (key, value) in pairs {
-            all.entry(key).or_default().insert(value.as_str().unwrap_or_default());
-        }
-    }
-    let join = |values: std::collections::BTreeSet<&str>| values.into_iter().collect::<Vec<_>>().join(",");
-    all.into_iter().map(|(key, values)| format!("{key}={}", join(values))).collect::<Vec<_>>().join(" ")
+    let labels: std::collections::BTreeMap<_, _> = dataplane["labels"].as_object().into_iter().flatten().collect();
+    let pairs = labels.into_iter().map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
+    pairs.collect::<Vec<_>>().join(" ")
 }

@@ -76,9 +76,6 @@ fn sum(insight: Option<&Value>, pointer: &str) -> String {
 
 async fn dataplanes(flags: &InspectFlags, client: &Client, now: Timestamp) -> Result<String> {
     let mut query = Vec::new();
-    if flags.gateway {
-        query.push("gateway=true".to_owned());
-    }
     if flags.ingress {
         query.push("ingress=true".to_owned());
     }
@@ -131,14 +128,10 @@ fn dataplane_row(overview: &Value, now: Timestamp) -> Vec<String> {
         .map(|(name, version)| format!("{name}: {}", version.as_str().unwrap_or_default()))
         .collect();
     let (status, notes) = status(overview, is_online(insight));
-    let mut merged = overview.get("dataplane").cloned().unwrap_or_default();
-    if let (Some(fields), Some(labels)) = (merged.as_object_mut(), overview.get("labels")) {
-        fields.insert("labels".to_owned(), labels.clone());
-    }
     vec![
         text(overview, "/mesh"),
         text(overview, "/name"),
-        tags(&merged),
+        tags(overview),
         status.to_owned(),
         ago(time(last.get("connectTime")), now),
         ago(time(last.pointer("/status/lastUpdateTime")), now),
@@ -159,9 +152,6 @@ fn dataplane_row(overview: &Value, now: Timestamp) -> Vec<String> {
 /// Online, offline or partially degraded, and what is not ready.
 fn status(overview: &Value, online: bool) -> (&'static str, Vec<String>) {
     let networking = overview.pointer("/dataplane/networking");
-    if networking.is_some_and(|n| n.get("gateway").is_some()) {
-        return (if online { "Online" } else { "Offline" }, Vec::new());
-    }
     let list = |field| networking.and_then(|n| n.get(field)).and_then(Value::as_array).into_iter().flatten();
     let (mut total, mut notes) = (0, Vec::new());
     for inbound in list("inbound") {
@@ -179,7 +169,7 @@ fn status(overview: &Value, online: bool) -> (&'static str, Vec<String>) {
             notes.push(format!("listener[port={port},type={ty}] is not ready"));
         }
     }
-    if !online || notes.len() == total {
+    if !online || total > 0 && notes.len() == total {
         ("Offline", notes)
     } else if notes.is_empty() {
         ("Online", notes)
@@ -370,6 +360,6 @@ mod tests {
         assert_eq!(status(&half, true), ("Partially degraded", vec!["inbound[port=2] is not ready".to_owned()]));
         assert_eq!(status(&half, false).0, "Offline");
         assert_eq!(status(&overview(json!([{"port": 1}])), true), ("Online", Vec::new()));
-        assert_eq!(status(&overview(json!([])), true).0, "Offline");
+        assert_eq!(status(&overview(json!([])), true).0, "Online");
     }
 }

@@ -60,9 +60,9 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     let env = injected["spec"]["initContainers"][1]["env"].as_array().unwrap();
     let ca = env.iter().find(|variable| variable["name"] == "KUMA_CONTROL_PLANE_CA_CERT").unwrap();
     assert!(ca["value"].as_str().unwrap().starts_with("-----BEGIN CERTIFICATE-----"));
-    let wrong = pod("wrong", json!({"annotations": {"kuma.io/gateway": "maybe"}}));
+    let wrong = pod("wrong", json!({"annotations": {"kuma.io/init-first": "maybe"}}));
     let error = post(&pods_of("shop"), wrong).await.unwrap_err();
-    assert!(error.contains("annotation \"kuma.io/gateway\" has wrong value \"maybe\""), "{error}");
+    assert!(error.contains("annotation \"kuma.io/init-first\" has wrong value \"maybe\""), "{error}");
     let plain = post(&pods_of("bank"), pod("web", json!({}))).await.unwrap();
     assert_eq!(plain["spec"]["initContainers"], Value::Null);
 

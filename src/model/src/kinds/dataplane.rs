@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::proto_json::{self, is_default, proto_enum};
+use super::proto_json::{self, is_default};
 use super::registered::proto;
 use crate::codec::{Codec, restore};
 
@@ -17,7 +17,7 @@ mod transparent_proxying;
 pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
 pub use listener::{Listener, ListenerState, ListenerType};
 pub use registration::{Registration, registering_token};
-pub use transparent_proxying::{IpFamilyMode, ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
+pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Spec of a Dataplane.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,11 +49,6 @@ impl Dataplane {
         self.networking.as_ref().map_or(&[], |networking| &networking.listeners)
     }
 
-    /// Whether another proxy stands in front of it, which does not belong to the mesh.
-    pub fn is_delegated_gateway(&self) -> bool {
-        self.networking.as_ref().is_some_and(|networking| networking.gateway.is_some())
-    }
-
     /// Whether it has a listener of this type.
     pub fn has_listener(&self, kind: ListenerType) -> bool {
         self.listeners().iter().any(|listener| listener.kind == kind)
@@ -72,9 +67,6 @@ pub struct Networking {
     /// Address of the proxy: an IP address or a name.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// Present on a delegated gateway.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gateway: Option<Gateway>,
     /// Ports of the workload.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inbound: Vec<Inbound>,
@@ -154,27 +146,6 @@ pub struct OutboundRef {
     /// Its labels, when it is not named.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-}
-
-proto_enum! {
-    /// Types of gateways.
-    pub enum GatewayType {
-        /// A proxy outside of the mesh.
-        #[default]
-        Delegated = "DELEGATED" 0,
-    }
-}
-
-/// A gateway that is no part of the mesh.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Gateway {
-    /// Its tags.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub tags: BTreeMap<String, String>,
-    /// Its type.
-    #[serde(rename = "type", skip_serializing_if = "is_default")]
-    pub kind: GatewayType,
 }
 
 /// Envoy's admin API.

@@ -21,9 +21,6 @@ pub struct MeshInsight {
     /// Dataplanes by certificate authority.
     #[serde(rename = "mTLS", skip_serializing_if = "Option::is_none")]
     pub mtls: Option<MeshMtlsStat>,
-    /// Dataplanes by their type.
-    #[serde(alias = "dataplanes_by_type", skip_serializing_if = "Option::is_none")]
-    pub dataplanes_by_type: Option<DataplanesByType>,
     /// Resources by kind.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub resources: BTreeMap<String, ResourceStat>,
@@ -69,21 +66,6 @@ pub struct MeshMtlsStat {
     /// By those that they trust.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub supported_backends: BTreeMap<String, DataplaneStat>,
-}
-
-/// Dataplanes by their type.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct DataplanesByType {
-    /// Without a gateway.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub standard: Option<DataplaneStat>,
-    /// With any gateway.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gateway: Option<DataplaneStat>,
-    /// With a delegated gateway.
-    #[serde(alias = "gateway_delegated", skip_serializing_if = "Option::is_none")]
-    pub gateway_delegated: Option<DataplaneStat>,
 }
 
 /// Numbers of resources of a kind.

@@ -93,7 +93,7 @@ fn proxies_without_inbounds_are_selected() {
         timeout("section", &[], json!({"targetRef": {"kind": "Dataplane", "sectionName": "80"}})),
     ];
     assert_eq!(selecting(&policies, &dataplane(&[], json!({"outbound": []}))), ["all"]);
-    assert_eq!(selecting(&policies, &dataplane(&[], json!({"gateway": {"tags": {}}}))), ["all", "section"]);
+    assert_eq!(selecting(&policies, &dataplane(&[], json!({"gateway": {"tags": {}}}))), ["all"]);
 }
 
 #[test]

@@ -76,7 +76,7 @@ async fn refusals_name_the_field_and_what_was_expected() {
             Webhook::Injector,
             "CREATE",
             "shop",
-            pod(&json!({"kuma.io/gateway": "maybe"})),
+            pod(&json!({"kuma.io/init-first": "maybe"})),
             500,
             "has wrong value \"maybe\"",
         ),

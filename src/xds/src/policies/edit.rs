@@ -26,8 +26,6 @@ pub struct ProxyTraits<'a> {
     pub name: &'a str,
     pub address: &'a str,
     pub labels: &'a Labels,
-    /// Tags of a delegated gateway; empty for other proxies.
-    pub gateway_tags: &'a BTreeMap<String, String>,
     pub zone: &'a str,
     /// The identity; without one the proxy uses plaintext.
     pub identity: Option<&'a TlsIdentity>,
@@ -36,8 +34,6 @@ pub struct ProxyTraits<'a> {
     /// Trust domains of accepted workloads.
     pub trust_domains: &'a BTreeSet<String>,
     pub inbounds: &'a [InboundListener],
-    /// Whether it is a delegated gateway.
-    pub is_gateway: bool,
     /// Listeners of a zone proxy.
     pub zone_listeners: &'a [ZoneListener],
     /// Whether it is a zone ingress, a zone egress, or both: [`Origin::Ingress`] and [`Origin::Egress`].

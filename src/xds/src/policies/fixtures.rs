@@ -179,13 +179,11 @@ impl World {
             name: "web",
             address: "10.0.0.1",
             labels: &self.labels,
-            gateway_tags: &shared.gateway_tags,
             zone: "east",
             identity: self.identity.as_ref(),
             upstream_tls: None,
             trust_domains: &shared.trust_domains,
             inbounds: &self.inbounds,
-            is_gateway: false,
             zone_listeners: &[],
             zone_origins: &shared.zone_origins,
             passthrough: Some(&shared.passthrough),
@@ -199,7 +197,6 @@ impl World {
 }
 
 struct Shared {
-    gateway_tags: BTreeMap<String, String>,
     trust_domains: BTreeSet<String>,
     passthrough: transparent_proxy::TransparentProxyInputs,
     internal: InternalAddresses,
@@ -210,7 +207,6 @@ struct Shared {
 
 fn shared_traits() -> Shared {
     Shared {
-        gateway_tags: BTreeMap::new(),
         trust_domains: ["td.local".to_owned()].into(),
         passthrough: passthrough(),
         internal: InternalAddresses::loopback(),

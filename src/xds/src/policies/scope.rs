@@ -40,7 +40,7 @@ pub enum Reads {
     DestinationRules,
     /// Its conf for the whole proxy.
     ProxyConf,
-    /// Labels of the Dataplane and tags of its gateway.
+    /// Labels of the Dataplane.
     Labels,
     /// Of these, only those that its rule for the destination names as affinity tags.
     AffinityLabels,
@@ -114,7 +114,7 @@ impl PolicyPlugin {
             Part::Outbound | Part::Endpoints
                 if reads.contains(&Reads::Labels) || reads.contains(&Reads::AffinityLabels) =>
             {
-                ProxyTraits { labels: proxy.labels, gateway_tags: proxy.gateway_tags, ..nobody(proxy) }
+                ProxyTraits { labels: proxy.labels, ..nobody(proxy) }
             }
             Part::Outbound | Part::Endpoints => nobody(proxy),
         }
@@ -137,10 +137,8 @@ fn nobody<'a>(proxy: &ProxyTraits<'a>) -> ProxyTraits<'a> {
         name: "",
         address: "",
         labels: &NO_LABELS,
-        gateway_tags: &NO_LABELS,
         trust_domains: &NO_NAMES,
         inbounds: &[],
-        is_gateway: false,
         zone_listeners: &[],
         zone_origins: &NO_ORIGINS,
         passthrough: None,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::kinds::dataplane::{Dataplane, IpFamilyMode, ListenerType, TransparentProxying};
+use model::kinds::dataplane::{Dataplane, ListenerType, TransparentProxying};
 use model::{Kind, Resource, registry};
 use policy::Rules;
 
@@ -42,7 +42,6 @@ pub(super) struct ProxyContext<'a> {
     pub(super) zone_listeners: Vec<ZoneListener>,
     pub(super) passthrough: Option<transparent_proxy::TransparentProxyInputs>,
     pub(super) trust_domains: BTreeSet<String>,
-    pub(super) gateway_tags: BTreeMap<String, String>,
     pub(super) rules: Arc<BTreeMap<Kind, Rules>>,
     pub(super) otel_backends: Vec<Arc<Resource>>,
     pub(super) zone_origins: BTreeSet<Origin>,
@@ -56,7 +55,6 @@ impl<'a> ProxyContext<'a> {
         cache: &ProxyCache,
     ) -> Self {
         let rules = cache.rules(view, inputs, entry);
-        let networking = entry.spec.networking.as_ref();
         let redirection = redirection_of(&entry.spec, &inputs.metadata);
         let is_transparent = redirection.enabled(entry.spec.address());
         let binds_outbounds = inputs.metadata.has(Feature::BindOutbounds);
@@ -73,7 +71,6 @@ impl<'a> ProxyContext<'a> {
         };
         let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
-        let gateway = networking.and_then(|n| n.gateway.as_ref());
         let reachable = cache
             .outbounds(view, inputs, entry)
             .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds));
@@ -93,7 +90,6 @@ impl<'a> ProxyContext<'a> {
             zone_listeners: listeners,
             passthrough: None,
             trust_domains: view.trusted_cas().keys().cloned().collect(),
-            gateway_tags: gateway.map(|gateway| gateway.tags.clone()).unwrap_or_default(),
             rules,
             zone_origins: zone_origins(&entry.spec),
             otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
@@ -133,13 +129,11 @@ impl<'a> ProxyContext<'a> {
             name: &self.inputs.dataplane,
             address: self.entry.spec.address(),
             labels: &self.entry.resource.meta.labels,
-            gateway_tags: &self.gateway_tags,
             zone: &self.view.settings().zone,
             identity: self.identity.as_ref(),
             upstream_tls: self.upstream_tls.as_ref(),
             trust_domains: &self.trust_domains,
             inbounds: &self.inbounds,
-            is_gateway: self.entry.spec.networking.as_ref().is_some_and(|networking| networking.gateway.is_some()),
             zone_listeners: &self.zone_listeners,
             zone_origins: &self.zone_origins,
             passthrough: self.passthrough.as_ref(),
@@ -161,18 +155,19 @@ fn zone_origins(spec: &Dataplane) -> BTreeSet<Origin> {
 /// The effective transparent proxy configuration.
 pub(crate) fn redirection_of(spec: &Dataplane, metadata: &ProxyMetadata) -> TransparentProxyConfig {
     let described = spec.networking.as_ref().and_then(|networking| networking.transparent_proxying.as_ref());
-    metadata.effective_transparent_proxy(described.map(of_dataplane).unwrap_or_default())
+    metadata.effective_transparent_proxy(
+        described.map(|spec| of_dataplane(spec, metadata.ipv6_enabled)).unwrap_or_default(),
+    )
 }
 
 /// The transparent proxy configuration in a Dataplane.
-fn of_dataplane(spec: &TransparentProxying) -> TransparentProxyConfig {
+fn of_dataplane(spec: &TransparentProxying, has_ipv6: bool) -> TransparentProxyConfig {
     let port = |port: u32| RedirectPort::to(u16::try_from(port).unwrap_or(0));
     let mut config = TransparentProxyConfig {
-        ip_family_mode: match spec.ip_family_mode {
-            IpFamilyMode::DualStack => bootstrap::RedirectedFamilies::DualStack,
-            IpFamilyMode::IPv4 => bootstrap::RedirectedFamilies::Ipv4,
-            IpFamilyMode::IPv6 => bootstrap::RedirectedFamilies::Ipv6,
-            IpFamilyMode::UnSpecified => bootstrap::RedirectedFamilies::Unspecified,
+        ip_family_mode: if has_ipv6 {
+            bootstrap::RedirectedFamilies::DualStack
+        } else {
+            bootstrap::RedirectedFamilies::Ipv4
         },
         ..TransparentProxyConfig::default()
     };

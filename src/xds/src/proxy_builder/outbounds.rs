@@ -391,12 +391,7 @@ impl ProxyContext<'_> {
                 endpoints: destinations.load_assignment(cluster, destination),
             });
             // An invalid policy is already reported with the cluster.
-            self.edit_as(
-                &ProxyTraits { labels, gateway_tags: &Labels::new(), ..self.traits() },
-                Part::Endpoints,
-                &mut set,
-                &mut Vec::new(),
-            );
+            self.edit_as(&ProxyTraits { labels, ..self.traits() }, Part::Endpoints, &mut set, &mut Vec::new());
             let made = set.endpoints.into_values().next().map(|resource| resource.endpoints).unwrap_or_default();
             self.encoded(ResourceType::Endpoint, cluster, &*made)
         })

@@ -73,7 +73,7 @@ impl ProxyContext<'_> {
             .map(|(r, _)| proxy_conf(r))
             .collect();
         let resource = &self.entry.resource;
-        let labels = is_read(Reads::Labels).then_some((&resource.meta.labels, &self.gateway_tags));
+        let labels = is_read(Reads::Labels).then_some(&resource.meta.labels);
         let proxy = is_read(Reads::Proxy).then(|| {
             let collectors: Vec<_> = self
                 .otel_backends

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use cases::{Tally, family_dir};
 use kubernetes::controllers::{
-    DataplaneFacts, DataplaneSettings, Derived, DerivedObject, KnownOwners, MeshServiceFacts, MeshZoneAddressFacts,
-    TopOwner, WorkloadOutcome, dataplane_object, mesh_services, mesh_zone_address, top_owner, workload,
+    DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshZoneAddressFacts, WorkloadOutcome,
+    dataplane_object, mesh_services, mesh_zone_address, workload,
 };
 use kubernetes::objects::{MetadataView, NodeView, ObjectMeta, PodView, ServiceView, read};
 use model::labels::{self, Site};
@@ -62,7 +62,6 @@ fn dataplane_of(dir: &Path, case: &str) -> Result<DerivedObject, String> {
     let services_file = if ["24", "25"].contains(&case) { "08" } else { case };
     let services: Vec<ServiceView> = all(&file(&format!("{services_file}.services-for-pod.yaml")));
     let nodes: Vec<NodeView> = all(&file(&format!("{case}.node.yaml")));
-    let replica_sets = metadata(all(&file(&format!("{case}.replicasets-for-pod.yaml"))));
     let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
     let settings = DataplaneSettings {
         site: Site::Zone { name: "zone-1".to_owned(), federated: false, kubernetes: true },
@@ -81,7 +80,6 @@ fn dataplane_of(dir: &Path, case: &str) -> Result<DerivedObject, String> {
         services: &services,
         endpoint_slices: &[],
         node_labels: nodes.first().map(|node| &node.metadata.labels),
-        owners: KnownOwners { replica_sets: &replica_sets, jobs: &[] },
     };
     let pod: PodView = read(&document(&dir.join(format!("{case}.pod.yaml")))).map_err(|error| error.to_string())?;
     // Kuma's test gives all Services, whatever they select.
@@ -98,26 +96,6 @@ fn pods_are_dataplanes() {
             (Err(error), None) if error.contains("conflicting listener types on port 10001") => Ok(()),
             (other, _) => Err(format!("{other:?}")),
         }
-    });
-}
-
-#[test]
-fn pods_belong_to_who_runs_them() {
-    run("serviceless", ".pod.yaml", |dir, case| {
-        let owners = |kind: &str| metadata(all(&documents(&dir.join(format!("{case}.{kind}-for-pod.yaml")))));
-        let (replica_sets, jobs) = (owners("replicasets"), owners("job"));
-        let pod: PodView = read(&document(&dir.join(format!("{case}.pod.yaml")))).expect("a Pod");
-        let found = top_owner(&pod, KnownOwners { replica_sets: &replica_sets, jobs: &jobs });
-        let (kind, name) = match case {
-            "01" => ("Deployment", "test-server"),
-            "02" => ("CronJob", "test-job"),
-            "03" => ("ReplicaSet", "test-rs"),
-            "04" => ("Job", "test-job"),
-            "05" => ("Pod", "test-pod-1"),
-            _ => ("DaemonSet", "test-ds"),
-        };
-        let expected = TopOwner { kind: kind.to_owned(), name: name.to_owned() };
-        if found.as_ref() == Ok(&expected) { Ok(()) } else { Err(format!("{found:?}, expected {expected:?}")) }
     });
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::{Dataplane, Gateway, Inbound, ListenerType, Networking, Outbound, ReachableBackendRef, ServiceProbe};
+use super::{Dataplane, Inbound, ListenerType, Networking, Outbound, ReachableBackendRef, ServiceProbe};
 use crate::identifiers::names::{check_name, is_dns_name, is_ip, is_unspecified};
 use crate::kinds::destination_ports;
 use crate::kinds::duration::ProtoDuration;
@@ -84,15 +84,6 @@ impl Networking {
         }
         if let Some(admin) = self.admin.filter(|admin| admin.port != 0) {
             faults.append(self.admin_faults(admin.port));
-        }
-        if let Some(gateway) = &self.gateway {
-            if !self.inbound.is_empty() {
-                faults.add("inbound", "inbound cannot be defined for delegated gateways");
-            }
-            if !self.listeners.is_empty() {
-                faults.add("listeners", "listeners cannot be defined for delegated gateways");
-            }
-            faults.nest("gateway", gateway.faults());
         }
         if let Some(fault) = address_fault(&self.address) {
             faults.add("address", fault);
@@ -290,39 +281,6 @@ impl ReachableBackendRef {
         let is_named = !name.is_empty() || !namespace.is_empty();
         if is_named && !labels.is_empty() {
             faults.add("labels", "labels cannot be defined when name is specified");
-        }
-        faults
-    }
-}
-
-impl Gateway {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
-        let all = |text: &str, extra: &[u8]| text.bytes().all(|b| b.is_ascii_alphanumeric() || extra.contains(&b));
-        for (key, value) in &self.tags {
-            let path = format!("tags[{key:?}]");
-            if key.is_empty() {
-                faults.add("tags", "tag name must be non-empty");
-            } else if !all(key, b".-_:/") {
-                let message = "tag name must consist of alphanumeric characters, dots, dashes, slashes and underscores";
-                faults.add(path.as_str(), message);
-            }
-            if value.is_empty() {
-                faults.add(path, "tag value must be non-empty");
-            } else if !all(value, b".-_:") {
-                faults.add(path, "tag value must consist of alphanumeric characters, dots, dashes and underscores");
-            }
-        }
-        // The control plane itself adds the zone to gateways without tags.
-        let has_own_tags = self.tags.keys().any(|key| key != labels::ZONE);
-        if has_own_tags && !self.tags.contains_key(labels::SERVICE_TAG) {
-            faults.add("tags", format!("mandatory tag {:?} is missing", labels::SERVICE_TAG));
-        }
-        if let Some(protocol) = self.tags.get(labels::PROTOCOL_TAG).filter(|protocol| *protocol != "tcp") {
-            faults.add(
-                format!("tags[{:?}]", labels::PROTOCOL_TAG),
-                format!("other values than tcp are not allowed, provided value {protocol:?}"),
-            );
         }
         faults
     }

@@ -4,22 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::kinds::proto_json::{self, is_default, proto_enum};
-
-proto_enum! {
-    /// Address families that are redirected.
-    pub enum IpFamilyMode {
-        /// Not said.
-        #[default]
-        UnSpecified = "UnSpecified" 0,
-        /// IPv4 and IPv6.
-        DualStack = "DualStack" 1,
-        /// IPv4 only.
-        IPv4 = "IPv4" 2,
-        /// IPv6 only.
-        IPv6 = "IPv6" 3,
-    }
-}
+use crate::kinds::proto_json::{self, is_default};
 
 /// Redirection of the workload's traffic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,9 +23,6 @@ pub struct TransparentProxying {
     /// Services that are reached by the addresses of their proxies; `*` for all.
     #[serde(alias = "direct_access_services", skip_serializing_if = "Vec::is_empty")]
     pub direct_access_services: Vec<String>,
-    /// Address families.
-    #[serde(alias = "ip_family_mode", skip_serializing_if = "is_default")]
-    pub ip_family_mode: IpFamilyMode,
     /// The only destinations that are configured; absent means all.
     #[serde(alias = "reachable_backends", skip_serializing_if = "Option::is_none")]
     pub reachable_backends: Option<ReachableBackendRefs>,

@@ -77,20 +77,10 @@ fn dataplane_addresses_and_ports() {
 }
 
 #[test]
-fn dataplane_gateways_and_listeners() {
+fn dataplane_listeners() {
     check(
         "Dataplane",
         &[
-            (json!({"networking": {"address": "10.0.0.1", "gateway": {"tags": {"kuma.io/zone": "z"}}}}), ""),
-            (
-                json!({"networking": {"address": "10.0.0.1", "inbound": [{"port": 1}],
-                    "gateway": {"tags": {"a b": "", "kuma.io/protocol": "http"}}}}),
-                "networking.inbound: inbound cannot be defined for delegated gateways; \
-                 networking.gateway.tags[\"a b\"]: tag name must consist of alphanumeric characters, dots, dashes, slashes and underscores; \
-                 networking.gateway.tags[\"a b\"]: tag value must be non-empty; \
-                 networking.gateway.tags: mandatory tag \"kuma.io/service\" is missing; \
-                 networking.gateway.tags[\"kuma.io/protocol\"]: other values than tcp are not allowed, provided value \"http\"",
-            ),
             (
                 json!({"networking": {"address": "10.0.0.1", "inbound": [{"port": 80}], "listeners": [
                     {"type": "ZoneIngress", "address": "10.0.0.1", "port": 1, "name": "80"},

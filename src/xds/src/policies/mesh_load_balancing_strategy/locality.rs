@@ -107,7 +107,7 @@ pub(super) fn rebuild(
 
 fn local_place(endpoint: &LbEndpoint, zone: &str, tags: &[AffinityTag], proxy: &ProxyTraits<'_>) -> Place {
     let near = tags.iter().enumerate().find_map(|(i, tag)| {
-        let own = proxy.gateway_tags.get(&tag.key).or_else(|| proxy.labels.get(&tag.key))?;
+        let own = proxy.labels.get(&tag.key)?;
         let weight = tag.weight.unwrap_or_else(|| default_weight(tags.len(), i));
         (tag_of(endpoint, &tag.key) == Some(own)).then(|| (format!("{}={own}", tag.key), weight))
     });

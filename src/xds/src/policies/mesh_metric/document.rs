@@ -109,7 +109,6 @@ pub(super) fn body(conf: &MetricConf, exports: Vec<Export>, proxy: &ProxyTraits<
 fn role(proxy: &ProxyTraits<'_>) -> &'static str {
     let has = |origin| proxy.zone_origins.contains(&origin);
     match (has(Origin::Ingress), has(Origin::Egress)) {
-        _ if proxy.is_gateway => "gateway",
         (true, true) => "zone-proxy",
         (true, false) => "zone-ingress",
         (false, true) => "zone-egress",

@@ -91,7 +91,7 @@ impl Affinity {
 
 impl ProxyContext<'_> {
     fn tag(&self, key: &str) -> Option<&str> {
-        self.gateway_tags.get(key).or_else(|| self.entry.resource.meta.labels.get(key)).map(String::as_str)
+        self.entry.resource.meta.labels.get(key).map(String::as_str)
     }
 }
 
