@@ -110,11 +110,8 @@ pub(crate) async fn policies(call: Call) -> Answer {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct PolicyParts {
-    has_from_target_ref: bool,
     has_rules_target_ref: bool,
     has_to_target_ref: bool,
-    is_from_as_rules: bool,
-    is_target_ref: bool,
 }
 
 #[derive(Serialize)]
@@ -143,13 +140,9 @@ pub(crate) async fn resources(call: Call) -> Answer {
         name: kind.name,
         path: kind.path,
         plural_display_name: kind.plural,
-        policy: kind.is_policy.then_some(PolicyParts {
-            has_from_target_ref: false,
-            has_rules_target_ref: kind.has_rules,
-            has_to_target_ref: kind.has_to,
-            is_from_as_rules: false,
-            is_target_ref: true,
-        }),
+        policy: kind
+            .is_policy
+            .then_some(PolicyParts { has_rules_target_ref: kind.has_rules, has_to_target_ref: kind.has_to }),
         read_only: is_read_only(kind, call.settings()),
         scope: match kind.scope {
             Scope::Global => "Global",

@@ -154,8 +154,6 @@ kinds! {
     MESH_ZONE_ADDRESS = Descriptor { name: "MeshZoneAddress", kds: Z2G.and(ACROSS), path: "meshzoneaddresses", short: "mza", kumactl_arg: "meshzoneaddress", kumactl_list_arg: "meshzoneaddresses", singular: "Mesh Zone Address", plural: "Mesh Zone Addresses", codec: kinds::mesh_zone_address::CODEC, ..BASE };
     /// `Secret`: a secret of a mesh.
     SECRET = Descriptor { name: "Secret", form: Form::Proto, kds: G2Z.and(KdsFlags::PROVIDED_BY_ZONE), skip_kds_hash: true, path: "secrets", kumactl_arg: "secret", kumactl_list_arg: "secrets", singular: "Secret", plural: "Secrets", admin_only: true, codec: kinds::secret::CODEC, ..BASE };
-    /// `ServiceInsight`: served, never written.
-    SERVICE_INSIGHT = Descriptor { name: "ServiceInsight", form: Form::Proto, kds: G2Z, path: "service-insights", singular: "Service Insight", plural: "Service Insights", read_only: true, affects_policy_matching: false, ..BASE };
     /// `Workload`: what a group of dataplanes runs.
     WORKLOAD = Descriptor { name: "Workload", kds: Z2G, path: "workloads", short: "wl", kumactl_arg: "workload", kumactl_list_arg: "workloads", singular: "Workload", plural: "Workloads", has_status: true, codec: kinds::workload::CODEC, ..BASE };
     /// `Zone`: a zone control plane.

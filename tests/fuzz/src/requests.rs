@@ -90,8 +90,8 @@ pub(crate) fn ask(data: &[u8]) {
 
 pub(crate) fn requests() -> Vec<Vec<u8>> {
     [
-        "GET /meshes/default/dataplanes/_overview?size=1&offset=0&name=w&tag=app:web&gateway=false",
-        "GET /meshservices?filter[labels.app]=web&filter[labels.kuma.io/zone][eq]=a&consistent=true",
+        "GET /meshes/default/dataplanes/_overview?size=1&offset=0&name=w&tag=app:web",
+        "GET /meshes/default/meshservices?filter[labels.app]=web&filter[labels.kuma.io/zone][eq]=a&consistent=true",
         "GET /meshes/default/meshservices/web?format=kubernetes&namespace=shop\naccept-encoding:gzip",
         "GET /meshes/default/meshservices/web/_hostnames\naccept:application/json;q=0.5, */*",
         "GET /meshes/default/dataplanes/web/_config?shadow=true&include=diff",

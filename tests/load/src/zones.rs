@@ -102,7 +102,7 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
         zone.until(MESH_SERVICE, |found| found == services).await?;
     }
     let all = flags.zones * flags.dataplanes;
-    global.until("/dataplanes?size=1", LIMIT, |answer| answer["total"] == json!(all)).await?;
+    global.until(&format!("/meshes/{MESH}/dataplanes?size=1"), LIMIT, |answer| answer["total"] == json!(all)).await?;
     let (sync, after) = (began.elapsed(), Usage::of(pid)?);
     eprintln!("{} zones with {all} Dataplanes are synchronised after {sync:.1?}", flags.zones);
     let mut waits = Vec::new();

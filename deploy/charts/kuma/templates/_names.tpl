@@ -86,7 +86,6 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshtrafficpermissions
 - meshtrusts
 - meshzoneaddresses
-- serviceinsights
 - workloads
 - zoneinsights
 - zones

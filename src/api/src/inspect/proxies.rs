@@ -74,29 +74,6 @@ fn page(call: &Call, state: &State, matches: impl Fn(&Resource) -> bool) -> Answ
     Ok(json::response(&body))
 }
 
-/// `…/{policy}/{name}/dataplanes`: the older form. A policy that does not exist selects nothing.
-pub(crate) async fn attached_to(call: Call, kind: Kind) -> Answer {
-    let state = call.state().await?;
-    let policy = find(&call, &state, kind).ok().and_then(|policy| Policy::read(&policy).ok());
-    let mesh = call.param("mesh");
-    let items: Vec<_> = policy
-        .iter()
-        .flat_map(|policy| {
-            state
-                .in_mesh(registry::DATAPLANE, mesh)
-                .filter(|dataplane| selects(policy, dataplane, call.api.view_settings.trusts_producers))
-        })
-        .map(|dataplane| {
-            json!({
-                "kind": "SidecarDataplane",
-                "dataplane": { "mesh": mesh, "name": &*dataplane.key.name },
-                "attachments": [{ "type": "dataplane" }],
-            })
-        })
-        .collect();
-    Ok(json::response(&json!({ "total": items.len(), "items": items })))
-}
-
 /// `…/dataplanes/{name}/policies`: the older form of the policies that select a proxy.
 pub(crate) async fn policies_of(call: Call) -> Answer {
     let state = call.state().await?;

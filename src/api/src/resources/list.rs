@@ -1,4 +1,4 @@
-//! Lists of resources and of overviews, in one mesh or in all.
+//! Lists of resources and of overviews.
 
 use std::sync::Arc;
 
@@ -9,7 +9,6 @@ use super::sources;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
 use crate::request::routes::Answer;
-use crate::response::errors::Problem;
 use crate::response::paging;
 
 /// A page ends early when it has so many bytes.
@@ -28,16 +27,6 @@ pub(crate) async fn overviews(call: Call, kind: Kind) -> Answer {
         document::render_overview(base, insight_of(state, base).map(|insight| &insight.spec))
     })
     .await
-}
-
-/// Kuma 3 has no ServiceInsights, but clients still request the list.
-pub(crate) async fn service_insights(call: Call) -> Answer {
-    const TYPES: [&str; 3] = ["internal", "external", "gateway_delegated"];
-    let types = call.query.get("type").unwrap_or_default();
-    if types.split(',').any(|t| !t.is_empty() && !TYPES.contains(&t)) {
-        return Err(Problem::bad_request("unsupported service type"));
-    }
-    list(call, registry::SERVICE_INSIGHT).await
 }
 
 /// The insight that belongs to a resource.

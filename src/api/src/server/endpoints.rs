@@ -44,25 +44,17 @@ pub(crate) fn table(settings: &Settings) -> Routes {
 
 /// The routes of a kind under one of its paths.
 fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings) {
-    let all = format!("/{path}");
     let collection = match kind.scope {
-        Scope::Global => all.clone(),
+        Scope::Global => format!("/{path}"),
         Scope::Mesh => format!("/meshes/{{mesh}}/{path}"),
     };
     // For a mesh itself, the name is the parameter `name`. Below a mesh it is `mesh`.
     let item = format!("{collection}/{{name}}");
-    for list_path in unique(&all, &collection) {
-        if kind == registry::SERVICE_INSIGHT {
-            routes.get(list_path, list::service_insights);
-        } else if kind == registry::MESH_INSIGHT {
-            routes.get(list_path, insights::mesh_insights);
-        } else {
-            routes.get(list_path, move |call| list::list(call, kind));
-        }
-    }
     if kind == registry::MESH_INSIGHT {
+        routes.get(&collection, insights::mesh_insights);
         routes.get(&item, insights::mesh_insight);
     } else {
+        routes.get(&collection, move |call| list::list(call, kind));
         routes.get(&item, move |call| read::read(call, kind));
     }
     if is_read_only(kind, settings) {
@@ -75,21 +67,7 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
         routes.on(MethodFilter::DELETE, &item, Takes::Resource(kind), move |call| delete::delete(call, kind));
     }
     if !kind.overview.is_empty() {
-        overview_routes(routes, kind, &all, &collection);
+        routes.get(&format!("{collection}/_overview"), move |call| list::overviews(call, kind));
+        routes.get(&format!("{item}/_overview"), move |call| read::overview(call, kind));
     }
-}
-
-fn overview_routes(routes: &mut Routes, kind: Kind, all: &str, collection: &str) {
-    for list_path in unique(all, collection) {
-        for overviews in [format!("{list_path}/_overview"), format!("{list_path}+insights")] {
-            routes.get(&overviews, move |call| list::overviews(call, kind));
-        }
-    }
-    for overview in [format!("{collection}/{{name}}/_overview"), format!("{collection}+insights/{{name}}")] {
-        routes.get(&overview, move |call| read::overview(call, kind));
-    }
-}
-
-fn unique<'a>(a: &'a str, b: &'a str) -> impl Iterator<Item = &'a str> {
-    [Some(a), (a != b).then_some(b)].into_iter().flatten()
 }

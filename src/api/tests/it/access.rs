@@ -376,7 +376,7 @@ async fn inline_keys_are_shown_only_to_writers() {
         "spec": {"provider": {"type": "Bundled", "bundled": {"ca": ca}}}});
     let item = "/meshes/default/meshidentities/a";
     assert_eq!(server.local(&format!("PUT {item}"), Some(identity)).await.status, 201);
-    for path in [item, &format!("{item}?format=k8s"), "/meshidentities", "/_kri/kri_mid_default___a_"] {
+    for path in [item, &format!("{item}?format=k8s"), "/meshes/default/meshidentities", "/_kri/kri_mid_default___a_"] {
         let seen = server.remote(&format!("GET {path}"), None, &[]).await.text;
         assert!(seen.contains("the certificate") && !seen.contains("the key"), "{path}: {seen}");
         assert!(server.local(&format!("GET {path}"), None).await.text.contains("the key"), "{path}");
@@ -403,9 +403,9 @@ async fn inline_keys_of_what_a_user_cannot_write_here_are_hidden_from_him() {
         writable.store.commit(txn).await.unwrap();
         let state = api::ApiState::new(writable.store.clone(), Settings { site, read_only, ..Settings::default() });
         let server = Server::of(writable.store, state);
-        let seen = server.remote("GET /meshidentities", None, &[("authorization", &john)]).await.text;
+        let seen = server.remote("GET /meshes/default/meshidentities", None, &[("authorization", &john)]).await.text;
         assert!(seen.contains("the certificate") && seen.contains("the key") == is_shown, "{origin}: {seen}");
-        assert!(server.local("GET /meshidentities", None).await.text.contains("the key"));
+        assert!(server.local("GET /meshes/default/meshidentities", None).await.text.contains("the key"));
     }
 }
 

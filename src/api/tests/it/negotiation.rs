@@ -16,7 +16,7 @@ async fn unknown_paths_and_methods_are_refused_in_plain_text() {
         ("POST /meshes/default", 405, "405: Method Not Allowed", Some("GET, PUT, DELETE")),
         // A response to HEAD has no body.
         ("HEAD /meshes", 405, "", Some("GET")),
-        ("PUT /dataplanes", 405, "405: Method Not Allowed", Some("GET")),
+        ("PUT /meshes/default/dataplanes", 405, "405: Method Not Allowed", Some("GET")),
     ] {
         let answer = server.local(request, None).await;
         assert_eq!((answer.status, &*answer.text), (status, text), "{request}");

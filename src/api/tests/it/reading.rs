@@ -13,10 +13,10 @@ async fn pages_are_walked_by_their_links() {
     let server = Server::new();
     server.mesh("a").await;
     server.mesh("b").await;
-    for (mesh, name) in [("a", "x"), ("a", "y"), ("b", "x")] {
+    for (mesh, name) in [("a", "x"), ("a", "y"), ("a", "z"), ("b", "x")] {
         server.dataplane(mesh, name).await;
     }
-    let mut url = "/dataplanes?size=2".to_owned();
+    let mut url = "/meshes/a/dataplanes?size=2".to_owned();
     let mut seen = Vec::new();
     loop {
         let page = server.local(&format!("GET {url}"), None).await.json();
@@ -25,8 +25,8 @@ async fn pages_are_walked_by_their_links() {
         let Some(next) = page["next"].as_str() else { break };
         url = next.strip_prefix("http://localhost:5681").unwrap().to_owned();
     }
-    assert_eq!(seen, ["\"a\"/\"x\"", "\"a\"/\"y\"", "\"b\"/\"x\""]);
-    let beyond = server.local("GET /dataplanes?offset=10", None).await.json();
+    assert_eq!(seen, ["\"a\"/\"x\"", "\"a\"/\"y\"", "\"a\"/\"z\""]);
+    let beyond = server.local("GET /meshes/a/dataplanes?offset=10", None).await.json();
     assert_eq!((beyond["items"].clone(), beyond["next"].clone()), (json!([]), Value::Null));
 }
 
@@ -38,9 +38,9 @@ async fn a_page_after_an_item_skips_nothing_when_earlier_ones_are_deleted() {
         server.dataplane("a", name).await;
     }
     server.local("DELETE /meshes/a/dataplanes/w", None).await;
-    let page = server.local("GET /dataplanes?size=1&offset=2&after=a/x", None).await.json();
+    let page = server.local("GET /meshes/a/dataplanes?size=1&offset=2&after=a/x", None).await.json();
     assert_eq!((&page["items"][0]["name"], &page["total"]), (&json!("y"), &json!(3)));
-    assert_eq!(page["next"], "http://localhost:5681/dataplanes?offset=2&size=1");
+    assert_eq!(page["next"], "http://localhost:5681/meshes/a/dataplanes?offset=2&size=1");
 }
 
 #[tokio::test]
@@ -51,18 +51,16 @@ async fn lists_are_filtered() {
     labelled["labels"] = json!({ "app": "web" });
     server.local("PUT /meshes/default/dataplanes/web-1", Some(labelled)).await;
     let mut gateway = dataplane("default", "gw");
-    gateway["networking"] = json!({ "address": "10.0.0.2", "gateway": { "tags": { "kuma.io/service": "edge" } } });
+    gateway["networking"] = json!({ "address": "10.0.0.2" });
     let answer = server.local("PUT /meshes/default/dataplanes/gw", Some(gateway)).await;
     assert_eq!(answer.status, 201, "{}", answer.text);
     for (query, expected) in [
         ("name=web", vec!["web-1"]),
         ("filter[labels.app]=web", vec!["web-1"]),
         ("filter[labels.app]=", vec![]),
-        ("gateway=true", vec!["gw"]),
-        ("gateway=DELEGATED", vec!["gw"]),
-        ("gateway=false", vec!["web-1"]),
+        ("gateway=true", vec!["gw", "web-1"]),
         ("tag=app:we", vec!["web-1"]),
-        ("tag=kuma.io/service:*", vec!["gw"]),
+        ("tag=app:*", vec!["web-1"]),
         ("tag=nothing", vec!["gw", "web-1"]),
     ] {
         let list = server.local(&format!("GET /meshes/default/dataplanes?{query}"), None).await.json();
@@ -71,7 +69,6 @@ async fn lists_are_filtered() {
         assert_eq!(names(&overviews), expected, "{query}");
     }
     for (query, reason) in [
-        ("gateway=maybe", "should use `true`, `false` or `delegated` instead of maybe"),
         ("filter[labels.a][eq]=b", "advanced filters are not supported"),
         ("filter[labels.a", "filters are only supported on labels"),
     ] {
@@ -97,19 +94,14 @@ async fn overviews_join_what_is_known_of_the_proxy() {
     let server = Server::new();
     server.mesh("default").await;
     server.dataplane("default", "dp").await;
-    for path in ["/meshes/default/dataplanes/dp/_overview", "/meshes/default/dataplanes+insights/dp"] {
-        let overview = server.local(&format!("GET {path}"), None).await.json();
-        assert_eq!(overview["type"], "DataplaneOverview", "{path}");
-        assert_eq!(overview["dataplane"]["networking"]["address"], "10.0.0.1", "{path}");
-        assert!(overview.get("dataplaneInsight").is_none(), "{path}");
-    }
+    let overview = server.local("GET /meshes/default/dataplanes/dp/_overview", None).await.json();
+    assert_eq!(overview["type"], "DataplaneOverview");
+    assert_eq!(overview["dataplane"]["networking"]["address"], "10.0.0.1");
+    assert!(overview.get("dataplaneInsight").is_none());
     let insight = server.local("GET /mesh-insights/default", None).await.json();
     assert_eq!(insight["dataplanes"], json!({ "total": 1, "offline": 1 }));
     let global = server.local("GET /global-insight", None).await.json();
-    assert_eq!(
-        global["dataplanes"]["standard"],
-        json!({ "total": 1, "online": 0, "offline": 1, "partiallyDegraded": 0 })
-    );
+    assert_eq!(global["dataplanes"], json!({ "total": 1, "online": 0, "offline": 1, "partiallyDegraded": 0 }));
 }
 
 #[tokio::test]
@@ -129,13 +121,23 @@ async fn the_api_tells_what_it_serves() {
 }
 
 #[tokio::test]
-async fn legacy_service_insights_are_an_empty_list() {
+async fn paths_that_kuma_3_removed_are_not_found() {
     let server = Server::new();
     server.mesh("default").await;
-    let list = server.local("GET /meshes/default/service-insights?type=internal", None).await.json();
-    assert_eq!(list, json!({ "total": 0, "items": [], "next": null }));
-    assert_eq!(server.local("GET /service-insights?type=odd", None).await.status, 400);
-    assert_eq!(server.local("GET /meshes/default/service-insights/web", None).await.status, 404);
+    server.dataplane("default", "dp").await;
+    for path in [
+        "/dataplanes",
+        "/dataplanes/_overview",
+        "/secrets",
+        "/zones+insights",
+        "/meshes/default/dataplanes+insights",
+        "/meshes/default/dataplanes+insights/dp",
+        "/meshes/default/dataplanes/dp/rules",
+        "/meshes/default/meshtimeouts/any/dataplanes",
+        "/meshes/default/service-insights",
+    ] {
+        assert_eq!(server.local(&format!("GET {path}"), None).await.status, 404, "{path}");
+    }
 }
 
 #[tokio::test]

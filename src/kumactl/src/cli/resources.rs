@@ -104,9 +104,15 @@ pub(crate) struct InspectFlags {
     /// only ingresses
     #[arg(long)]
     pub(crate) ingress: bool,
-    /// use the newer list of resources instead of the older response
-    #[arg(long)]
-    pub(crate) new_api: bool,
+    /// has no effect
+    #[arg(long = "new-api", hide = true)]
+    pub(crate) _new_api: bool,
+    /// maximum number of dataplanes of a policy to return; 0 means all
+    #[arg(long, default_value_t = 0)]
+    pub(crate) size: usize,
+    /// the offset of the first dataplane of a policy to return
+    #[arg(long, default_value = "")]
+    pub(crate) offset: String,
 }
 
 /// `wait`.

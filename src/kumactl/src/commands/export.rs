@@ -52,9 +52,7 @@ impl Profile {
             Self::All => true,
             Self::NoDataplanes => !matches!(ty.name.as_str(), "Dataplane" | "DataplaneInsight"),
             Self::FederationWithPolicies => ty.include_in_federation,
-            Self::Federation => {
-                ty.include_in_federation && !ty.policy.as_ref().is_some_and(|policy| policy.is_target_ref)
-            }
+            Self::Federation => ty.include_in_federation && ty.policy.is_none(),
         }
     }
 }
@@ -67,14 +65,7 @@ struct ResourceType {
     #[serde(default)]
     include_in_federation: bool,
     #[serde(default)]
-    policy: Option<PolicyParts>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct PolicyParts {
-    #[serde(default)]
-    is_target_ref: bool,
+    policy: Option<Value>,
 }
 
 #[derive(Deserialize)]

@@ -56,7 +56,7 @@ async fn item(flags: &GetFlags, kind: Kind, name: &str, client: &Client, now: Ti
 
 async fn list(flags: &GetFlags, kind: Kind, client: &Client, now: Timestamp) -> Result<String> {
     let path = list_path(kind, &flags.mesh);
-    let body = match one_page(flags) {
+    let body = match one_page(&flags.offset, flags.size) {
         Some(query) => client.get(&format!("{path}?{query}")).await,
         None => pages::all(client, &path).await,
     };
@@ -87,9 +87,9 @@ async fn list(flags: &GetFlags, kind: Kind, client: &Client, now: Timestamp) -> 
 }
 
 /// The query for the requested page; `None` if all pages are requested.
-fn one_page(flags: &GetFlags) -> Option<String> {
-    let offset = (!flags.offset.is_empty()).then(|| format!("offset={}", flags.offset));
-    let size = (flags.size > 0).then(|| format!("size={}", flags.size));
+pub(crate) fn one_page(offset: &str, size: usize) -> Option<String> {
+    let offset = (!offset.is_empty()).then(|| format!("offset={offset}"));
+    let size = (size > 0).then(|| format!("size={size}"));
     let query: Vec<_> = offset.into_iter().chain(size).collect();
     (!query.is_empty()).then(|| query.join("&"))
 }

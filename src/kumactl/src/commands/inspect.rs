@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::cli::{Format, InspectFlags};
 use crate::client::Client;
-use crate::commands::get::tags;
+use crate::commands::get::{one_page, tags};
 use crate::commands::wait::unheard;
 use crate::commands::zones::{COLUMNS, ZoneStates};
 use crate::output::{ago, date, indent, table, time};
@@ -294,39 +294,16 @@ async fn policy(flags: &InspectFlags, kind_path: &str, name: &str, client: &Clie
     if flags.inspection == "faults" {
         return formatted(flags.output, &client.get(&format!("{base}/_faults")).await?, fault_rows);
     }
-    if flags.new_api {
-        let body = pages::all(client, &format!("{base}/-resources/dataplanes")).await?;
-        return formatted(flags.output, &body, |list| {
-            let rows = items(list).iter().map(|r| vec![text(r, "/type"), text(r, "/mesh"), text(r, "/name")]);
-            let mut columns = table(&["Type", "Mesh", "Name"], &rows.collect::<Vec<_>>());
-            columns.push_str(&format!("\nTotal: {}\n", number(list.get("total"))));
-            columns
-        });
-    }
-    let list: Value = serde_json::from_str(&client.get(&format!("{base}/dataplanes")).await?)?;
-    let mut out = "Affected data plane proxies:\n\n".to_owned();
-    for entry in items(&list) {
-        let name = text(entry, "/dataplane/name");
-        let attachments = entry.get("attachments").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        if let [only] = attachments
-            && text(only, "/type") == "dataplane"
-        {
-            out.push_str(&format!("  {name}\n"));
-            continue;
-        }
-        out.push_str(&format!("  {name}:\n"));
-        for attachment in attachments {
-            let (ty, name, service) =
-                (text(attachment, "/type"), text(attachment, "/name"), text(attachment, "/service"));
-            let line = match ty.as_str() {
-                "dataplane" => ty,
-                "service" => format!("service {name}"),
-                _ => format!("{ty} {name}({service})"),
-            };
-            out.push_str(&format!("    {line}\n"));
-        }
-    }
-    Ok(out)
+    let path = format!("{base}/_resources/dataplanes");
+    let body = match one_page(&flags.offset, flags.size) {
+        Some(query) => client.get(&format!("{path}?{query}")).await?,
+        None => pages::all(client, &path).await?,
+    };
+    formatted(flags.output, &body, |list| {
+        let rows = items(list).iter().map(|r| vec![text(r, "/type"), text(r, "/mesh"), text(r, "/name")]);
+        let columns = table(&["Type", "Mesh", "Name"], &rows.collect::<Vec<_>>());
+        format!("{columns}\nTotal: {}\n", number(list.get("total")))
+    })
 }
 
 #[cfg(test)]

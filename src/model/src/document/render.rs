@@ -111,7 +111,7 @@ pub fn render_overview(resource: &Resource, insight: Option<&Spec>) -> String {
 }
 
 /// Kinds that have no namespace on Kubernetes.
-const CLUSTER_SCOPED: &[&str] = &["Mesh", "MeshInsight", "ServiceInsight", "Zone", "ZoneInsight"];
+const CLUSTER_SCOPED: &[&str] = &["Mesh", "MeshInsight", "Zone", "ZoneInsight"];
 
 /// Labels that say where a resource is. The control plane that takes the object writes its own.
 const OF_THIS_PLACE: [&str; 3] = [labels::ENV, labels::ORIGIN, labels::ZONE];

@@ -46,7 +46,6 @@ pub(super) const KEYS: &[Entry] = &[
     text("store.postgres.readReplica.host", "STORE_POSTGRES_READ_REPLICA_HOST", ""),
     number("store.postgres.readReplica.port", "STORE_POSTGRES_READ_REPLICA_PORT", 5432),
     number("store.postgres.readReplica.ratio", "STORE_POSTGRES_READ_REPLICA_RATIO", 100),
-    flag("store.cache.enabled", "STORE_CACHE_ENABLED", true),
     time("store.cache.expirationTime", "STORE_CACHE_EXPIRATION_TIME", "1s"),
     time("store.upsert.conflictRetryBaseBackoff", "STORE_UPSERT_CONFLICT_RETRY_BASE_BACKOFF", "200ms"),
     number("store.upsert.conflictRetryMaxTimes", "STORE_UPSERT_CONFLICT_RETRY_MAX_TIMES", 10),
