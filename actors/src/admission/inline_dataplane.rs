@@ -70,7 +70,8 @@ impl InlineDataplane {
         let mut own = self.labels.clone();
         // The control plane replaces these.
         own.retain(|key, _| key != ORIGIN && key != DISPLAY_NAME);
-        faults.append(labels::check_write(DATAPLANE, &self.id.mesh, &own, &settings.site(), false));
+        faults.append(labels::check_syntax(&own));
+        faults.append(labels::check_known(&own));
         let stored = self.stored_labels(settings);
         faults.append(labels::check_size(&stored));
         if faults.is_empty() {

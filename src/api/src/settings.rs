@@ -56,8 +56,6 @@ pub struct Settings {
     pub issue_dataplane_tokens: bool,
     /// `multizone.global.kds.auth.zoneToken.enableIssuer`.
     pub issue_zone_tokens: bool,
-    /// `multizone.zone.disableOriginLabelValidation`.
-    pub disable_origin_label_validation: bool,
     /// `store.unsafeDelete`: meshes with dataplanes and connected zones can be deleted.
     pub unsafe_delete: bool,
     /// `store.type`, shown by `/gui`.
@@ -90,7 +88,6 @@ impl Default for Settings {
             issue_user_tokens: true,
             issue_dataplane_tokens: true,
             issue_zone_tokens: true,
-            disable_origin_label_validation: false,
             unsafe_delete: false,
             store_type: "raft".to_owned(),
             system_namespace: "kuma-system".to_owned(),

@@ -1,5 +1,9 @@
 //! Labels: the keys that have a meaning, the computed ones, and what writers may set.
 
+mod reserved;
+
+pub use reserved::{COMPUTED, check_known, check_owned, is_set_by_controller};
+
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
@@ -180,8 +184,8 @@ pub fn compute(given: &Labels, subject: &LabelSubject<'_>, site: &Site) -> Resul
             set_if_absent(NAMESPACE, namespace.name);
         }
     }
-    if let Some(namespace) = subject.namespace.filter(|_| subject.kind.is_policy && is_local) {
-        labels.insert(POLICY_ROLE.to_owned(), role(subject.spec, Some(namespace))?.to_owned());
+    if subject.kind.is_policy && is_local {
+        labels.insert(POLICY_ROLE.to_owned(), role(subject.spec, subject.namespace)?.to_owned());
     }
     if let Some(dataplane) = subject.spec.get::<Dataplane>() {
         labels.remove(PROXY_TYPE);
@@ -281,35 +285,6 @@ fn field(key: &str) -> String {
     format!("labels[{key:?}]")
 }
 
-/// What is wrong with the labels that a writer sets over REST. `check_origin` is off where the
-/// operator allows origins of the other side.
-pub fn check_write(kind: Kind, mesh: &str, labels: &Labels, site: &Site, check_origin: bool) -> Violations {
-    let mut violations = Violations::new();
-    let origin = labels.get(ORIGIN).map(String::as_str);
-    if let Some(origin) = origin.filter(|origin| *origin != ORIGIN_GLOBAL && *origin != ORIGIN_ZONE) {
-        violations.add(field(ORIGIN), format!("unknown resource origin {origin:?}"));
-    }
-    if check_origin {
-        violations.append(check_writable_origin(kind, labels, site));
-    }
-    // A Dataplane belongs to the zone in which it is written, whatever origin it names.
-    if let Site::Zone { name, .. } = site
-        && (origin != Some(ORIGIN_GLOBAL) || kind == crate::registry::DATAPLANE)
-    {
-        if labels.get(ZONE).is_some_and(|zone| zone != name) {
-            violations.add(field(ZONE), format!("{ZONE} label should have {name} value"));
-        }
-        if labels.get(MESH).is_some_and(|label| label != mesh) {
-            violations.add(field(MESH), format!("{MESH} label must not differ from mesh set on resource"));
-        }
-    }
-    if let Some(role) = labels.get(POLICY_ROLE).filter(|role| kind.is_policy && *role != "system") {
-        violations.add(field(POLICY_ROLE), format!("{POLICY_ROLE} label should have system value, got {role}"));
-    }
-    violations.append(check_syntax(labels));
-    violations
-}
-
 /// Whether this side may write or delete a resource with these labels.
 pub fn check_writable_origin(kind: Kind, labels: &Labels, site: &Site) -> Violations {
     let mut violations = Violations::new();
@@ -318,25 +293,10 @@ pub fn check_writable_origin(kind: Kind, labels: &Labels, site: &Site) -> Violat
         Site::Global if origin.is_some_and(|origin| origin != ORIGIN_GLOBAL) => {
             violations.add(field(ORIGIN), "the origin label must be set to 'global'");
         }
-        Site::Zone { federated: true, .. } if kind.form == Form::Spec && origin != Some(ORIGIN_ZONE) => {
+        Site::Zone { federated: true, .. } if kind.form == Form::Spec && !site.is_origin_of(labels) => {
             violations.add(field(ORIGIN), "the origin label must be set to 'zone'");
         }
         Site::Global | Site::Zone { .. } => {}
-    }
-    violations
-}
-
-/// What an update may not change: the zone of a resource. Both sets are computed ones.
-pub fn check_update(old: &Labels, new: &Labels) -> Violations {
-    let mut violations = Violations::new();
-    if let Some(old) = old.get(ZONE) {
-        match new.get(ZONE) {
-            None => violations.add(field(ZONE), format!("is immutable, cannot be removed (was {old:?})")),
-            Some(new) if new != old => {
-                violations.add(field(ZONE), format!("is immutable, cannot be changed from {old:?} to {new:?}"));
-            }
-            Some(_) => {}
-        }
     }
     violations
 }

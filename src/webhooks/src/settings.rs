@@ -42,7 +42,6 @@ impl WebhookSettings {
                 site,
                 system_namespace,
                 allowed_users: tree.list(&of_kubernetes("allowedUsers")),
-                checks_origin: !tree.flag("multizone.zone.disableOriginLabelValidation"),
                 allows_unsafe_delete: tree.flag("store.unsafeDelete"),
                 allows_user_addresses: tree.flag(&of_kubernetes("allowUserAddresses")),
                 trusts_producers: tree.flag("policies.trustProducers"),

@@ -16,7 +16,6 @@ pub(crate) fn review(data: &[u8]) {
         site: Site::Zone { name: "east".to_owned(), federated: true, kubernetes: true },
         system_namespace: "kuma-system".to_owned(),
         allowed_users: Vec::new(),
-        checks_origin: true,
         allows_unsafe_delete: false,
         trusts_producers: false,
         allows_user_addresses: false,

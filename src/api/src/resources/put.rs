@@ -82,15 +82,12 @@ fn check(call: &Call, key: &Key, body: &Submission, stored: Option<&Resource>) -
 }
 
 fn compute_labels(key: &Key, body: &Submission, stored: Option<&Resource>, site: &Site) -> Result<Labels, Problem> {
-    let compute = |labels: &Labels, spec: &Spec| {
-        labels::compute(labels, &LabelSubject::new(key.kind, spec, &key.mesh, &key.name), site)
-            .map_err(|error| Problem::invalid_because("Could not compute labels for a resource", error.to_string()))
-    };
-    let labels = compute(&body.labels, &body.spec)?;
-    if let Some(stored) = stored {
-        let kept = labels::check_update(&compute(&stored.meta.labels, &stored.spec)?, &labels);
-        kept.into_result().map_err(|faults| Problem::invalid("Could not update a resource", faults))?;
-    }
+    let mut own = body.labels.clone();
+    own.retain(|key, _| !labels::COMPUTED.contains(&key.as_str()));
+    let labels = labels::compute(&own, &LabelSubject::new(key.kind, &body.spec, &key.mesh, &key.name), site)
+        .map_err(|error| Problem::invalid_because("Could not compute labels for a resource", error.to_string()))?;
+    let violations = labels::check_owned(&body.labels, &labels, stored.map(|stored| &stored.meta.labels));
+    violations.into_result().map_err(|violations| Problem::invalid(admission::TITLE, violations))?;
     Ok(labels)
 }
 

@@ -34,8 +34,8 @@ pub(crate) fn check(body: &Claims<'_>, key: &Key, settings: &Settings) -> Violat
     if kind.scope == Scope::Mesh && body.mesh != &*key.mesh {
         faults.add("mesh", "mesh from the URL has to be the same as in body");
     }
-    let check_origin = !settings.disable_origin_label_validation;
-    faults.append(labels::check_write(kind, &key.mesh, body.labels, &settings.site, check_origin));
+    faults.append(labels::check_syntax(body.labels));
+    faults.append(labels::check_known(body.labels));
     faults.append(labels::check_size(body.labels));
     faults.append(names::check_name(body.name));
     if kind.scope == Scope::Mesh {
@@ -50,9 +50,6 @@ pub(crate) fn foreign_stored(key: &Key, stored: &Labels, settings: &Settings) ->
         && stored.get(ORIGIN).is_some_and(|origin| origin == labels::ORIGIN_GLOBAL);
     if is_copy && key.kind.admin_only && is_revocation_list(&key.name) {
         return Some("this list of revoked tokens comes from the global control plane: change it there".to_owned());
-    }
-    if settings.disable_origin_label_validation || !stored.contains_key(ORIGIN) {
-        return None;
     }
     let faults = labels::check_writable_origin(key.kind, stored, &settings.site);
     faults.0.into_iter().next().map(|fault| fault.message)

@@ -10,9 +10,6 @@ use super::review::{AdmissionRequest, Allowance, Refusal};
 use super::settings::AdmissionSettings;
 use super::writers;
 
-/// What tells where a resource comes from. Only those who copy resources between control planes may say it.
-const OF_PLACE: [&str; 4] = [labels::ORIGIN, labels::ZONE, labels::ENV, labels::NAMESPACE];
-
 /// Ignores what was written into a field of the control plane, as Kubernetes does for the status of its own objects.
 fn keep(field: &str, object: &mut Value, old: &Value) {
     if let Some(fields) = object.as_object_mut() {
@@ -33,7 +30,7 @@ pub fn add_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) ->
     let is_privileged = settings.is_privileged(&request.user_info.username);
     let mut given = resource.labels.clone();
     if !is_privileged {
-        given.retain(|key, _| !OF_PLACE.contains(&key.as_str()));
+        given.retain(|key, _| !labels::COMPUTED.contains(&key.as_str()));
     }
     let namespace = request.namespace.as_str();
     let is_system = namespace == settings.system_namespace;

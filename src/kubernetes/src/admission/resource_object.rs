@@ -19,6 +19,12 @@ pub(super) struct ResourceObject {
     pub(super) spec: Spec,
 }
 
+/// The labels of an object, including those that are stored as annotations.
+pub(super) fn labels_of(meta: &ObjectMeta) -> Labels {
+    let annotated = KEPT_AS_ANNOTATIONS.iter().filter_map(|key| meta.annotations.get_key_value(*key));
+    meta.labels.iter().chain(annotated).map(|(key, value)| (key.clone(), value.clone())).collect()
+}
+
 impl ResourceObject {
     /// Reads the object of a request; `None` when it is no resource of Kuma.
     pub(super) fn read(request: &AdmissionRequest) -> Result<Option<Self>, Refusal> {
@@ -27,9 +33,7 @@ impl ResourceObject {
         };
         let object = request.subject();
         let meta = read::<MetadataView>(object).map_err(Refusal::bad_request)?.metadata;
-        let mut labels = meta.labels.clone();
-        let annotated = KEPT_AS_ANNOTATIONS.iter().filter_map(|key| meta.annotations.get_key_value(*key));
-        labels.extend(annotated.map(|(key, value)| (key.clone(), value.clone())));
+        let mut labels = labels_of(&meta);
         labels.entry(labels::DISPLAY_NAME.to_owned()).or_insert_with(|| meta.name.clone());
         let mesh = match (kind.scope, kind.form) {
             (Scope::Global, _) => String::new(),

@@ -20,8 +20,6 @@ pub struct AdmissionSettings {
     pub system_namespace: String,
     /// Who may write what belongs to others, the control plane itself among them.
     pub allowed_users: Vec<String>,
-    /// Whether resources in the system namespace of a zone must say that they are its own.
-    pub checks_origin: bool,
     /// Whether meshes and zones may be deleted while they are in use.
     pub allows_unsafe_delete: bool,
     /// Whether users may write Dataplanes, and change generated MeshServices, in the namespaces of applications.

@@ -16,7 +16,6 @@ fn settings(federated: bool) -> AdmissionSettings {
         site: Site::Zone { name: "east".to_owned(), federated, kubernetes: true },
         system_namespace: SYSTEM.to_owned(),
         allowed_users: vec![CONTROL_PLANE.to_owned()],
-        checks_origin: true,
         allows_unsafe_delete: false,
         trusts_producers: false,
         allows_user_addresses: false,
@@ -57,8 +56,8 @@ fn patched(object: &Value, allowance: &Allowance) -> Value {
 }
 
 #[test]
-fn resources_get_the_labels_of_their_place_whatever_they_claim() {
-    let object = timeout(json!({"team": "a", "k8s.kuma.io/namespace": "bank", "kuma.io/zone": "west"}));
+fn resources_get_the_labels_of_their_place() {
+    let object = timeout(json!({"team": "a", "kuma.io/zone": "east"}));
     let allowance = add_defaults(&request_of("CREATE", "shop", object.clone()), &settings(false)).unwrap();
     let mut expected = object.clone();
     expected["metadata"]["labels"] = json!({"team": "a", "kuma.io/mesh": "default", "kuma.io/origin": "zone",
@@ -72,10 +71,34 @@ fn resources_get_the_labels_of_their_place_whatever_they_claim() {
 }
 
 #[test]
+fn unknown_reserved_labels_and_wrong_computed_ones_are_refused() {
+    for key in [
+        "k8s.kuma.io/namespace",
+        "kuma.io/zone",
+        "kuma.io/origin",
+        "kuma.io/display-name",
+        "kuma.io/managed-by",
+        "kuma.io/x",
+    ] {
+        let request = request_of("CREATE", "shop", timeout(json!({key: "global"})));
+        assert!(add_defaults(&request, &settings(true)).unwrap_err().to_string().contains(key), "{key}");
+    }
+}
+
+#[test]
+fn a_missing_origin_is_filled_in_unless_the_resource_is_synced() {
+    let object = timeout(json!({}));
+    let mut request = request_of("UPDATE", SYSTEM, object.clone());
+    let allowance = add_defaults(&request, &settings(true)).unwrap();
+    assert_eq!(patched(&object, &allowance)["metadata"]["labels"]["kuma.io/origin"], "zone");
+    request.old_object = timeout(json!({"kuma.io/origin": "global"}));
+    assert!(add_defaults(&request, &settings(true)).unwrap_err().to_string().contains("synced from the global"));
+}
+
+#[test]
 fn a_generated_name_becomes_the_display_name() {
     let mut object = timeout(json!({}));
-    let claimed = json!({"kuma.io/display-name": "other"});
-    object["metadata"] = json!({"generateName": "t-", "labels": claimed, "annotations": claimed});
+    object["metadata"] = json!({"generateName": "t-"});
     let allowance = add_defaults(&request_of("CREATE", "shop", object.clone()), &settings(false)).unwrap();
     let mut stored = patched(&object, &allowance);
     stored["metadata"]["name"] = "t-x7".into();

@@ -2,14 +2,14 @@
 //! it, and what is written in the wrong place has no effect.
 
 use model::crd::concerns_zone;
-use model::labels::{self, Namespace, Site};
-use model::{Form, KdsFlags, Kind, Violations, registry};
+use model::labels::{self, LabelSubject, Namespace, Site};
+use model::{KdsFlags, Kind, Labels, registry};
 
 use super::metadata_size;
-use super::resource_object::ResourceObject;
+use super::resource_object::{ResourceObject, labels_of};
 use super::review::{AdmissionRequest, Refusal, WriteOperation};
 use super::settings::AdmissionSettings;
-use crate::objects::stored_len;
+use crate::objects::{MetadataView, read, stored_len};
 
 /// The size of an object with addresses, in bytes. It leaves room below the limit of etcd for what the control plane adds.
 const ADDRESSED_LEN_MAX: usize = 768 << 10;
@@ -36,7 +36,7 @@ pub(super) fn check(
             resource.kind
         )));
     }
-    if resource.kind.form == Form::Proto { Ok(()) } else { check_labels(&request.namespace, resource, settings) }
+    check_labels(request, resource, settings)
 }
 
 /// An object at the limit of etcd can be neither changed nor deleted, and would keep an address that is given to another one.
@@ -116,39 +116,36 @@ fn has_addresses(request: &AdmissionRequest, resource: &ResourceObject) -> bool 
     !is_harmless && (resource.kind == registry::DATAPLANE || resource.kind == registry::MESH_SERVICE && is_generated)
 }
 
-/// Where there is another control plane, labels say which one a resource belongs to.
-fn check_labels(namespace: &str, resource: &ResourceObject, settings: &AdmissionSettings) -> Result<(), Refusal> {
-    let origin = resource.labels.get(labels::ORIGIN).map(String::as_str);
-    let other = |key: &str, expected: &str, found: &str| {
-        Refusal::forbidden(format!(
-            "Operation not allowed. '{key}' label should have '{expected}' value, got '{found}'"
-        ))
-    };
-    match &settings.site {
-        Site::Global if settings.checks_origin && origin == Some(labels::ORIGIN_ZONE) => {
-            Err(other(labels::ORIGIN, labels::ORIGIN_GLOBAL, labels::ORIGIN_ZONE))
-        }
-        Site::Zone { name, federated: true, .. } => {
-            let is_system = namespace == settings.system_namespace;
-            if resource.kind.is_policy {
-                labels::role(&resource.spec, Some(Namespace { name: namespace, is_system }))
-                    .map_err(|error| Refusal::forbidden(error.to_string()))?;
-            }
-            if settings.checks_origin && is_system && origin != Some(labels::ORIGIN_ZONE) {
-                return Err(without_origin());
-            }
-            match resource.labels.get(labels::ZONE).filter(|_| origin == Some(labels::ORIGIN_ZONE)) {
-                Some(zone) if zone != name => Err(other(labels::ZONE, name, zone)),
-                _ => Ok(()),
-            }
-        }
-        Site::Global | Site::Zone { .. } => Ok(()),
+/// Synced resources are read-only, and reserved labels must be known and have the values that the control plane computes.
+fn check_labels(
+    request: &AdmissionRequest,
+    resource: &ResourceObject,
+    settings: &AdmissionSettings,
+) -> Result<(), Refusal> {
+    let old = read::<MetadataView>(&request.old_object).map(|old| old.metadata).unwrap_or_default();
+    let stored = labels_of(&old);
+    if !labels::check_writable_origin(resource.kind, &stored, &settings.site).is_empty() {
+        let origin = stored.get(labels::ORIGIN).map_or("", String::as_str);
+        return Err(Refusal::forbidden(format!(
+            "Operation not allowed. This resource is synced from the {origin} control plane: change it there."
+        )));
     }
-}
-
-fn without_origin() -> Refusal {
-    let mut causes = Violations::new();
-    causes.add("metadata.labels[kuma.io/origin]", "cannot be empty");
-    let message = "Operation not allowed. Applying policies on Zone CP on a system namespace requires 'kuma.io/origin' label to be set to 'zone'.";
-    Refusal::Forbidden { message: message.to_owned(), causes }
+    if request.operation == WriteOperation::Delete {
+        return Ok(());
+    }
+    let mut given = resource.labels.clone();
+    // Labels must not block the removal of finalizers, or the edits of generated objects that `check_namespace` allows.
+    if old.deletion_timestamp.is_some() || stored.keys().any(|key| labels::is_set_by_controller(key)) {
+        given.retain(|key, value| stored.get(key) != Some(&*value));
+    }
+    let name = request.namespace.as_str();
+    let subject = LabelSubject {
+        namespace: (!name.is_empty()).then_some(Namespace { name, is_system: name == settings.system_namespace }),
+        ..LabelSubject::new(resource.kind, &resource.spec, &resource.mesh, &resource.meta.name)
+    };
+    let computed = labels::compute(&Labels::new(), &subject, &settings.site)
+        .map_err(|error| Refusal::forbidden(error.to_string()))?;
+    let mut violations = labels::check_known(&given);
+    violations.append(labels::check_owned(&given, &computed, Some(&stored)));
+    violations.into_result().map_err(|violations| Refusal::forbidden(format!("Operation not allowed. {violations}")))
 }

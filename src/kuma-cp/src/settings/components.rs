@@ -73,7 +73,6 @@ impl Settings {
             issue_user_tokens: tree.flag("apiServer.authn.tokens.enableIssuer"),
             issue_dataplane_tokens: tree.flag("dpServer.authn.dpProxy.dpToken.enableIssuer"),
             issue_zone_tokens: tree.flag("multizone.global.kds.auth.zoneToken.enableIssuer"),
-            disable_origin_label_validation: tree.flag("multizone.zone.disableOriginLabelValidation"),
             unsafe_delete: tree.flag("store.unsafeDelete"),
             store_type: tree.text("store.type").to_owned(),
             system_namespace: tree.text("store.kubernetes.systemNamespace").to_owned(),

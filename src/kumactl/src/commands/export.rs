@@ -109,6 +109,8 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
         };
         resources.extend(listed.into_iter().map(|document| (kind, document)));
     }
+    // No control plane accepts these, and each generates its own.
+    resources.retain(|(_, document)| document["labels"][model::labels::MANAGED_BY].is_null());
     if profile.is_federation() {
         federation::leave_out(&mut resources, flags.include_admin, client).await?;
     }
@@ -181,7 +183,7 @@ fn edited(profile: Profile, kind: Kind, mut document: Value) -> Value {
     if profile.is_federation()
         && let Some(Value::Object(labels)) = fields.get_mut("labels")
     {
-        federation::remove_origin(kind, labels);
+        federation::remove_computed(labels);
         if labels.is_empty() {
             fields.remove("labels");
         }
@@ -213,7 +215,7 @@ async fn kubernetes(
         if profile.is_federation()
             && let Some(Value::Object(labels)) = metadata.get_mut("labels")
         {
-            federation::remove_origin(kind, labels);
+            federation::remove_computed(labels);
         }
     }
     if kind.name == "Mesh" {

@@ -71,43 +71,33 @@ fn roles_follow_namespaces_and_targets() {
 }
 
 #[test]
-fn writes_are_checked_in_kumas_words() {
-    let federated = Site::Zone { name: "east".to_owned(), federated: true, kubernetes: false };
-    let kind = registry::MESH_TIMEOUT;
-    for (site, given, expected) in [
-        (&federated, vec![(ORIGIN, "zone")], vec![]),
-        (&federated, vec![], vec![r#"labels["kuma.io/origin"]: the origin label must be set to 'zone'"#]),
-        (
-            &Site::Global,
-            vec![(ORIGIN, "zone")],
-            vec![r#"labels["kuma.io/origin"]: the origin label must be set to 'global'"#],
-        ),
-        (
-            &Site::universal_zone("east"),
-            vec![(ORIGIN, "odd"), (ZONE, "west"), (MESH, "other"), (POLICY_ROLE, "producer")],
-            vec![
-                r#"labels["kuma.io/origin"]: unknown resource origin "odd""#,
-                r#"labels["kuma.io/zone"]: kuma.io/zone label should have east value"#,
-                r#"labels["kuma.io/mesh"]: kuma.io/mesh label must not differ from mesh set on resource"#,
-                r#"labels["kuma.io/policy-role"]: kuma.io/policy-role label should have system value, got producer"#,
-            ],
-        ),
+fn unknown_reserved_labels_and_values_are_refused_with_a_remedy() {
+    for (key, value, expected) in [
+        ("kuma.io/efect", "shadow", r#"did you mean "kuma.io/effect"?"#),
+        (EFFECT, "shaddow", "must be shadow"),
+        (KDS_SYNC, "false", "must be enabled or disabled"),
+        ("kuma.io/service", "web", "use kuma.io/workload"),
+        ("k8s.kuma.io/team", "a", "use a prefix of your own"),
     ] {
-        let found = check_write(kind, "default", &labels(&given), site, true);
-        let found: Vec<_> = found.0.iter().map(|v| format!("{}: {}", v.field, v.message)).collect();
-        assert_eq!(found, expected);
+        let found = check_known(&labels(&[(key, value)])).to_string();
+        assert!(found.contains(key) && found.contains(expected), "{found}");
     }
+    assert!(check_known(&labels(&[(EFFECT, "shadow"), (ZONE, "a"), ("zone.kuma.io/east", "enabled")])).is_empty());
 }
 
 #[test]
-fn the_zone_of_a_resource_is_immutable() {
-    let of = |zone: &str| labels(&[(ZONE, zone)]);
-    assert!(check_update(&Labels::new(), &of("a")).is_empty());
-    assert!(check_update(&of("a"), &of("a")).is_empty());
-    let changed = check_update(&of("a"), &of("b"));
-    assert_eq!(changed.0[0].message, r#"is immutable, cannot be changed from "a" to "b""#);
-    let removed = check_update(&of("z"), &Labels::new());
-    assert_eq!(removed.0[0].message, r#"is immutable, cannot be removed (was "z")"#);
+fn a_computed_label_has_the_computed_or_the_stored_value() {
+    let (computed, stored) = (labels(&[(ZONE, "east")]), labels(&[(ZONE, "renamed"), (MANAGED_BY, "generator")]));
+    for (key, value, is_accepted) in [
+        (ZONE, "east", true),
+        (ZONE, "renamed", true),
+        (ZONE, "west", false),
+        (NAMESPACE, "shop", false),
+        (MANAGED_BY, "generator", false),
+    ] {
+        let found = check_owned(&labels(&[(key, value)]), &computed, Some(&stored));
+        assert_eq!(found.is_empty(), is_accepted, "{key}: {value}");
+    }
 }
 
 #[test]
@@ -142,10 +132,4 @@ proptest! {
         let once = compute(&given, &subject, &site).expect("no roles");
         prop_assert_eq!(compute(&once, &subject, &site).expect("no roles"), once);
     }
-}
-
-#[test]
-fn no_origin_lets_a_dataplane_name_another_zone() {
-    let given = labels(&[(ORIGIN, "global"), (ZONE, "west")]);
-    assert!(!check_write(registry::DATAPLANE, "default", &given, &Site::universal_zone("east"), true).is_empty());
 }

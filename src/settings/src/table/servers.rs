@@ -104,7 +104,6 @@ pub(super) const KEYS: &[Entry] = &[
     time("multizone.zone.kds.eventBasedWatchdog.fullResyncInterval", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL", "1m0s"),
     flag("multizone.zone.kds.eventBasedWatchdog.delayFullResync", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC", true),
     list("multizone.zone.kds.labels.skipPrefixes", "MULTIZONE_ZONE_KDS_LABELS_SKIP_PREFIXES", &[]),
-    flag("multizone.zone.disableOriginLabelValidation", "MULTIZONE_ZONE_DISABLE_ORIGIN_LABEL_VALIDATION", false),
     number("diagnostics.serverPort", "DIAGNOSTICS_SERVER_PORT", 5680),
     flag("diagnostics.debugEndpoints", "DIAGNOSTICS_DEBUG_ENDPOINTS", false),
     flag("diagnostics.tlsEnabled", "DIAGNOSTICS_TLS_ENABLED", false),

@@ -32,7 +32,6 @@ fn settings() -> WebhookSettings {
             site: Site::Zone { name: "east".to_owned(), federated: false, kubernetes: true },
             system_namespace: SYSTEM.to_owned(),
             allowed_users: vec!["system:serviceaccount:kuma-system:kuma-control-plane".to_owned()],
-            checks_origin: true,
             allows_unsafe_delete: false,
             trusts_producers: false,
             allows_user_addresses: false,

@@ -37,7 +37,6 @@ fn settings(site: Site) -> AdmissionSettings {
         site,
         system_namespace: "kuma-system".to_owned(),
         allowed_users: vec!["system:serviceaccount:kuma-system:kuma-control-plane".to_owned()],
-        checks_origin: true,
         allows_unsafe_delete: false,
         trusts_producers: false,
         allows_user_addresses: true,

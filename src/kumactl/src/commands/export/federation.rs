@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
 use model::kinds::references::identity_of_authority_secret;
-use model::labels::{ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
+use model::labels::{COMPUTED, HTTP_ROUTE_OWNER, MESH, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
 use model::{KdsFlags, Key, Kind, registry};
 use serde_json::{Map, Value};
 
@@ -22,6 +22,13 @@ pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: boo
     if let left_out @ 1.. = count - resources.len() {
         eprintln!("WARNING: {left_out} resources are not exported, because other zones have sent them.");
     }
+    let count = resources.len();
+    resources.retain(|(_, document)| !is_namespaced_policy(document));
+    if let left_out @ 1.. = count - resources.len() {
+        eprintln!(
+            "WARNING: {left_out} policies are not exported, because they belong to namespaces and stay in this zone."
+        );
+    }
     let keys = generated_keys(resources);
     let names = keys.iter().map(Key::to_string).collect::<Vec<_>>().join(", ");
     if keys.is_empty() {
@@ -38,12 +45,15 @@ pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: boo
     Ok(())
 }
 
-/// Removes the labels that tie a resource to this control plane. With its zone, a MeshIdentity would give all zones one trust domain.
-pub(super) fn remove_origin(kind: Kind, labels: &mut Map<String, Value>) {
-    labels.remove(ORIGIN);
-    if kind == registry::MESH_IDENTITY {
-        labels.remove(ZONE);
-    }
+/// Removes the labels that this control plane has computed. The global one would refuse them.
+pub(super) fn remove_computed(labels: &mut Map<String, Value>) {
+    labels.retain(|key, _| key == MESH || !COMPUTED.contains(&key.as_str()));
+}
+
+/// Whether a policy belongs to an application's namespace. Without its labels it would apply to the whole mesh.
+fn is_namespaced_policy(document: &Value) -> bool {
+    let labels = &document["labels"];
+    labels[POLICY_ROLE].as_str().is_some_and(|role| role != "system") || !labels[HTTP_ROUTE_OWNER].is_null()
 }
 
 fn key_of(kind: Kind, document: &Value) -> Key {
@@ -86,6 +96,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn policies_of_namespaces_are_not_exported_for_a_federation() {
+        for (role, is_left_out) in [(None, false), (Some("system"), false), (Some("workload-owner"), true)] {
+            assert_eq!(is_namespaced_policy(&json!({"labels": {POLICY_ROLE: role}})), is_left_out);
+        }
+    }
 
     #[test]
     fn what_a_zone_has_sent_is_not_exported_for_a_federation() {
