@@ -79,7 +79,8 @@ pub fn reconcile(
                 continue;
             }
             let conditions = conditions_of(pass, &identity, settings, expiry);
-            pass.put_status(&identity.key, MeshIdentityStatus { conditions });
+            let trust_domain = mesh_identity::trust_domain(&identity, &settings.zone).ok();
+            pass.put_status(&identity.key, MeshIdentityStatus { trust_domain, conditions });
             // An invalid identity gets no CA, and so takes no turn of others.
             created += usize::from(is_new && !lacks_authority(pass, &identity));
         }
@@ -192,17 +193,23 @@ fn prepare(
     Ok(pair.certificate_pem)
 }
 
-/// Creates or extends the MeshTrust of an identity. CAs are never removed from it.
+/// Creates or extends the MeshTrust of an identity. CAs are removed only with their trust domain.
 fn publish(pass: &mut Pass, identity: &Resource, authority_pem: &str, settings: &ControllerSettings) -> Condition {
     let failed = |why: String| Condition::fails("MeshTrustCreated", "MeshTrustCreationError", why);
     let key = Key::new(MESH_TRUST, &identity.key.mesh, &identity.key.name);
     let existing = pass.state().get(&key).cloned();
+    let trust_domain = match mesh_identity::trust_domain(identity, &settings.zone) {
+        Ok(trust_domain) => trust_domain,
+        Err(error) => return failed(error.to_string()),
+    };
+    // The MeshTrust outlives its identity, which can be created again with another trust domain.
+    let recorded = identity.status::<MeshIdentityStatus>().and_then(|status| status.trust_domain.as_ref());
+    let was_published =
+        existing.as_ref().and_then(|r| r.status::<MeshTrustStatus>()).is_some_and(|s| s.origin.is_some());
+    let is_recreated = was_published && recorded != Some(&trust_domain);
     let mut trust = match existing.as_ref().and_then(|r| r.spec::<MeshTrust>()) {
-        Some(trust) => trust.clone(),
-        None => match mesh_identity::trust_domain(identity, &settings.zone) {
-            Ok(trust_domain) => MeshTrust { trust_domain, ca_bundles: Vec::new() },
-            Err(error) => return failed(error.to_string()),
-        },
+        Some(trust) if !is_recreated || trust.trust_domain == trust_domain => trust.clone(),
+        _ => MeshTrust { trust_domain, ca_bundles: Vec::new() },
     };
     let mut pems: Vec<String> =
         trust.ca_bundles.iter().filter_map(|b| b.pem.as_ref()).map(|pem| pem.value.clone()).collect();

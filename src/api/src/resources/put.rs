@@ -4,6 +4,7 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Registration};
+use model::kinds::mesh_identity;
 use model::kinds::references::{authority_secrets, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
@@ -73,6 +74,9 @@ fn check(call: &Call, key: &Key, body: &Submission, stored: Option<&Resource>) -
         && let Some(fault) = rules::foreign_stored(key, &stored.meta.labels, call.settings())
     {
         faults.add("labels[\"kuma.io/origin\"]", fault);
+    }
+    if let Some(stored) = stored {
+        faults.append(mesh_identity::check_update(&stored.spec, &body.spec));
     }
     faults.into_result().map_err(|faults| Problem::invalid(admission::TITLE, faults))?;
     match rules::workload_fault(key.kind, labels, call.settings()) {

@@ -10,5 +10,6 @@ mod raft_routes;
 mod reading;
 mod revoked_tokens;
 mod server;
+mod updates;
 mod writing;
 mod zones;

@@ -96,6 +96,19 @@ fn a_missing_origin_is_filled_in_unless_the_resource_is_synced() {
 }
 
 #[test]
+fn the_spiffe_id_of_an_identity_is_immutable() {
+    let identity = |domain: &str| json!({"kind": "MeshIdentity", "metadata": {"name": "i"}, "spec": {"spiffeID": {"trustDomain": domain}}});
+    let update = |domain| {
+        let request = AdmissionRequest { old_object: identity("a"), ..request_of("UPDATE", SYSTEM, identity(domain)) };
+        in_cluster(|cluster| check_resource(&request, &settings(false), cluster))
+    };
+    update("a").unwrap();
+    assert!(
+        matches!(update("b"), Err(Refusal::Invalid { faults, .. }) if faults.0[0].field == "spec.spiffeID.trustDomain")
+    );
+}
+
+#[test]
 fn a_generated_name_becomes_the_display_name() {
     let mut object = timeout(json!({}));
     object["metadata"] = json!({"generateName": "t-"});

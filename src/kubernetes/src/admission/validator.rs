@@ -1,5 +1,6 @@
 //! Whether a resource keeps the rules: those of its kind, and those that need to know the cluster.
 
+use model::kinds::mesh_identity;
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
 use model::labels::{self, Namespace};
 use model::{Document, Form, Scope, Violations, names, producer, registry};
@@ -45,6 +46,13 @@ pub fn check_resource(
         faults.append(names::check_new_mesh_name(&resource.meta.name));
     }
     faults.append((resource.kind.codec.validate)(&document));
+    if resource.kind == registry::MESH_IDENTITY
+        && request.operation == WriteOperation::Update
+        && settings.site.is_origin_of(&resource.labels)
+        && let Ok(stored) = (resource.kind.codec.decode)(request.old_object["spec"].clone())
+    {
+        faults.append(mesh_identity::check_update(&stored, &resource.spec));
+    }
     faults.append((settings.rules_of_envoy)(&resource.spec));
     let is_for_clients = !settings.trusts_producers && is_for_clients(request, &resource, settings);
     if is_for_clients {

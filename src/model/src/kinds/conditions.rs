@@ -47,7 +47,7 @@ impl Condition {
     }
 }
 
-/// A status of conditions alone: MeshIdentity and the observability policies.
+/// A status of conditions alone: the observability policies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ConditionsStatus {

@@ -2,18 +2,58 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::proto_json::{is_default, proto_enum};
 use super::registered::{SpecType, proto};
-use crate::codec::Codec;
+use crate::codec::{Codec, Document};
+use crate::violation::Violations;
 
 /// Spec of a Mesh. The removed fields of older versions are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Mesh {
+    /// Deprecated. Zones that run Kuma 2 delete their generated MeshServices without it.
+    #[serde(alias = "mesh_services", skip_serializing_if = "Option::is_none")]
+    pub mesh_services: Option<MeshServicesUse>,
     /// Type names of default policies that are not created with the mesh, or `*` for none at all.
     #[serde(alias = "skip_creating_initial_policies", skip_serializing_if = "Vec::is_empty")]
     pub skip_creating_initial_policies: Vec<String>,
 }
 
-impl SpecType for Mesh {}
+/// How zones that run Kuma 2 use MeshServices.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MeshServicesUse {
+    /// Only `Exclusive` is valid.
+    #[serde(skip_serializing_if = "is_default")]
+    pub mode: MeshServicesMode,
+}
+
+proto_enum! {
+    /// The modes of Kuma 2.
+    pub enum MeshServicesMode {
+        /// No MeshServices.
+        #[default]
+        Disabled = "Disabled" 0,
+        /// MeshServices and `kuma.io/service` tags.
+        Everywhere = "Everywhere" 1,
+        /// MeshServices only for proxies that list them.
+        ReachableBackends = "ReachableBackends" 2,
+        /// Only MeshServices, as in Kuma 3.
+        Exclusive = "Exclusive" 3,
+    }
+}
+
+impl SpecType for Mesh {
+    fn check(&self, faults: &mut Violations) {
+        if self.mesh_services.is_some_and(|services| services.mode != MeshServicesMode::Exclusive) {
+            faults.add("meshServices.mode", "must be Exclusive: Kuma 3 has no other mode");
+        }
+    }
+
+    fn warnings(&self, _: &Document<'_>) -> Vec<String> {
+        let warning = "meshServices is deprecated: remove it when no zone runs Kuma 2";
+        self.mesh_services.iter().map(|_| warning.to_owned()).collect()
+    }
+}
 
 pub(crate) const CODEC: Codec = proto::<Mesh>();

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 pub use grants::{accepted_id, granted_id};
 
-use super::conditions::ConditionsStatus;
+use super::conditions::Condition;
 use super::data_source::{self, SecureDataSource};
 use super::duration::GoDuration;
 use super::registered::{SpecType, with_status};
@@ -20,7 +20,7 @@ use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::labels::NAMESPACE;
 use crate::meta::Labels;
-use crate::resource::Resource;
+use crate::resource::{Resource, Spec};
 use crate::schema::{self, Schema};
 use crate::spiffe::{self, SpiffeTemplateError};
 use crate::templates::go_template::GoTemplate;
@@ -63,7 +63,23 @@ pub fn best_match<'a>(
     matching.max_by_key(|(rank, _)| *rank).map(|(_, resource)| resource)
 }
 
-/// The trust domain of a MeshIdentity.
+/// Refuses a change of the SPIFFE ID templates: peers would reject the new certificates. Other kinds always pass.
+pub fn check_update(stored: &Spec, new: &Spec) -> Violations {
+    let mut violations = Violations::new();
+    let [stored, new] = [stored, new]
+        .map(|spec| spec.get::<MeshIdentity>().and_then(|spec| spec.spiffe_id.clone()).unwrap_or_default());
+    for (field, stored, new) in
+        [("trustDomain", stored.trust_domain, new.trust_domain), ("path", stored.path, new.path)]
+    {
+        if stored != new {
+            let remedy = "create a MeshIdentity with another name, and delete this one when no proxy uses it";
+            violations.add(format!("spec.spiffeID.{field}"), format!("is immutable: {remedy}"));
+        }
+    }
+    violations
+}
+
+/// The trust domain of a MeshIdentity. A template is rendered once, so renaming the zone does not change it.
 ///
 /// # Errors
 /// When its template is invalid.
@@ -72,6 +88,11 @@ pub fn trust_domain(identity: &Resource, local_zone: &str) -> Result<String, Spi
         .spec::<MeshIdentity>()
         .and_then(|spec| spec.spiffe_id.as_ref())
         .and_then(|id| id.trust_domain.as_deref());
+    let recorded = identity.status::<MeshIdentityStatus>().and_then(|status| status.trust_domain.as_ref());
+    // A zone sees an update, and keeps the status, if the identity was replaced while the zone was disconnected.
+    if let Some(recorded) = recorded.filter(|_| template.is_none_or(|template| template.contains("{{"))) {
+        return Ok(recorded.clone());
+    }
     spiffe::trust_domain(template, &identity.key.mesh, &identity.meta.labels, local_zone)
 }
 
@@ -247,7 +268,23 @@ pub struct NamedExtension {
 }
 
 /// Status of a MeshIdentity.
-pub type MeshIdentityStatus = ConditionsStatus;
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MeshIdentityStatus {
+    /// The trust domain, rendered when the identity was first initialized.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust_domain: Option<String>,
+    /// The results of the initialization.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+impl MeshIdentityStatus {
+    /// The condition of a type.
+    pub fn condition(&self, kind: &str) -> Option<&Condition> {
+        self.conditions.iter().find(|condition| condition.kind == kind)
+    }
+}
 
 impl SpecType for MeshIdentity {
     fn schema() -> Option<&'static Schema> {
