@@ -1,6 +1,7 @@
-//! HTTPRoutes of the Gateway API that are attached to Services: kept as MeshHTTPRoutes, with a status for their authors.
+//! HTTPRoutes and GRPCRoutes that are attached to Services: kept as MeshHTTPRoutes, with a status for their authors.
 
 mod cluster;
+mod discovery;
 mod inputs;
 mod statuses;
 
@@ -8,10 +9,10 @@ use std::collections::BTreeSet;
 
 use futures::{FutureExt, StreamExt, stream};
 use kubernetes::objects::ObjectMeta;
-use kubernetes_api::{ApiError, Backoff, Collection, KubernetesApi};
+use kubernetes_api::{Backoff, Collection, KubernetesApi};
 use kubernetes_store::KubernetesStore;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
-use serde_json::{Value, json};
+use serde_json::json;
 use store::{KindFilter, Leadership, Store};
 use tokio::time::Instant;
 
@@ -20,51 +21,49 @@ use crate::queue::FairQueue;
 use crate::runner::{KubernetesControllerSettings, until};
 use crate::write::{WriteFault, write};
 use cluster::{Cluster, Owner, RouteNews};
+use discovery::ServedKinds;
 use inputs::{RoutePlan, plan};
 use statuses::{StatusWrite, StatusWrites};
 
 /// So many changes are taken at most between two conversions.
 const NEWS_MAX: usize = 256;
-/// The only version that has both kinds.
-const API: &str = "/apis/gateway.networking.k8s.io/v1beta1";
 
-/// Keeps the MeshHTTPRoutes of all HTTPRoutes, while this process leads. A cluster without the Gateway API has none.
+/// Keeps the MeshHTTPRoutes of all routes, while this process leads. A cluster without the Gateway API has none.
 pub(crate) async fn run(
     api: &KubernetesApi,
     store: &KubernetesStore,
     settings: &KubernetesControllerSettings,
     _: Leadership,
 ) {
-    let mut backoff = Backoff::default();
+    let mut served = ServedKinds::default();
     loop {
-        match is_served(api).await {
-            Ok(true) => return follow(api, store, settings).await,
-            Ok(false) => {
-                tracing::info!(
-                    "the cluster has no HTTPRoutes and ReferenceGrants of v1beta1: the Gateway API is not supported"
-                );
-                return;
-            }
-            Err(error) => tokio::time::sleep(backoff.failed(error.retry_after())).await,
-        }
+        served = tokio::select! {
+            changed = served.changed(api) => changed,
+            () = follow(api, store, settings, &served), if !served.routes.is_empty() => return,
+        };
+        tracing::info!(?served, "found the kinds of the Gateway API");
     }
 }
 
-async fn is_served(api: &KubernetesApi) -> Result<bool, ApiError> {
-    let Some(served) = api.find::<Value>(API).await? else { return Ok(false) };
-    let names: Vec<_> = served["resources"].as_array().into_iter().flatten().map(|own| &own["name"]).collect();
-    Ok(["httproutes", "referencegrants"].iter().all(|wanted| names.iter().any(|name| *name == wanted)))
-}
-
 /// Converts one route after the other, whenever something that it depends on has changed.
-async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &KubernetesControllerSettings) {
+async fn follow(
+    api: &KubernetesApi,
+    store: &KubernetesStore,
+    settings: &KubernetesControllerSettings,
+    served: &ServedKinds,
+) {
     let stored = store.watch(None, KindFilter::Only(vec![MESH, MESH_SERVICE, MESH_HTTP_ROUTE])).into_stream();
-    let watches = stream::select_all([
-        watch(api, Collection::new(format!("{API}/httproutes"))).map(RouteNews::Routes).boxed(),
-        watch(api, Collection::new(format!("{API}/referencegrants"))).map(RouteNews::Grants).boxed(),
+    let mut watches = stream::select_all([
         watch(api, Collection::new("/api/v1/services")).map(RouteNews::Services).boxed(),
         watch(api, Collection::new("/api/v1/namespaces")).map(RouteNews::Namespaces).boxed(),
     ]);
+    for (&kind, version) in &served.routes {
+        let routes = watch(api, Collection::new(format!("{version}/{}", kind.plural())));
+        watches.push(routes.map(move |event| RouteNews::Routes(kind, event)).boxed());
+    }
+    if let Some(version) = served.grants {
+        watches.push(watch(api, Collection::new(format!("{version}/referencegrants"))).map(RouteNews::Grants).boxed());
+    }
     // `None` says that the store is closed.
     let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));
     let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
@@ -80,7 +79,7 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
                 None
             }
             ready = news.next() => ready,
-            () = std::future::ready(()), if cluster.is_known() && !queue.is_empty() => None,
+            () = std::future::ready(()), if cluster.is_known(served) && !queue.is_empty() => None,
             () = until(retry_at) => None,
         };
         for change in ready.into_iter().flatten() {
@@ -90,12 +89,12 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
         if retry_at.take_if(|at| *at <= Instant::now()).is_some() {
             queue.extend(std::mem::take(&mut failed));
         }
-        if let Some(owner) = (outcome.is_none() && cluster.is_known()).then(|| queue.pop()).flatten() {
-            let kept = keep(api, store, settings, &cluster, &owner).await;
+        if let Some(owner) = (outcome.is_none() && cluster.is_known(served)).then(|| queue.pop()).flatten() {
+            let kept = keep(api, store, settings, served, &cluster, &owner).await;
             outcome = Some((owner.clone(), kept.map(|status| statuses.set(owner, status))));
         }
         if let Some((owner, Err(fault))) = outcome {
-            tracing::warn!(route = owner.0, %fault, "could not keep the resources of an HTTPRoute, will retry");
+            tracing::warn!(route = owner.0, %fault, "could not keep the resources of a route, will retry");
             failed.insert(owner);
             retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
         } else if failed.is_empty() && queue.is_empty() && statuses.is_idle() {
@@ -110,6 +109,7 @@ async fn keep(
     api: &KubernetesApi,
     store: &KubernetesStore,
     settings: &KubernetesControllerSettings,
+    served: &ServedKinds,
     cluster: &Cluster,
     owner: &Owner,
 ) -> Result<Option<StatusWrite>, WriteFault> {
@@ -124,10 +124,11 @@ async fn keep(
     }
     written?;
     let api = api.clone();
-    Ok(status.map(|(route, parents)| {
+    Ok(status.and_then(|(route, parents)| {
         let ObjectMeta { namespace, name, .. } = &route.metadata;
-        let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
+        let (version, plural) = (served.routes.get(&route.kind)?, route.kind.plural());
+        let path = format!("{version}/namespaces/{namespace}/{plural}/{name}/status");
         let patch = json!({"status": {"parents": parents}});
-        async move { api.merge::<serde::de::IgnoredAny>(&path, &patch).await.map(drop) }.boxed()
+        Some(async move { api.merge::<serde::de::IgnoredAny>(&path, &patch).await.map(drop) }.boxed())
     }))
 }

@@ -252,6 +252,8 @@ fn is_producer(target: &TargetRef, namespace: &str) -> bool {
 
 /// The label by which the MeshHTTPRoutes of an HTTPRoute are found. Its value begins with the namespace and `_`.
 pub const HTTP_ROUTE_OWNER: &str = "gateways.kuma.io/gateway.networking.k8s.io-owner";
+/// When the HTTPRoute or GRPCRoute of a MeshHTTPRoute was created, in nanoseconds since 1970. The older route wins a tie.
+pub const ROUTE_CREATION_TIME: &str = "gateways.kuma.io/route-creation-timestamp";
 /// How much of the namespace and name of the HTTPRoute that label keeps, in bytes.
 pub const HTTP_ROUTE_OWNER_LEN_MAX: usize = 54;
 

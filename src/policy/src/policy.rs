@@ -4,7 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
 use model::kinds::target_ref::RefKind;
-use model::labels::{HTTP_ROUTE_OWNER, namespace_of_http_route};
+use model::labels::{HTTP_ROUTE_OWNER, ROUTE_CREATION_TIME, namespace_of_http_route};
 use model::producer::Footprint;
 use model::{Key, Resource, producer, registry};
 
@@ -167,9 +167,11 @@ impl Policy {
         (rank(&self.spec.target_ref.kind), self.has_section(), self.origin, self.role)
     }
 
-    /// The part of the sort key after it. The smaller name wins. Identifier and key make the order total.
-    fn tail(&self) -> (Reverse<&str>, &Kri, &Key) {
-        (Reverse(self.display_name()), &self.kri, &self.resource.key)
+    /// The part of the sort key after it. A hand-written policy wins, then the older Gateway API route, then the smaller name.
+    /// Identifier and key make the order total.
+    fn tail(&self) -> (Reverse<Option<i64>>, Reverse<&str>, &Kri, &Key) {
+        let created = self.resource.label(ROUTE_CREATION_TIME).and_then(|time| time.parse().ok());
+        (Reverse(created), Reverse(self.display_name()), &self.kri, &self.resource.key)
     }
 
     /// For the keys of caches: its names, its author, and what decides its precedence.

@@ -19,7 +19,7 @@ rules:
     resources: [endpointslices]
     verbs: [get, list, watch]
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [httproutes, referencegrants]
+    resources: [grpcroutes, httproutes, referencegrants]
     verbs: [get, list, watch]
   - apiGroups: [kuma.io]
     resources:
@@ -82,7 +82,7 @@ rules:
     resources: [pods/finalizers, services/finalizers]
     verbs: [update]
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [httproutes/status]
+    resources: [grpcroutes/status, httproutes/status]
     verbs: [update, patch]
 {{- if .Values.namespaceAllowList }}
 {{- range .Values.namespaceAllowList }}

@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView, RouteTarget, owner_label};
+use kubernetes::controllers::gateway_api::{
+    GatewayRouteKind, HttpRouteView, ReferenceGrantView, RouteTarget, owner_label,
+};
 use kubernetes::objects::{MetadataView, ServiceView};
 use kubernetes_api::Sight;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use model::{Change, Resource};
 use store::Event;
 
+use super::discovery::ServedKinds;
 use super::inputs::{RouteInputs, mesh_service_view, owner_of};
 use crate::objects::{Arriving, Known, ObjectId, Replaced};
 use crate::queue::{FairQueue, OfNamespace, Urgency};
@@ -24,11 +27,12 @@ impl OfNamespace for Owner {
     }
 }
 
+type RouteId = (GatewayRouteKind, ObjectId);
 type RouteQueue = FairQueue<Owner>;
 
 /// What a watch tells.
 pub(super) enum RouteNews {
-    Routes(Sight<Arriving<HttpRouteView>>),
+    Routes(GatewayRouteKind, Sight<Arriving<HttpRouteView>>),
     Grants(Sight<Arriving<ReferenceGrantView>>),
     Services(Sight<Arriving<ServiceView>>),
     Namespaces(Sight<Arriving<MetadataView>>),
@@ -37,35 +41,39 @@ pub(super) enum RouteNews {
 
 #[derive(Default)]
 pub(super) struct Cluster {
-    routes: Known<HttpRouteView>,
+    routes: BTreeMap<GatewayRouteKind, Known<HttpRouteView>>,
     grants: Known<ReferenceGrantView>,
     services: Known<ServiceView>,
     namespaces: Known<MetadataView>,
     /// Two routes of one namespace can be given the same label. Only the first counts, or they would delete each other's
     /// objects without end.
-    by_owner: BTreeMap<Owner, BTreeSet<ObjectId>>,
+    by_owner: BTreeMap<Owner, BTreeSet<RouteId>>,
     /// Each name that a route refers to, with that route.
-    references: BTreeSet<(ObjectId, ObjectId)>,
+    references: BTreeSet<(ObjectId, RouteId)>,
 }
 
 impl Cluster {
     /// Whether all objects were listed. What is not known yet would be reported as missing.
-    pub(super) fn is_known(&self) -> bool {
-        self.routes.is_listed() && self.grants.is_listed() && self.services.is_listed() && self.namespaces.is_listed()
+    pub(super) fn is_known(&self, served: &ServedKinds) -> bool {
+        served.routes.keys().all(|kind| self.routes.get(kind).is_some_and(Known::is_listed))
+            && (served.grants.is_none() || self.grants.is_listed())
+            && self.services.is_listed()
+            && self.namespaces.is_listed()
     }
 
     /// Takes a change, and adds the routes that it concerns to the queue.
     pub(super) fn take(&mut self, news: RouteNews, system_namespace: &str, queue: &mut RouteQueue) {
         match news {
-            RouteNews::Routes(sight) => {
-                self.routes.take(sight).into_iter().for_each(|route| self.take_route(&route, queue))
+            RouteNews::Routes(kind, sight) => {
+                let changed = self.routes.entry(kind).or_default().take(sight);
+                changed.iter().for_each(|route| self.take_route(kind, route, queue));
             }
             RouteNews::Grants(sight) => {
                 for Replaced { id: (namespace, _), .. } in self.grants.take(sight) {
                     let references = self.references_from(&(namespace.clone(), String::new()));
                     let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
                     // The author of a route would put off the end of a grant with other work.
-                    let of_others = to_it.filter(|(own, _)| *own != namespace);
+                    let of_others = to_it.filter(|(_, (own, _))| *own != namespace);
                     of_others.for_each(|route| queue.add(owner(route), Urgency::Urgent));
                 }
             }
@@ -79,7 +87,9 @@ impl Cluster {
                 let changed = self.namespaces.take(sight);
                 for namespace in changed.iter().filter(|space| space.differs_in(|space| space.metadata.labels.clone()))
                 {
-                    queue.extend(self.routes.in_namespace(&namespace.id.1).map(|(id, _)| owner(id)));
+                    for (kind, routes) in &self.routes {
+                        queue.extend(routes.in_namespace(&namespace.id.1).map(|(id, _)| owner(&(*kind, id.clone()))));
+                    }
                 }
             }
             RouteNews::Stored(Event::Snapshot(state)) => {
@@ -93,7 +103,13 @@ impl Cluster {
         }
     }
 
-    fn take_route(&mut self, Replaced { id, before, after }: &Replaced<HttpRouteView>, queue: &mut RouteQueue) {
+    fn take_route(
+        &mut self,
+        kind: GatewayRouteKind,
+        Replaced { id, before, after }: &Replaced<HttpRouteView>,
+        queue: &mut RouteQueue,
+    ) {
+        let id = &(kind, id.clone());
         let reference = |(namespace, name): (&str, &str)| ((namespace.to_owned(), name.to_owned()), id.clone());
         for former in before.iter().flat_map(|route| route.references()) {
             self.references.remove(&reference(former));
@@ -126,8 +142,8 @@ impl Cluster {
         }
     }
 
-    fn references_from<'a>(&'a self, first: &ObjectId) -> impl Iterator<Item = &'a (ObjectId, ObjectId)> + use<'a> {
-        self.references.range((first.clone(), ObjectId::default())..)
+    fn references_from<'a>(&'a self, first: &ObjectId) -> impl Iterator<Item = &'a (ObjectId, RouteId)> + use<'a> {
+        self.references.range((first.clone(), RouteId::default())..)
     }
 
     /// The owners of the routes that refer to a name.
@@ -137,7 +153,8 @@ impl Cluster {
 
     /// What the route with this owner label is converted from; `None` when it is gone.
     pub(super) fn inputs_of(&self, owner: &Owner) -> Option<RouteInputs> {
-        let route = self.routes.get(self.by_owner.get(owner)?.first()?)?;
+        let (kind, id) = self.by_owner.get(owner)?.first()?;
+        let route = self.routes.get(kind)?.get(id)?;
         let own = &route.metadata.namespace;
         let references = route.references();
         let services = references.iter().map(|(namespace, name)| ((*namespace).to_owned(), (*name).to_owned()));
@@ -155,8 +172,8 @@ impl Cluster {
     }
 }
 
-fn owner((namespace, name): &ObjectId) -> Owner {
-    Owner(owner_label(namespace, name).1)
+fn owner((kind, (namespace, name)): &RouteId) -> Owner {
+    Owner(owner_label(*kind, namespace, name).1)
 }
 
 fn stored_owner(stored: &Resource, system_namespace: &str) -> Option<Owner> {
@@ -188,14 +205,14 @@ mod tests {
         let route = |to: &str| json!({"parentRefs": [{"name": "web"}], "rules": [{"backendRefs": [{"namespace": to, "name": "db"}]}]});
         let service = |port: u16, app: &str| json!({"ports": [{"port": port}], "selector": {"app": app}});
         for (step, (news, expected)) in [
-            (RouteNews::Routes(changed("shop", "r", &route("bank"))), true),
+            (RouteNews::Routes(GatewayRouteKind::Http, changed("shop", "r", &route("bank"))), true),
             (RouteNews::Services(changed("shop", "web", &service(80, "a"))), true),
             (RouteNews::Services(changed("shop", "web", &service(80, "b"))), false),
             (RouteNews::Services(changed("shop", "web", &service(81, "b"))), true),
             (RouteNews::Services(changed("shop", "other", &service(80, "a"))), false),
             (RouteNews::Grants(changed("bank", "g", &json!({}))), true),
             (RouteNews::Grants(changed("shop", "g", &json!({}))), false),
-            (RouteNews::Routes(changed("shop", "r", &route("zoo"))), true),
+            (RouteNews::Routes(GatewayRouteKind::Http, changed("shop", "r", &route("zoo"))), true),
             (RouteNews::Grants(changed("bank", "g", &json!({}))), false),
         ]
         .into_iter()

@@ -9,7 +9,7 @@ use kubernetes::controllers::gateway_api::{
 };
 use kubernetes::objects::{MetadataView, ObjectMeta, ServiceView};
 use model::kinds::mesh_service::MeshService;
-use model::labels::{DISPLAY_NAME, HTTP_ROUTE_OWNER};
+use model::labels::{DISPLAY_NAME, HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use model::{Key, Labels, Resource, Timestamp};
 use serde_json::Value;
@@ -80,10 +80,12 @@ impl RouteInputs {
     }
 }
 
-/// The owner label of a MeshHTTPRoute that was made of a route of this cluster. Elsewhere everybody can write that label.
+/// The owner label of a MeshHTTPRoute that was made of a route of this cluster. Anyone can write that label, so it counts
+/// only in the namespace of the route and in the system namespace.
 pub(super) fn owner_of<'a>(stored: &'a Resource, system_namespace: &str) -> Option<&'a str> {
     let (_, namespace) = stored.key.name.rsplit_once('.')?;
-    stored.label(HTTP_ROUTE_OWNER).filter(|_| namespace == system_namespace && stored.is_local())
+    let is_beside_route = namespace_of_http_route(&stored.meta.labels)? == short_namespace(namespace);
+    stored.label(HTTP_ROUTE_OWNER).filter(|_| (is_beside_route || namespace == system_namespace) && stored.is_local())
 }
 
 /// A stored MeshService as routes refer to it.
@@ -109,9 +111,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_owner_label_counts_only_in_the_system_namespace() {
-        for (name, expected) in [("r.kuma-system", Some("x")), ("r.evil", None), ("r.kuma-system.evil", None)] {
-            let labels = Labels::from([(HTTP_ROUTE_OWNER.to_owned(), "x".to_owned())]);
+    fn an_owner_label_counts_only_in_its_own_and_the_system_namespace() {
+        for (name, expected) in [
+            ("r.kuma-system", Some("shop_r")),
+            ("r.shop", Some("shop_r")),
+            ("r.evil", None),
+            ("r.kuma-system.evil", None),
+        ] {
+            let labels = Labels::from([(HTTP_ROUTE_OWNER.to_owned(), "shop_r".to_owned())]);
             let stored = Resource {
                 key: Key::new(MESH_HTTP_ROUTE, "default", name),
                 meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) },

@@ -1,4 +1,4 @@
-//! HTTPRoutes of the Gateway API.
+//! HTTPRoutes and GRPCRoutes of the Gateway API.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -32,7 +32,7 @@ async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
     request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
     until(&cluster, &path, &reason(0), json!("Accepted")).await;
     until(&cluster, &path, &reason(1), json!("ResolvedRefs")).await;
-    let made = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshhttproutes/r-shop-web.shop";
+    let made = "/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/r-shop-web.shop";
     until(&cluster, made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
     request(&cluster, Method::DELETE, &path, Value::Null).await;
     until(&cluster, made, "/metadata", Value::Null).await;
@@ -53,7 +53,7 @@ async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back() {
     let route = json!({"apiVersion": "gateway.networking.k8s.io/v1beta1", "kind": "HTTPRoute", "metadata": {"name": name},
         "spec": {"parentRefs": parents, "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]}});
     request(&cluster, Method::POST, "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes", route).await;
-    let made = format!("/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshhttproutes/{name}-shop-web.shop");
+    let made = format!("/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/{name}-shop-web.shop");
     until(&cluster, &made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
 }
 
@@ -73,12 +73,14 @@ async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused() {
     request(&cluster, Method::POST, &format!("{api}/shop/httproutes"), route).await;
     let made = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshhttproutes/r-shop-web.shop";
     let backend = "/spec/to/0/rules/0/default/backendRefs/0/labels/k8s.kuma.io~1namespace";
-    until(&cluster, made, backend, json!("shop")).await;
+    let without_grant = made.replace("kuma-system", "shop");
+    until(&cluster, &without_grant, backend, json!("shop")).await;
     let grant = json!({"apiVersion": version, "kind": "ReferenceGrant", "metadata": {"name": "g"}, "spec": {
         "from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
         "to": [{"group": "", "kind": "Service"}]}});
     request(&cluster, Method::POST, &format!("{api}/default/referencegrants"), grant).await;
     until(&cluster, made, backend, json!("default")).await;
+    until(&cluster, &without_grant, "/metadata", Value::Null).await;
     request(&cluster, Method::DELETE, made, Value::Null).await;
     until(&cluster, made, backend, json!("default")).await;
 
@@ -96,4 +98,31 @@ async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused() {
         .unwrap();
     request(&cluster, Method::DELETE, &format!("{api}/default/referencegrants/g"), Value::Null).await;
     until(&cluster, made, "/metadata", Value::Null).await;
+}
+
+#[tokio::test]
+async fn grpc_routes_need_no_other_crd_and_http_routes_can_be_installed_later() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+    let api = "/apis/gateway.networking.k8s.io/v1/namespaces/shop";
+    let mut running = None;
+    for (kind, plural) in [("GRPCRoute", "grpcroutes"), ("HTTPRoute", "httproutes")] {
+        define(&cluster, "gateway.networking.k8s.io", "v1", kind, plural).await;
+        let route = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"name": "r"},
+            "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
+                "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]}});
+        request(&cluster, Method::POST, &format!("{api}/{plural}"), route).await;
+        if running.is_none() {
+            running = Some(start(&cluster).await);
+        }
+        until(&cluster, &format!("{api}/{plural}/r"), "/status/parents/0/conditions/0/reason", json!("Accepted")).await;
+    }
+    let made = "/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/r-shop-web.shop";
+    let role = "/metadata/labels/kuma.io~1policy-role";
+    until(&cluster, &format!("{made}.grpc"), role, json!("producer")).await;
+    request(&cluster, Method::DELETE, &format!("{api}/grpcroutes/r"), Value::Null).await;
+    until(&cluster, &format!("{made}.grpc"), "/metadata", Value::Null).await;
+    until(&cluster, made, role, json!("producer")).await;
 }

@@ -44,6 +44,8 @@ pub struct ObjectMeta {
     /// Whose deletion deletes it.
     #[serde(deserialize_with = "or_default")]
     pub owner_references: Vec<OwnerReference>,
+    /// When it was created.
+    pub creation_timestamp: Option<String>,
     /// When its deletion was asked for.
     pub deletion_timestamp: Option<String>,
 }

@@ -137,3 +137,11 @@ fn shadow_policies_are_included_only_on_request() {
     assert_eq!(selecting(&policies, &web(&[])), ["real"]);
     assert_eq!(mesh_rules(&policies, &[]).rules(&web(&[]), Shadow::Included).policies.len(), 2);
 }
+
+#[test]
+fn a_hand_written_policy_wins_a_tie_and_then_the_older_route() {
+    let created =
+        |name, time: u8| timeout(name, &[&format!("{}={time}", model::labels::ROUTE_CREATION_TIME)], json!({}));
+    let policies = [created("b-old", 9), created("a-new", 10), timeout("c-written", &[], json!({}))];
+    assert_eq!(selecting(&policies, &web(&[])), ["a-new", "b-old", "c-written"]);
+}

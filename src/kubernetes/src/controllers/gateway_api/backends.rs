@@ -3,7 +3,9 @@
 use model::labels;
 use serde_json::{Value, json};
 
-use super::route_objects::{BackendObject, GATEWAY_GROUP, KUMA_GROUP, MeshServiceView, ReferenceGrantView};
+use super::route_objects::{
+    BackendObject, GATEWAY_GROUP, HttpRouteView, KUMA_GROUP, MeshServiceView, ReferenceGrantView,
+};
 use crate::objects::{ObjectMeta, ServiceView};
 
 /// No MeshService has this name, because of its dot. Requests for it fail.
@@ -55,7 +57,8 @@ impl<'a> RouteFacts<'a> {
     }
 
     /// The destination of a rule, and what is wrong with it. Requests for a destination that cannot be used fail.
-    pub(super) fn resolve(&self, route_namespace: &str, backend: &BackendObject) -> (Value, Option<ReferenceFault>) {
+    pub(super) fn resolve(&self, route: &HttpRouteView, backend: &BackendObject) -> (Value, Option<ReferenceFault>) {
+        let route_namespace = route.metadata.namespace.as_str();
         let namespace = backend.namespace.as_deref().unwrap_or(route_namespace);
         let (group, kind) =
             (backend.group.as_deref().unwrap_or_default(), backend.kind.as_deref().unwrap_or("Service"));
@@ -65,7 +68,7 @@ impl<'a> RouteFacts<'a> {
             return nothing(fault);
         }
         let name = format!("{namespace}/{}", backend.name);
-        if namespace != route_namespace && !self.is_granted(route_namespace, namespace, group, kind, &backend.name) {
+        if namespace != route_namespace && !self.is_granted(route, namespace, group, kind, &backend.name) {
             let kind = if group.is_empty() { kind.to_owned() } else { format!("{kind}.{group}") };
             let message = format!("backend reference to {kind} {name:?} is not permitted by any ReferenceGrant");
             return nothing(ReferenceFault::new("RefNotPermitted", message));
@@ -104,15 +107,15 @@ impl<'a> RouteFacts<'a> {
         (mesh_service_ref(display_name, namespace, Some(&section.unwrap_or_else(|| port.to_string()))), fault)
     }
 
-    fn is_granted(&self, from: &str, namespace: &str, group: &str, kind: &str, name: &str) -> bool {
+    fn is_granted(&self, from: &HttpRouteView, namespace: &str, group: &str, kind: &str, name: &str) -> bool {
         let mut grants = self.grants.iter().filter(|grant| grant.metadata.namespace == namespace);
         grants.any(|grant| {
             let mut sources = grant.spec.from.iter();
             let mut targets = grant.spec.to.iter();
-            sources.any(|own| own.group == GATEWAY_GROUP && own.kind == "HTTPRoute" && own.namespace == from)
-                && targets.any(|own| {
-                    own.group == group && own.kind == kind && own.name.as_ref().is_none_or(|own| own == name)
-                })
+            sources.any(|own| {
+                own.group == GATEWAY_GROUP && own.kind == from.kind.name() && own.namespace == from.metadata.namespace
+            }) && targets
+                .any(|own| own.group == group && own.kind == kind && own.name.as_ref().is_none_or(|own| own == name))
         })
     }
 }

@@ -1,14 +1,14 @@
-//! An HTTPRoute as MeshHTTPRoutes, one for each Service that it is attached to.
+//! An HTTPRoute or GRPCRoute as MeshHTTPRoutes, one for each Service that it is attached to.
 
 use std::collections::BTreeMap;
 
 use model::producer::{Footprint, costly_call};
-use model::{Document, Labels, labels, registry};
+use model::{Document, Labels, Timestamp, labels, registry};
 use serde_json::{Value, json};
 
 use super::backends::{ReferenceFault, RouteFacts, mesh_service_ref};
 use super::parents::{Attachment, attach};
-use super::route_objects::HttpRouteView;
+use super::route_objects::{GatewayRouteKind, HttpRouteView};
 use super::{rules, status};
 use crate::annotations::mesh_of;
 use crate::controllers::derived::DerivedObject;
@@ -30,11 +30,21 @@ pub struct HttpRouteOutcome {
 }
 
 /// The label and its value by which the MeshHTTPRoutes of an HTTPRoute are found, also when it is gone.
-pub fn owner_label(namespace: &str, name: &str) -> (String, String) {
+pub fn owner_label(kind: GatewayRouteKind, namespace: &str, name: &str) -> (String, String) {
     let full = format!("{}_{name}", labels::short_namespace(namespace));
     let hash = hash(namespace, name);
     let cut = full.get(..labels::HTTP_ROUTE_OWNER_LEN_MAX).unwrap_or(&full);
-    (labels::HTTP_ROUTE_OWNER.to_owned(), format!("{cut}-{hash:08x}"))
+    let separator = if kind == GatewayRouteKind::Grpc { '.' } else { '-' };
+    (labels::HTTP_ROUTE_OWNER.to_owned(), format!("{cut}{separator}{hash:08x}"))
+}
+
+/// The labels of the MeshHTTPRoutes of a route.
+fn labels_of(route: &HttpRouteView, mesh: &str) -> Labels {
+    let meta = &route.metadata;
+    let created = meta.creation_timestamp.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
+    let created = created.map(|time| (labels::ROUTE_CREATION_TIME.to_owned(), time.as_nanosecond().to_string()));
+    let owner = owner_label(route.kind, &meta.namespace, &meta.name);
+    [(labels::MESH.to_owned(), mesh.to_owned()), owner].into_iter().chain(created).collect()
 }
 
 /// 32-bit FNV-1 of a namespace and a name.
@@ -46,8 +56,9 @@ fn hash(namespace: &str, name: &str) -> u32 {
 /// The name of a MeshHTTPRoute, for one parent: `service.namespace`. Kuma's names do not tell where the name of the route
 /// ends and its namespace begins, so those of other namespaces than the parent's have a hash as well. Otherwise they could
 /// take the names that routes of the parent's owner need.
-fn route_name(meta: &ObjectMeta, parent: &str) -> String {
-    let name = format!("{}-{}-{parent}", meta.name, meta.namespace);
+fn route_name(kind: GatewayRouteKind, meta: &ObjectMeta, parent: &str) -> String {
+    let suffix = if kind == GatewayRouteKind::Grpc { ".grpc" } else { "" };
+    let name = format!("{}-{}-{parent}{suffix}", meta.name, meta.namespace);
     let is_of_owner = parent.rsplit_once('.').is_some_and(|(_, namespace)| namespace == meta.namespace);
     if is_of_owner { name } else { format!("{name}-{:08x}", hash(&meta.namespace, &meta.name)) }
 }
@@ -77,11 +88,12 @@ pub fn http_route(
     let meta = &route.metadata;
     let mesh = mesh_of(&meta.labels, namespace_labels);
     let (rules, fault) = rules::rules(route, facts);
-    // The MeshHTTPRoutes are in the system namespace, but their author has only the rights of his own.
+    // The MeshHTTPRoutes may be in the system namespace, but their author has only the rights of his own.
     let costly = rules.iter().find_map(|rule| costly_call(&rule["default"])).map(unsupported);
     // The webhooks, which refuse other meshes, do not see what the control plane writes.
     let without_mesh = (!facts.meshes.contains(&mesh)).then(|| unsupported(format!("mesh {mesh:?} does not exist")));
-    let invalid = without_mesh.or_else(|| check(&rules).err());
+    let filter = rules::unsupported_filter(route).map(|kind| unsupported(format!("filter {kind} is not supported")));
+    let invalid = without_mesh.or(filter).or_else(|| check(&rules).err());
     let conf = json!({"rules": rules});
     let [for_own, for_others] = [Footprint::of, Footprint::for_others].map(|of| of(registry::MESH_HTTP_ROUTE, &conf));
     let mut ports_left = STORED_LEN_MAX / (TARGET_LEN + stored_len(&conf));
@@ -117,15 +129,14 @@ pub fn http_route(
     }
     let object = |(name, (target, to)): (String, (Value, Vec<Value>))| {
         let to: Vec<_> = to.into_iter().map(|target| json!({"targetRef": target, "rules": rules})).collect();
+        // Only in the system namespace does a policy prove that its ReferenceGrants were checked.
+        let is_producer = target["kind"] == "Mesh" && !rules::leave_namespace(&rules, &meta.namespace);
         DerivedObject {
             kind: registry::MESH_HTTP_ROUTE,
-            name: route_name(meta, &name),
-            namespace: system_namespace.to_owned(),
+            name: route_name(route.kind, meta, &name),
+            namespace: if is_producer { meta.namespace.clone() } else { system_namespace.to_owned() },
             mesh: mesh.to_owned(),
-            labels: Labels::from([
-                (labels::MESH.to_owned(), mesh.to_owned()),
-                owner_label(&meta.namespace, &meta.name),
-            ]),
+            labels: labels_of(route, mesh),
             owner: None,
             spec: json!({"targetRef": target, "to": to}),
             status: None,

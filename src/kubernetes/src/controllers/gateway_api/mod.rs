@@ -1,6 +1,7 @@
-//! The Gateway API for meshes (GAMMA): HTTPRoutes of Services are MeshHTTPRoutes.
+//! The Gateway API for meshes (GAMMA): HTTPRoutes and GRPCRoutes of Services are MeshHTTPRoutes.
 
 mod backends;
+mod grpc_match;
 mod http_route;
 mod parents;
 mod references;
@@ -14,6 +15,6 @@ pub use backends::RouteFacts;
 pub use http_route::{HttpRouteOutcome, http_route, owner_label};
 pub use references::{RouteTarget, read_by_routes};
 pub use route_objects::{
-    BackendObject, HttpRouteRuleView, HttpRouteSpec, HttpRouteStatus, HttpRouteView, MeshServiceView, ParentObject,
-    ReferenceFrom, ReferenceGrantSpec, ReferenceGrantView, ReferenceTo,
+    BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteSpec, HttpRouteStatus, HttpRouteView, MeshServiceView,
+    ParentObject, ReferenceFrom, ReferenceGrantSpec, ReferenceGrantView, ReferenceTo,
 };

@@ -1,4 +1,4 @@
-//! The objects of the Gateway API that are read, version v1beta1, and MeshServices as Kubernetes stores them.
+//! The objects of the Gateway API that are read, and MeshServices as Kubernetes stores them.
 
 use model::kinds::mesh_service::MeshService;
 use serde::{Deserialize, Serialize};
@@ -11,10 +11,42 @@ pub(super) const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 /// The API group of MeshServices.
 pub(super) const KUMA_GROUP: &str = "kuma.io";
 
-/// An HTTPRoute.
+/// The kinds of routes that are translated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub enum GatewayRouteKind {
+    /// An HTTPRoute.
+    #[default]
+    #[serde(rename = "HTTPRoute")]
+    Http,
+    /// A GRPCRoute.
+    #[serde(rename = "GRPCRoute")]
+    Grpc,
+}
+
+impl GatewayRouteKind {
+    /// The value of `kind`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Http => "HTTPRoute",
+            Self::Grpc => "GRPCRoute",
+        }
+    }
+
+    /// The resource name in API paths.
+    pub fn plural(self) -> &'static str {
+        match self {
+            Self::Http => "httproutes",
+            Self::Grpc => "grpcroutes",
+        }
+    }
+}
+
+/// An HTTPRoute or a GRPCRoute. They differ only in their matches.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct HttpRouteView {
+    /// Its kind. Custom resources have this field in lists too.
+    pub kind: GatewayRouteKind,
     /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,

@@ -1,30 +1,35 @@
-//! Rules of an HTTPRoute as those of a MeshHTTPRoute.
+//! Rules of an HTTPRoute or GRPCRoute as those of a MeshHTTPRoute.
 
 use model::envoy::format;
+use model::labels::NAMESPACE;
 use serde_json::{Map, Value, json};
 
 use super::backends::{ReferenceFault, RouteFacts};
-use super::route_objects::{BackendObject, HttpRouteRuleView, HttpRouteView};
+use super::grpc_match;
+use super::route_objects::{BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteView};
 use crate::objects::read;
 
 /// All rules of a route, and the first fault of their references.
 pub(super) fn rules(route: &HttpRouteView, facts: &RouteFacts<'_>) -> (Vec<Value>, Option<ReferenceFault>) {
     let mut fault = None;
-    let rules =
-        route.spec.rules.iter().filter_map(|own| rule(own, &route.metadata.namespace, facts, &mut fault)).collect();
+    let rules = route.spec.rules.iter().filter_map(|own| rule(own, route, facts, &mut fault)).collect();
     (rules, fault)
 }
 
 /// A rule; `None` if none of its matches is known: without matches it would apply to all requests.
 fn rule(
     rule: &HttpRouteRuleView,
-    namespace: &str,
+    route: &HttpRouteView,
     facts: &RouteFacts<'_>,
     fault: &mut Option<ReferenceFault>,
 ) -> Option<Value> {
     let all_requests = [json!({})];
     let own = if rule.matches.is_empty() { &all_requests[..] } else { &rule.matches };
-    let matches: Vec<_> = own.iter().filter_map(request_match).collect();
+    let convert = |own: &Value| match route.kind {
+        GatewayRouteKind::Http => request_match(own),
+        GatewayRouteKind::Grpc => request_match(&grpc_match::as_http(own)),
+    };
+    let matches: Vec<_> = own.iter().filter_map(convert).collect();
     if matches.is_empty() {
         return None;
     }
@@ -32,9 +37,9 @@ fn rule(
     for filter in &rule.filters {
         if filter["type"] == "RequestMirror" {
             let backend: BackendObject = read(&filter["requestMirror"]["backendRef"]).unwrap_or_default();
-            match facts.resolve(namespace, &backend) {
+            match facts.resolve(route, &backend) {
                 (reference, None) => {
-                    filters.push(json!({"type": "RequestMirror", "requestMirror": {"backendRef": reference}}));
+                    filters.push(mirror(&filter["requestMirror"], &reference));
                 }
                 (_, found) => *fault = fault.take().or(found),
             }
@@ -44,12 +49,40 @@ fn rule(
     }
     let mut backends = Vec::new();
     for backend in &rule.backend_refs {
-        let (mut reference, found) = facts.resolve(namespace, backend);
+        let (mut reference, found) = facts.resolve(route, backend);
         *fault = fault.take().or(found);
         reference["weight"] = backend.weight.unwrap_or(1).into();
         backends.push(reference);
     }
     Some(json!({"matches": matches, "default": {"filters": filters, "backendRefs": backends}}))
+}
+
+/// The type of the first filter that cannot be translated. Requests must not bypass it, so the route is not accepted.
+pub(super) fn unsupported_filter(route: &HttpRouteView) -> Option<&Value> {
+    let mut filters = route.spec.rules.iter().flat_map(|rule| &rule.filters);
+    filters.find(|filter| filter["type"] != "RequestMirror" && changes(filter).is_none()).map(|filter| &filter["type"])
+}
+
+/// A filter that copies all requests, or a share of them, to a backend.
+fn mirror(own: &Value, backend: &Value) -> Value {
+    let mut mirror = json!({"backendRef": backend});
+    if let Some(percent) = own["percent"].as_u64() {
+        mirror["percentage"] = percent.into();
+    } else if let Some(numerator) = own["fraction"]["numerator"].as_f64() {
+        let percent = 100.0 * numerator / own["fraction"]["denominator"].as_f64().unwrap_or(100.0);
+        mirror["percentage"] = format!("{percent:.4}").into();
+    }
+    json!({"type": "RequestMirror", "requestMirror": mirror})
+}
+
+/// Whether translated rules send or mirror requests to another namespace.
+pub(super) fn leave_namespace(rules: &[Value], namespace: &str) -> bool {
+    rules.iter().any(|rule| {
+        let list = |field: &str| rule["default"][field].as_array().into_iter().flatten();
+        let mut backends =
+            list("filters").map(|filter| &filter["requestMirror"]["backendRef"]).chain(list("backendRefs"));
+        backends.any(|backend| backend["labels"][NAMESPACE].as_str().is_some_and(|other| other != namespace))
+    })
 }
 
 /// A match; `None` if its kind is not known.

@@ -64,7 +64,6 @@ fn a_rule_is_translated_whole() {
         "filters": [
             {"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "X-B", "value": "2"}]}},
             {"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "next", "port": 81}}},
-            {"type": "ExtensionRef", "extensionRef": {"name": "x"}},
         ],
         "backendRefs": [{"name": "next", "port": 80, "weight": 9}, {"group": "kuma.io", "kind": "MeshService",
             "name": "ms", "port": 90}],
@@ -184,7 +183,9 @@ fn routes_of_other_namespaces_do_not_take_names_of_the_owners_routes() {
 #[test]
 fn the_label_of_an_owner_tells_long_namespaces_apart() {
     for len in 50..=63 {
-        let author = |end, name| owner_label(&format!("{end:n>len$}"), name).1.split_once('_').unwrap().0.to_owned();
+        let author = |end, name| {
+            owner_label(GatewayRouteKind::Http, &format!("{end:n>len$}"), name).1.split_once('_').unwrap().0.to_owned()
+        };
         assert_eq!(author("a", "one"), author("a", "other"));
         assert_ne!(author("a", "one"), author("b", "one"));
     }
@@ -192,8 +193,8 @@ fn the_label_of_an_owner_tells_long_namespaces_apart() {
 
 #[test]
 fn owners_are_found_by_the_label_of_kuma() {
-    assert_eq!(owner_label("ns", "name").1, "ns_name-c03d84e1");
-    assert_eq!(owner_label(&"n".repeat(63), "name").1.len(), 63);
+    assert_eq!(owner_label(GatewayRouteKind::Http, "ns", "name").1, "ns_name-c03d84e1");
+    assert_eq!(owner_label(GatewayRouteKind::Http, &"n".repeat(63), "name").1.len(), 63);
 }
 
 #[test]
@@ -259,5 +260,64 @@ fn only_tcp_ports_count_against_the_limit_of_a_service() {
         let ports = (1..=300).map(|port| json!({"port": port, "protocol": if port == 80 { "TCP" } else { protocol }}));
         let service = read(&json!({"metadata": {}, "spec": {"ports": ports.collect::<Vec<_>>()}})).unwrap();
         assert_eq!(read_by_routes(&service).map(|service| service.spec.ports.len()), expected);
+    }
+}
+
+#[test]
+fn a_producer_route_is_in_its_namespace_unless_it_needs_a_grant() {
+    let granted = json!({"group": "", "kind": "Service", "name": "open", "namespace": "bank", "port": 80});
+    for (parent, backend, expected) in
+        [(web(), web(), "shop"), (web(), granted.clone(), "kuma-system"), (granted, web(), "kuma-system")]
+    {
+        let mut route = route(json!([parent]), json!([{"backendRefs": [backend]}]));
+        route["metadata"]["creationTimestamp"] = "1970-01-01T00:00:02Z".into();
+        let made = outcome(&route).routes.remove(0);
+        assert_eq!((&*made.namespace, &*made.labels[model::labels::ROUTE_CREATION_TIME]), (expected, "2000000000"));
+    }
+}
+
+fn grpc_outcome(rule: Value) -> HttpRouteOutcome {
+    let mut route = route(json!([web()]), json!([rule]));
+    route["kind"] = "GRPCRoute".into();
+    outcome(&route)
+}
+
+#[test]
+fn grpc_methods_are_matched_by_path() {
+    for (method, kind, path) in [
+        (json!({"service": "a.Cart", "method": "Add"}), "Exact", "/a.Cart/Add"),
+        (json!({"service": "a.Cart"}), "PathPrefix", "/a.Cart"),
+        (json!({"method": "Add"}), "RegularExpression", "^/[^/]+/Add$"),
+        (json!({"type": "RegularExpression", "method": "A|B"}), "RegularExpression", "^/(?:[^/]+)/(?:A|B)$"),
+        (Value::Null, "PathPrefix", "/"),
+    ] {
+        let outcome = grpc_outcome(json!({"matches": [{"method": method, "headers": [{"name": "V", "value": "2"}]}]}));
+        let headers = json!([{"type": "Exact", "name": "v", "value": "2"}]);
+        let expected = json!([{"path": {"type": kind, "value": path}, "headers": headers}]);
+        assert_eq!(outcome.routes[0].spec["to"][0]["rules"][0]["matches"], expected);
+    }
+}
+
+#[test]
+fn a_grant_for_http_routes_does_not_cover_grpc_routes() {
+    let outcome = grpc_outcome(json!({"backendRefs": [{"name": "open", "namespace": "bank", "port": 80}]}));
+    assert_eq!(outcome.parents[0]["conditions"][1]["reason"], "RefNotPermitted");
+}
+
+#[test]
+fn a_route_with_an_unsupported_filter_is_not_accepted() {
+    let outcome = grpc_outcome(json!({"filters": [{"type": "ExtensionRef", "extensionRef": {"name": "x"}}]}));
+    assert_eq!(outcome.routes, []);
+    assert_eq!(outcome.parents[0]["conditions"][0]["message"], r#"filter "ExtensionRef" is not supported"#);
+}
+
+#[test]
+fn a_mirror_copies_its_share_of_requests() {
+    for (field, share, expected) in
+        [("percent", json!(5), json!(5)), ("fraction", json!({"numerator": 1, "denominator": 8}), json!("12.5000"))]
+    {
+        let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": web(), field: share}});
+        let spec = grpc_outcome(json!({"filters": [mirror]})).routes.remove(0).spec;
+        assert_eq!(spec.pointer("/to/0/rules/0/default/filters/0/requestMirror/percentage"), Some(&expected));
     }
 }
