@@ -218,6 +218,24 @@ async fn an_identity_gets_its_authority_and_its_trust_and_services_their_names()
 }
 
 #[tokio::test]
+async fn the_trust_domain_changes_only_when_the_identity_is_created_again() {
+    let world = World::new(ControllerSettings::default());
+    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
+    let spec = json!({"selector": {}, "provider": {"type": "Bundled", "bundled": bundled}});
+    let put = |zone| world.put(MESH_IDENTITY, "default", "main", &[("kuma.io/zone", zone)], spec.clone());
+    let is_recorded = |r: &Resource| r.status::<MeshIdentityStatus>().is_some_and(|s| s.trust_domain.is_some());
+    for zone in ["old", "new"] {
+        put(zone);
+        let identity = world.until(MESH_IDENTITY, "main", is_recorded).await;
+        assert_eq!(model::kinds::mesh_identity::trust_domain(&identity, zone).unwrap(), "default.old.mesh.local");
+    }
+    world.delete(MESH_IDENTITY, "main");
+    put("new");
+    let is_new = |r: &Resource| r.spec::<MeshTrust>().unwrap().trust_domain == "default.new.mesh.local";
+    assert_eq!(world.until(MESH_TRUST, "main", is_new).await.spec::<MeshTrust>().unwrap().ca_bundles.len(), 1);
+}
+
+#[tokio::test]
 async fn an_identity_adds_no_authority_to_a_trust_of_the_global_control_plane() {
     let world = World::new(ControllerSettings::default());
     let bundles = json!([{"type": "Pem", "pem": {"value": "of west"}}]);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubernetes::objects::ObjectMeta;
 use kubernetes_api::KubernetesApi;
 use model::Kind;
 use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};

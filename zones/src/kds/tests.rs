@@ -82,7 +82,7 @@ fn examples() -> Vec<(Kind, Value)> {
         (DATAPLANE, dataplane),
         (DATAPLANE_INSIGHT, insight),
         (GLOBAL_SECRET, json!({"data": "AAEC"})),
-        (MESH, json!({"skipCreatingInitialPolicies": ["*"]})),
+        (MESH, json!({"meshServices": {"mode": "Exclusive"}, "skipCreatingInitialPolicies": ["*"]})),
         (SECRET, json!({"data": "AAEC"})),
     ]
 }

@@ -117,6 +117,9 @@ spec:
 {{- if $cp.tls.apiServer.secretName }}
 - {name: api-server-tls-cert, mountPath: /var/run/secrets/kuma.io/api-server-tls-cert, readOnly: true}
 {{- end }}
+{{- if $cp.zoneToken.secretName }}
+- {name: zone-token, mountPath: /var/run/secrets/kuma.io/zone-token, readOnly: true}
+{{- end }}
 {{- if include "kuma.kds.secret" . }}
 - {name: kds-client-tls-cert, mountPath: /var/run/secrets/kuma.io/kds-client-tls-cert, readOnly: true}
 {{- end }}
@@ -152,6 +155,10 @@ spec:
 {{- end }}
 {{- with $cp.tls.apiServer.secretName }}
 - name: api-server-tls-cert
+  secret: {secretName: {{ . }}}
+{{- end }}
+{{- with $cp.zoneToken.secretName }}
+- name: zone-token
   secret: {secretName: {{ . }}}
 {{- end }}
 {{- with include "kuma.kds.secret" . }}

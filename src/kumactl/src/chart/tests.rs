@@ -122,6 +122,18 @@ fn resources_are_checked_in_all_namespaces() {
 }
 
 #[test]
+fn the_zone_token_is_read_from_its_secret() {
+    let manifests = json!(render(&["--set", "controlPlane.zoneToken.secretName=east"]).unwrap()).to_string();
+    for part in [
+        r#"KDS_AUTH_TOKEN_PATH","value":"/var/run/secrets/kuma.io/zone-token/token""#,
+        r#""mountPath":"/var/run/secrets/kuma.io/zone-token""#,
+        r#""secretName":"east""#,
+    ] {
+        assert!(manifests.contains(part), "{part}");
+    }
+}
+
+#[test]
 fn the_control_plane_knows_the_allowed_namespaces() {
     let manifests = json!(render(&["--set", "namespaceAllowList={a,b}"]).unwrap()).to_string();
     assert!(manifests.contains(r#""name":"KUMA_RUNTIME_KUBERNETES_NAMESPACE_ALLOW_LIST","value":"a,b""#));

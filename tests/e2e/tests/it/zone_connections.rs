@@ -78,3 +78,18 @@ async fn the_quickstart_shows_two_zones_to_its_end() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_zone_connects_with_an_inline_token_and_does_not_show_it() -> Result<()> {
+    let sandbox = &Sandbox::new().await?;
+    let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
+    let kumactl = Kumactl::of(sandbox, &global).await?;
+    let token = kumactl.ok(&["generate", "zone-token", "--zone=east", "--scope=cp", "--valid-for=1h"], "").await?;
+    let mut settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
+    settings.retain(|(name, _)| !name.ends_with("TOKEN_PATH"));
+    settings.push(("KUMA_MULTIZONE_ZONE_KDS_AUTH_TOKEN_INLINE", token.clone()));
+    let _zone = ControlPlaneProcess::launch(sandbox, "east", settings, &[])?;
+    let overview = global.until("/zones/_overview", SOON, |zones| zones.to_string().contains("tokenInline")).await?;
+    ensure!(!overview.to_string().contains(token.trim()));
+    Ok(())
+}
