@@ -9,7 +9,8 @@ const ANY: &str = "[^/]+";
 pub(super) fn as_http(grpc: &Value) -> Value {
     let part = |field: &str| grpc["method"][field].as_str().filter(|text| !text.is_empty());
     let (kind, path) = match (part("type").unwrap_or("Exact"), part("service"), part("method")) {
-        (_, None, None) => ("PathPrefix", "/".to_owned()),
+        // The prefix `/` would rank above the expressions below and hide them. The shortest expression ranks last.
+        (_, None, None) => ("RegularExpression", "/.*".to_owned()),
         ("Exact", Some(service), Some(method)) => ("Exact", format!("/{service}/{method}")),
         ("Exact", Some(service), None) => ("PathPrefix", format!("/{service}")),
         // The CRD allows only letters, digits and underscores here, so nothing needs escaping.

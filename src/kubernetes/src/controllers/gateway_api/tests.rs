@@ -289,7 +289,7 @@ fn grpc_methods_are_matched_by_path() {
         (json!({"service": "a.Cart"}), "PathPrefix", "/a.Cart"),
         (json!({"method": "Add"}), "RegularExpression", "^/[^/]+/Add$"),
         (json!({"type": "RegularExpression", "method": "A|B"}), "RegularExpression", "^/(?:[^/]+)/(?:A|B)$"),
-        (Value::Null, "PathPrefix", "/"),
+        (Value::Null, "RegularExpression", "/.*"),
     ] {
         let outcome = grpc_outcome(json!({"matches": [{"method": method, "headers": [{"name": "V", "value": "2"}]}]}));
         let headers = json!([{"type": "Exact", "name": "v", "value": "2"}]);
