@@ -34,7 +34,6 @@ impl WebhookSettings {
             ca_cert: String::new(),
             admin_port: port("bootstrapServer.params.adminPort"),
             readiness_port: port("bootstrapServer.params.readinessPort"),
-            has_admin_socket: tree.flag("bootstrapServer.params.envoyAdminUnixSocket"),
             has_native_sidecars: true,
         };
         Ok(Self {

@@ -50,7 +50,6 @@ pub(crate) fn review(data: &[u8]) {
         ca_cert: String::new(),
         admin_port: 9901,
         readiness_port: 9902,
-        has_admin_socket: true,
         has_native_sidecars: data.len().is_multiple_of(2),
     };
     drop(inject(&request.object, &facts, &InjectorSettings::default(), &proxies));

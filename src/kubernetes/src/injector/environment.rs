@@ -25,6 +25,7 @@ pub(super) fn variables(
     set("KUMA_CONTROL_PLANE_URL", &defaults.control_plane_url);
     set("KUMA_CONTROL_PLANE_CA_CERT", &defaults.ca_cert);
     set("KUMA_DATAPLANE_MESH", mesh);
+    set("KUMA_READINESS_PORT", &defaults.readiness_port.to_string());
     set("KUMA_DATAPLANE_DRAIN_TIME", &options.drain_time.to_string());
     set("KUMA_DATAPLANE_RUNTIME_TOKEN_PATH", &format!("{TOKEN_DIR}/token"));
     set("KUMA_APPLICATION_PROBE_PROXY_PORT", &options.probe_proxy_port.to_string());

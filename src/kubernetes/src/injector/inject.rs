@@ -99,12 +99,10 @@ fn leave_out_own_ports(
     defaults: &ProxyDefaults,
 ) {
     let excluded = &mut redirection.redirect.inbound.exclude_ports;
-    if defaults.has_admin_socket {
-        excluded.add(defaults.readiness_port);
-    }
     if options.probe_proxy_port == 0 {
         probes::probed_ports(pod, defaults.has_native_sidecars).into_iter().for_each(|port| excluded.add(port));
     }
+    excluded.add(defaults.readiness_port);
 }
 
 fn annotate(

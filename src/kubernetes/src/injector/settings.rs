@@ -304,8 +304,6 @@ pub struct ProxyDefaults {
     pub admin_port: u16,
     /// Port on which the sidecar tells whether it is ready.
     pub readiness_port: u16,
-    /// Whether Envoy's admin API listens on a Unix socket instead.
-    pub has_admin_socket: bool,
     /// Whether the cluster runs native sidecars: from Kubernetes 1.29 on.
     pub has_native_sidecars: bool,
 }

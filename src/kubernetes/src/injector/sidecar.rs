@@ -28,8 +28,7 @@ pub(super) fn container(
     defaults: &ProxyDefaults,
 ) -> Result<Value, InjectionError> {
     let sidecar = &settings.sidecar_container;
-    // Kubernetes' probes cannot speak to a Unix socket.
-    let port = if defaults.has_admin_socket { defaults.readiness_port } else { options.admin_port };
+    let port = defaults.readiness_port;
     let once = |probe: &ProbeSettings| ProbeSettings { success_threshold: 1, ..probe.clone() };
     let mut container = json!({
         "name": SIDECAR,

@@ -14,7 +14,6 @@ fn defaults(has_native_sidecars: bool) -> ProxyDefaults {
         ca_cert: String::new(),
         admin_port: 9901,
         readiness_port: 9902,
-        has_admin_socket: true,
         has_native_sidecars,
     }
 }

@@ -162,6 +162,11 @@ fn bootstrap_server(tree: &SettingsTree) -> Faults {
     for (key, name) in [("adminPort", "AdminPort"), ("readinessPort", "ReadinessPort"), ("xdsPort", "XdsPort")] {
         check(&mut faults, is_port(tree.number(&at(key))), format!("{name} must be in the range [0, 65535]"));
     }
+    check(
+        &mut faults,
+        tree.number(&at("readinessPort")) != 0,
+        "ReadinessPort must not be 0: probes of sidecars use it",
+    );
     let log = tree.text(&at("adminAccessLogPath"));
     check(&mut faults, !log.is_empty(), "AdminAccessLogPath cannot be empty");
     let negative = tree.time(&at("xdsConnectTimeout")).is_negative();

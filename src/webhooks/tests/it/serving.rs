@@ -45,7 +45,6 @@ fn settings() -> WebhookSettings {
             ca_cert: String::new(),
             admin_port: 9901,
             readiness_port: 9902,
-            has_admin_socket: true,
             has_native_sidecars: true,
         },
         ca_file: None,

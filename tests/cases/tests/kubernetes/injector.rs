@@ -116,7 +116,6 @@ fn injected(pod: &Value, case: &str, ca_cert: String, is_enabled: bool) -> Resul
         ca_cert,
         admin_port: 9901,
         readiness_port: 9902,
-        has_admin_socket: false,
         has_native_sidecars: true,
     };
     inject(pod, &facts, &settings(case), &defaults).map_err(|error| error.to_string())
@@ -132,6 +131,25 @@ fn without_probes(mut pod: Value) -> Value {
         }
     }
     pod
+}
+
+/// Since the release, probes of the sidecar always use its readiness port, which is not redirected.
+fn with_readiness_port(mut golden: Value) -> Value {
+    let containers = golden["spec"]["initContainers"].as_array_mut().into_iter().flatten();
+    for sidecar in containers.filter(|container| container["name"] == "kuma-sidecar") {
+        for probe in ["livenessProbe", "readinessProbe", "startupProbe"] {
+            sidecar[probe]["httpGet"]["port"] = json!(9902);
+        }
+        let variables = sidecar["env"].as_array_mut().expect("variables");
+        variables.push(json!({"name": "KUMA_READINESS_PORT", "value": "9902"}));
+        variables.sort_by(|a, b| a["name"].as_str().cmp(&b["name"].as_str()));
+    }
+    let annotation = &mut golden["metadata"]["annotations"]["traffic.kuma.io/transparent-proxy-config"];
+    let mut config = model::yaml::read(annotation.as_str().expect("an annotation")).expect("YAML");
+    let ports = &mut config["redirect"]["inbound"]["excludePorts"];
+    *ports = ports.as_array().into_iter().flatten().cloned().chain([json!(9902)]).collect();
+    *annotation = model::yaml::to_string(&config).into();
+    golden
 }
 
 fn golden(dir: &Path, family: &str, case: &str) -> Value {
@@ -156,7 +174,7 @@ fn pods_are_injected_as_by_kuma() {
             (family, number) => {
                 let golden = golden(&dir, family, number);
                 match injected(&pod, number, ca_cert(&golden), true) {
-                    Ok(Injection::Injected(pod)) => same(without_probes(pod), golden),
+                    Ok(Injection::Injected(pod)) => same(without_probes(pod), with_readiness_port(golden)),
                     other => Err(format!("not injected: {other:?}")),
                 }
             }
