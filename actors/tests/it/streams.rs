@@ -12,7 +12,7 @@ use store::Store;
 use tonic::Code;
 use xds::ResourceType;
 
-use crate::world::{INSIGHT, Proxy, World, settings};
+use crate::world::{INSIGHT, World, settings};
 
 fn has(name: &'static str) -> impl Fn(&std::collections::BTreeMap<String, String>) -> bool {
     move |clusters| clusters.keys().any(|cluster| cluster.contains(name))
