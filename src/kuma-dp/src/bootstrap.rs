@@ -62,17 +62,18 @@ pub(crate) struct Request {
     pub(crate) spire_resources: Value,
 }
 
-/// The features that kuma-dp announces, in Kuma's order. The last one is not Kuma's.
+/// The features that kuma-dp announces, in Kuma's order. The last one is not Kuma's. Only control planes
+/// before Kuma 3.0 read those that are always on.
 pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
     let runtime = &settings.dataplane_runtime;
     [
         ("feature-tcp-accesslog-via-named-pipe", true),
-        ("feature-otel-via-kuma-dp", runtime.otel_pipe_enabled),
+        ("feature-otel-via-kuma-dp", true),
         ("feature-transparent-proxy-in-dataplane-metadata", runtime.transparent_proxy.is_some()),
         ("feature-bind-outbounds", runtime.bind_outbounds),
         ("feature-spire", runtime.spire_supported),
-        ("feature-strict-inbound-ports", runtime.strict_inbound_ports_enabled),
-        ("feature-reuse-port", runtime.reuse_port_enabled),
+        ("feature-strict-inbound-ports", true),
+        ("feature-reuse-port", true),
         ("feature-connection-limit", settings.connection_limit().is_some()),
     ]
     .into_iter()
@@ -238,14 +239,14 @@ mod tests {
     fn features_stand_in_kumas_order() {
         let mut settings = Settings::default();
         settings.dataplane_runtime.bind_outbounds = true;
-        settings.dataplane_runtime.reuse_port_enabled = false;
         assert_eq!(
             features(&settings),
             [
                 "feature-tcp-accesslog-via-named-pipe",
                 "feature-otel-via-kuma-dp",
                 "feature-bind-outbounds",
-                "feature-strict-inbound-ports"
+                "feature-strict-inbound-ports",
+                "feature-reuse-port"
             ]
         );
     }

@@ -202,7 +202,7 @@ async fn request(
         version: json!({"kumaDp": version::build_info(), "envoy": envoy_version}),
         ca_cert: settings.control_plane.ca_cert.clone(),
         dynamic_metadata,
-        otel_env: Some(json!({"pipeEnabled": runtime.otel_pipe_enabled})),
+        otel_env: Some(json!({"pipeEnabled": true})),
         dns_port: settings.dns.proxy_port,
         readiness_port: settings.dataplane.readiness_port,
         app_probe_proxy_disabled: settings.application_probe_proxy_port > 0,

@@ -94,9 +94,6 @@ pub(crate) struct Runtime {
     pub(crate) ipv6_enabled: bool,
     pub(crate) spire_supported: bool,
     pub(crate) spire_socket_path: String,
-    pub(crate) strict_inbound_ports_enabled: bool,
-    pub(crate) otel_pipe_enabled: bool,
-    pub(crate) reuse_port_enabled: bool,
 }
 
 impl Default for Settings {
@@ -142,9 +139,6 @@ impl Default for Settings {
                 ipv6_enabled: true,
                 spire_supported: false,
                 spire_socket_path: String::new(),
-                strict_inbound_ports_enabled: true,
-                otel_pipe_enabled: true,
-                reuse_port_enabled: true,
             },
             dns: Dns::default(),
             application_probe_proxy_port: 0,

@@ -36,9 +36,6 @@ pub(super) fn variables(
     if settings.builtin_dns.enabled {
         set("KUMA_DNS_PROXY_PORT", &settings.builtin_dns.port.to_string());
     }
-    if !settings.otel_pipe_enabled {
-        set("KUMA_DATAPLANE_RUNTIME_OTEL_PIPE_ENABLED", "false");
-    }
     if options.has_spire {
         set("KUMA_DATAPLANE_RUNTIME_SPIRE_SUPPORTED", "true");
     }
@@ -55,9 +52,7 @@ pub(super) fn variables(
     refer("POD_NAME", "metadata.name");
     refer("POD_NAMESPACE", "metadata.namespace");
     refer("INSTANCE_IP", "status.podIP");
-    if settings.otel_pipe_enabled {
-        refer("HOST_IP", "status.hostIP");
-    }
+    refer("HOST_IP", "status.hostIP");
     for (name, value) in settings.sidecar_container.env_vars.iter().chain(&options.env_vars) {
         variables.insert(name.clone(), json!({"name": name, "value": value}));
     }

@@ -29,8 +29,6 @@ pub struct InjectorSettings {
     /// The name server in the sidecar.
     #[serde(rename = "builtinDNS")]
     pub builtin_dns: BuiltinDnsSettings,
-    /// Whether the sidecar forwards telemetry to a collector.
-    pub otel_pipe_enabled: bool,
     /// Identities of SPIRE.
     pub spire: SpireSettings,
 }
@@ -47,7 +45,6 @@ impl Default for InjectorSettings {
             validation_container: ValidationContainerSettings::default(),
             sidecar_traffic: SidecarTrafficSettings::default(),
             builtin_dns: BuiltinDnsSettings::default(),
-            otel_pipe_enabled: true,
             spire: SpireSettings::default(),
         }
     }

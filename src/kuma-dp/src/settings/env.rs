@@ -59,12 +59,6 @@ const VARIABLES: &[(&str, Target)] = &[
     ("KUMA_DATAPLANE_RUNTIME_IPV6_ENABLED", Switch(|s| &mut s.dataplane_runtime.ipv6_enabled)),
     ("KUMA_DATAPLANE_RUNTIME_SPIRE_SUPPORTED", Switch(|s| &mut s.dataplane_runtime.spire_supported)),
     ("KUMA_DATAPLANE_RUNTIME_SPIRE_SOCKET_PATH", Text(|s| &mut s.dataplane_runtime.spire_socket_path)),
-    (
-        "KUMA_DATAPLANE_RUNTIME_STRICT_INBOUND_PORTS_ENABLED",
-        Switch(|s| &mut s.dataplane_runtime.strict_inbound_ports_enabled),
-    ),
-    ("KUMA_DATAPLANE_RUNTIME_OTEL_PIPE_ENABLED", Switch(|s| &mut s.dataplane_runtime.otel_pipe_enabled)),
-    ("KUMA_DATAPLANE_RUNTIME_REUSE_PORT_ENABLED", Switch(|s| &mut s.dataplane_runtime.reuse_port_enabled)),
     ("KUMA_DNS_ENABLED", Switch(|s| &mut s.dns.enabled)),
     ("KUMA_DNS_PROXY_PORT", Number(|s| &mut s.dns.proxy_port)),
     ("KUMA_DNS_MAX_FORWARDED_QUERIES", Number(|s| &mut s.dns.max_forwarded_queries)),

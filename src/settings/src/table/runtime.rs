@@ -34,7 +34,6 @@ pub(super) const KEYS: &[Entry] = &[
     list("runtime.kubernetes.injector.ignoredServiceSelectorLabels", "RUNTIME_KUBERNETES_INJECTOR_IGNORED_SERVICE_SELECTOR_LABELS", &[]),
     list("runtime.kubernetes.injector.nodeLabelsToCopy", "RUNTIME_KUBERNETES_INJECTOR_NODE_LABELS_TO_COPY", &["topology.kubernetes.io/zone", "topology.kubernetes.io/region", "kubernetes.io/hostname"]),
     text("runtime.kubernetes.injector.transparentProxyConfigMap", "RUNTIME_KUBERNETES_INJECTOR_TRANSPARENT_PROXY_CONFIGMAP_NAME", "kuma-transparent-proxy-config"),
-    flag("runtime.kubernetes.injector.otelPipeEnabled", "RUNTIME_KUBERNETES_INJECTOR_OTEL_PIPE_ENABLED", true),
     flag("runtime.kubernetes.injector.spire.enabled", "RUNTIME_KUBERNETES_INJECTOR_SPIRE_ENABLED", false),
     text("runtime.kubernetes.injector.spire.mountPath", "RUNTIME_KUBERNETES_INJECTOR_SPIRE_MOUNT_PATH", "/run/spire/sockets"),
     text("runtime.kubernetes.injector.spire.socketFileName", "RUNTIME_KUBERNETES_INJECTOR_SPIRE_SOCKET_FILE_NAME", "socket"),

@@ -158,7 +158,7 @@ pub struct ProxyMetadata {
     pub ipv6_enabled: bool,
     /// Socket of the SPIRE agent; empty means the control plane's default.
     pub spire_socket_path: String,
-    /// The transparent proxy configuration. It is used only with [`Feature::TransparentProxyInMetadata`].
+    /// The transparent proxy configuration of `kuma-dp`.
     pub transparent_proxy: Option<TransparentProxyConfig>,
     /// Which OpenTelemetry variables are set in the sidecar.
     pub otel_env_inventory: Option<OtelEnvInventory>,
@@ -251,14 +251,9 @@ impl ProxyMetadata {
         self.dynamic_metadata.get(key)?.parse().ok()
     }
 
-    /// The effective transparent proxy configuration. `described` comes from the Dataplane; everything is
-    /// off when it has none.
+    /// The transparent proxy configuration of `kuma-dp`, or else that of the Dataplane.
     pub fn effective_transparent_proxy(&self, of_dataplane: TransparentProxyConfig) -> TransparentProxyConfig {
-        let mut config = if self.has(Feature::TransparentProxyInMetadata) {
-            self.transparent_proxy.clone().unwrap_or_else(TransparentProxyConfig::builtin)
-        } else {
-            of_dataplane
-        };
+        let mut config = self.transparent_proxy.clone().unwrap_or(of_dataplane);
         config.redirect.dns.enabled = self.dns_port > 0;
         config.redirect.dns.port = u16::try_from(self.dns_port).unwrap_or(0);
         config
@@ -342,7 +337,7 @@ mod tests {
             "dataplane.admin.address": "127.0.0.1",
             "dataplane.dns.port": "15053",
             "dataplane.proxyType": "dataplane",
-            "features": ["feature-reuse-port", "feature-of-tomorrow"],
+            "features": ["feature-bind-outbounds", "feature-of-tomorrow"],
             "ipv6Enabled": false,
             "workdir": "/run/dp",
             "version": {"kumaDp": {"version": "3.0.0"}, "envoy": {"version": "1.39.0"}},
@@ -351,7 +346,7 @@ mod tests {
         }))
         .unwrap();
         assert_eq!((metadata.admin_port, metadata.dns_port, metadata.readiness_port), (9901, 15053, 0));
-        assert!(metadata.has(Feature::ReusePort) && !metadata.has(Feature::Spire));
+        assert!(metadata.has(Feature::BindOutbounds) && !metadata.has(Feature::Spire));
         assert!(!metadata.ipv6_enabled);
         let transparent_proxy = metadata.transparent_proxy.unwrap();
         assert_eq!(transparent_proxy.redirect.inbound, RedirectPort { enabled: true, port: 15006 });
@@ -410,7 +405,11 @@ mod tests {
         let mut metadata = ProxyMetadata { dns_port: 15053, ..ProxyMetadata::default() };
         let off = metadata.effective_transparent_proxy(TransparentProxyConfig::default());
         assert!(!off.enabled("10.0.0.1") && off.redirect.dns.enabled);
-        metadata.features.insert(Feature::TransparentProxyInMetadata.flag().to_owned());
+        let redirect =
+            json!({"inbound": {"enabled": true, "port": 15006}, "outbound": {"enabled": true, "port": 15001}});
+        // No feature flag is needed.
+        metadata.transparent_proxy =
+            serde_json::from_value(json!({"ipFamilyMode": "dualstack", "redirect": redirect})).unwrap();
         metadata.dns_port = 0;
         let on = metadata.effective_transparent_proxy(TransparentProxyConfig::default());
         assert!(on.enabled("10.0.0.1") && !on.redirect.dns.enabled);

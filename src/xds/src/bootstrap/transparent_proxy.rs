@@ -99,19 +99,6 @@ pub struct TransparentProxyConfig {
 }
 
 impl TransparentProxyConfig {
-    /// The default when the proxy supports the feature but sends no configuration.
-    pub fn builtin() -> Self {
-        Self {
-            ip_family_mode: RedirectedFamilies::DualStack,
-            redirect: Redirect {
-                inbound: RedirectPort::to(15006),
-                outbound: RedirectPort::to(15001),
-                dns: RedirectPort { enabled: false, port: 15053 },
-                vnet: Vnet::default(),
-            },
-        }
-    }
-
     /// Whether traffic is redirected, for a proxy with this `networking.address`. An IPv4-only
     /// redirection does not work with an IPv6 address.
     pub fn enabled(&self, address: &str) -> bool {

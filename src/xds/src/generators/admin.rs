@@ -46,8 +46,6 @@ pub struct AdminInputs<'a> {
     pub readiness_port: u16,
     /// Unix socket of the readiness reporter; empty when it uses its port.
     pub readiness_socket_path: &'a str,
-    /// Whether inbound listeners reuse their port.
-    pub reuse_port: bool,
     /// Certificates of the listener.
     pub certs: &'a AdminCerts,
 }
@@ -119,7 +117,7 @@ fn listener(inputs: &AdminInputs<'_>) -> ListenerResource {
         name: ENVOY_ADMIN.to_owned(),
         address: Some(socket_address(inputs.dataplane_address, inputs.admin_port)),
         traffic_direction: TrafficDirection::Inbound.into(),
-        enable_reuse_port: Some(BoolValue { value: inputs.reuse_port }),
+        enable_reuse_port: Some(BoolValue { value: true }),
         listener_filters: vec![tls_inspector()],
         ..Default::default()
     };

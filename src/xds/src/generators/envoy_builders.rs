@@ -1,10 +1,13 @@
 //! Builders for filters, clusters and listener metadata that generators and policies share.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use super::internal_addresses::InternalAddresses;
 use crate::envoy::cluster::Cluster;
-use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType, EdsClusterConfig, LbPolicy};
+use crate::envoy::cluster::cluster::{
+    ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig, LbPolicy,
+};
 use crate::envoy::core::header_value_option::HeaderAppendAction;
 use crate::envoy::core::{Address, HeaderValue, HeaderValueOption, Metadata, address::Address as Specifier};
 use crate::envoy::endpoint::{
@@ -185,6 +188,17 @@ pub fn static_cluster(name: &str, connect_timeout_s: i64, endpoint: Address) -> 
         }),
         ..Default::default()
     }
+}
+
+/// A cluster for one host. Envoy resolves a name in the address family of the proxy.
+pub fn host_cluster(name: &str, host: &str, port: u16, proxy_address: &str) -> Cluster {
+    let mut cluster = static_cluster(name, 5, crate::envoy::socket_address(host, port));
+    if host.parse::<IpAddr>().is_err() {
+        cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::StrictDns.into()));
+        let is_ipv6 = proxy_address.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv6());
+        cluster.set_dns_lookup_family(if is_ipv6 { DnsLookupFamily::Auto } else { DnsLookupFamily::V4Only });
+    }
+    cluster
 }
 
 /// A cluster that connects to the original destination address.

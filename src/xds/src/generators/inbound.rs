@@ -51,8 +51,6 @@ pub struct InboundTraits<'a> {
     pub labels: &'a BTreeMap<String, String>,
     /// Whether the proxy uses a transparent proxy.
     pub transparent: bool,
-    /// Whether inbound listeners reuse their port.
-    pub reuse_port: bool,
     /// Source addresses that count as internal.
     pub internal: &'a InternalAddresses,
 }
@@ -119,7 +117,7 @@ fn listener(inbound: &InboundListener, traits: &InboundTraits<'_>) -> ListenerRe
     let message = Listener {
         address: Some(socket_address(&inbound.address, inbound.port)),
         traffic_direction: TrafficDirection::Inbound.into(),
-        enable_reuse_port: Some(BoolValue { value: traits.reuse_port }),
+        enable_reuse_port: Some(BoolValue { value: true }),
         bind_to_port: traits.transparent.then_some(BoolValue { value: false }),
         metadata: Some(tags(traits.labels, &name)),
         stat_prefix: name.clone(),

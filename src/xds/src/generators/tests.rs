@@ -61,7 +61,6 @@ fn admin_inputs<'a>(certs: &'a admin::AdminCerts) -> admin::AdminInputs<'a> {
         admin_socket_path: "",
         readiness_port: 9902,
         readiness_socket_path: "",
-        reuse_port: true,
         certs,
     }
 }
@@ -92,7 +91,6 @@ fn passthrough(strict: Option<&[u16]>) -> transparent_proxy::TransparentProxyInp
         redirect_port_inbound: 15006,
         redirect_port_outbound: 15001,
         ipv6: false,
-        reuse_port: true,
         strict_inbound_ports: strict.map(|ports| ports.iter().copied().collect()),
     }
 }
@@ -140,12 +138,7 @@ fn inbounds_speak_their_protocol() {
         inbound("none", 49151, Protocol::Tcp),
     ];
     let internal = internal();
-    let traits = inbound::InboundTraits {
-        labels: &labels(&[("app", "a")]),
-        transparent: true,
-        reuse_port: true,
-        internal: &internal,
-    };
+    let traits = inbound::InboundTraits { labels: &labels(&[("app", "a")]), transparent: true, internal: &internal };
     check(inbound::generate(&inbounds, &traits), expect_file!["golden/inbounds.json"]);
 }
 
@@ -292,14 +285,13 @@ fn an_ingress_passes_through_by_server_name() {
         to(kri(MESH_SERVICE, "east", "web", "80")),
         to(kri(MESH_SERVICE, "east", "not.a.label", "80")),
     ];
-    check(ingress::generate(&zone_listener(), true, &destinations), expect_file!["golden/zone_ingress.json"]);
-    assert_eq!(ingress::generate(&zone_listener(), true, &[]), ResourceSet::new());
+    check(ingress::generate(&zone_listener(), &destinations), expect_file!["golden/zone_ingress.json"]);
+    assert_eq!(ingress::generate(&zone_listener(), &[]), ResourceSet::new());
 }
 
 fn egress(services: &[egress::ExternalDestination]) -> (ResourceSet, Vec<egress::OmittedService>) {
     let (me, internal) = (TlsIdentity::issued("id"), internal());
-    let traits =
-        egress::EgressTraits { identity: &me, internal: &internal, reuse_port: true, ipv6: false, system_ca_path: "" };
+    let traits = egress::EgressTraits { identity: &me, internal: &internal, ipv6: false, system_ca_path: "" };
     egress::generate(&zone_listener(), &traits, services)
 }
 

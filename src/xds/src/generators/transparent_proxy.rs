@@ -48,8 +48,6 @@ pub struct TransparentProxyInputs {
     pub redirect_port_outbound: u16,
     /// Whether IPv6 is redirected as well.
     pub ipv6: bool,
-    /// Whether inbound listeners reuse their port.
-    pub reuse_port: bool,
     /// The only ports that accept inbound passthrough; `None` means all.
     pub strict_inbound_ports: Option<BTreeSet<u16>>,
 }
@@ -142,7 +140,7 @@ pub fn inbound_listener(
         address: Some(socket_address(family.any_address(), inputs.redirect_port_inbound)),
         traffic_direction: TrafficDirection::Inbound.into(),
         use_original_dst: Some(BoolValue { value: true }),
-        enable_reuse_port: Some(BoolValue { value: inputs.reuse_port }),
+        enable_reuse_port: Some(BoolValue { value: true }),
         stat_prefix: name.clone(),
         ..Default::default()
     };
@@ -159,7 +157,6 @@ mod tests {
             redirect_port_inbound: 15006,
             redirect_port_outbound: 15001,
             ipv6: true,
-            reuse_port: false,
             strict_inbound_ports: None,
         };
         let mut set = generate(&inputs);

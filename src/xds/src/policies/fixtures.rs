@@ -9,7 +9,7 @@ use policy::{MeshRules, PolicySet, PolicyTargets, ProxySubject, Rules, Shadow};
 use serde_json::{Value, json};
 
 use super::{Part, PolicyFaults, PolicyPlugin, ProxyTraits, apply};
-use crate::bootstrap::{Feature, ProxyMetadata};
+use crate::bootstrap::ProxyMetadata;
 use crate::generators::envoy_builders::{cluster_route, prefix_match};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::generators::internal_addresses::InternalAddresses;
@@ -65,7 +65,7 @@ impl World {
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into();
         let internal = InternalAddresses::loopback();
-        let traits = InboundTraits { labels: &labels, transparent: true, reuse_port: true, internal: &internal };
+        let traits = InboundTraits { labels: &labels, transparent: true, internal: &internal };
         let mut set = inbound::generate(&inbounds, &traits);
         set.append(transparent_proxy::generate(&passthrough()));
         let mut world =
@@ -190,7 +190,6 @@ impl World {
             zone_origins: &shared.zone_origins,
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
-            strict_inbound_ports: true,
             hardens_listeners: true,
             metadata: &shared.metadata,
             otel_backends: &shared.otel_backends,
@@ -215,11 +214,7 @@ fn shared_traits() -> Shared {
         passthrough: passthrough(),
         internal: InternalAddresses::loopback(),
         zone_origins: BTreeSet::new(),
-        metadata: ProxyMetadata {
-            work_dir: "/tmp".to_owned(),
-            features: [Feature::OtelViaKumaDp.flag().to_owned(), Feature::ReusePort.flag().to_owned()].into(),
-            ..Default::default()
-        },
+        metadata: ProxyMetadata { work_dir: "/tmp".to_owned(), ..Default::default() },
         otel_backends: vec![resource(
             registry::MESH_OPEN_TELEMETRY_BACKEND,
             "collector",
@@ -233,7 +228,6 @@ fn passthrough() -> transparent_proxy::TransparentProxyInputs {
         redirect_port_inbound: 15006,
         redirect_port_outbound: 15001,
         ipv6: false,
-        reuse_port: true,
         strict_inbound_ports: None,
     }
 }

@@ -1,16 +1,14 @@
 //! MeshMetric: exposes the metrics of a proxy, or sends them to collectors.
 //! Resource: Kuma `MeshMetric`. Adds: a listener and a cluster for each Prometheus backend, and the
-//! document that tells kuma-dp what to collect. If kuma-dp cannot forward telemetry, each OpenTelemetry
-//! backend gets a listener and a cluster as well.
+//! document that tells kuma-dp what to collect.
 
 mod document;
 
-use model::kinds::mesh_metric::{MetricConf, OtelMetricBackend, Prometheus, PrometheusTlsMode};
+use model::kinds::mesh_metric::{MetricConf, Prometheus, PrometheusTlsMode};
 use model::registry;
 
-use super::otel::{Collector, clean_name, is_piped};
+use super::otel::clean_name;
 use super::{Edit, Part, PolicyPlugin, ProxyTraits, Reads};
-use crate::bootstrap::Feature;
 use crate::envoy::core::{DataSource, TrafficDirection, data_source::Specifier};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::listener::{FilterChainMatch, Listener};
@@ -19,7 +17,7 @@ use crate::envoy::tls::{CommonTlsContext, DownstreamTlsContext, TlsCertificate};
 use crate::envoy::{BoolValue, pipe, socket_address};
 use crate::generators::dynamic_config::{self, ListenerLocation};
 use crate::generators::envoy_builders::{
-    add_grpc_stats, cluster_route, http_connection_manager, prefix_match, route_configuration, static_cluster,
+    cluster_route, http_connection_manager, prefix_match, route_configuration, static_cluster,
 };
 use crate::generators::internal_addresses::InternalAddresses;
 use crate::generators::tls::transport_socket;
@@ -40,7 +38,6 @@ fn edit(edit: &mut Edit<'_>) {
     if backends.is_empty() {
         return;
     }
-    let mut direct = Vec::new();
     for backend in backends {
         if let Some(prometheus) = backend.prometheus() {
             match certificate(prometheus, edit.proxy) {
@@ -50,21 +47,10 @@ fn edit(edit: &mut Edit<'_>) {
                 certificate => serve(prometheus, certificate.ok().flatten(), edit.proxy, edit.set),
             }
         }
-        if let Some(otel) = backend.open_telemetry()
-            && !is_piped(edit.proxy)
-            && let Some(collector) = find(edit.proxy, otel)
-        {
-            let socket = push(&collector, edit.proxy, edit.set);
-            direct.push(document::Export::new(&collector.name, socket, otel));
-        }
     }
-    let body = document::body(&conf, direct, edit.proxy);
+    let body = document::body(&conf, edit.proxy);
     let place = ListenerLocation { work_dir: &edit.proxy.metadata.work_dir, ipv6: edit.proxy.metadata.ipv6_enabled };
     dynamic_config::add(edit.set, place, "meshmetric", body);
-}
-
-fn find(proxy: &ProxyTraits<'_>, otel: &OtelMetricBackend) -> Option<Collector> {
-    Collector::find(proxy, otel.backend_ref.as_ref()?)
 }
 
 /// The certificate of kuma-dp, if the conf asks for TLS.
@@ -100,12 +86,12 @@ fn serve(conf: &Prometheus, certificate: Option<TlsCertificate>, proxy: &ProxyTr
     let message = Listener {
         address: Some(socket_address(proxy.address, port)),
         traffic_direction: TrafficDirection::Inbound.into(),
-        enable_reuse_port: Some(BoolValue { value: proxy.metadata.has(Feature::ReusePort) }),
+        enable_reuse_port: Some(BoolValue { value: true }),
         stat_prefix: name.clone(),
         name: name.clone(),
         ..Default::default()
     };
-    let plain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path, Some("/meshmetric"))))]);
+    let plain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path)))]);
     let chains = secured(plain, certificate);
     set.add_listener(ListenerResource::new(Origin::Prometheus, Protocol::Http, message, chains));
 }
@@ -125,25 +111,11 @@ fn secured(plain: Chain, certificate: Option<TlsCertificate>) -> Vec<Chain> {
     vec![terminated, tls]
 }
 
-/// The listener through which kuma-dp sends metrics to a collector; returns its socket.
-fn push(collector: &Collector, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) -> String {
-    let name = format!("system_meshmetric_otel_{}", clean_name(&collector.name));
-    set.add_cluster(collector.cluster(&name, Origin::OpenTelemetry, proxy));
-    let socket = proxy.socket(&format!("kuma-otel-{}", collector.name));
-    let message =
-        Listener { address: Some(pipe(&socket)), stat_prefix: name.clone(), name: name.clone(), ..Default::default() };
-    let mut hcm = hcm(&name, "/", None);
-    add_grpc_stats(&mut hcm);
-    let chain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm))]);
-    set.add_listener(ListenerResource::new(Origin::OpenTelemetry, Protocol::Grpc, message, vec![chain]));
-    socket
-}
-
 /// Routes requests under `path` to the cluster of the same name.
-fn hcm(name: &str, path: &str, rewrite: Option<&str>) -> HttpConnectionManager {
+fn hcm(name: &str, path: &str) -> HttpConnectionManager {
     let mut route = cluster_route(prefix_match(path), name);
     if let Some(Action::Route(action)) = &mut route.action {
-        let prefix_rewrite = rewrite.map(str::to_owned).unwrap_or_default();
+        let prefix_rewrite = "/meshmetric".to_owned();
         *action = RouteAction { timeout: None, prefix_rewrite, ..action.clone() };
     }
     let routes = route_configuration("", name, vec![route]);

@@ -106,7 +106,7 @@ fn matching(mut chain: Chain, transport: &str, alpn: &[&str]) -> Chain {
 /// The port of an inbound arrives there at every other address of the machine, and would skip mTLS and permissions.
 fn restrict_passthrough(edit: &mut Edit<'_>, strict_ports: &BTreeSet<u16>) {
     let Some(inputs) = edit.proxy.passthrough else { return };
-    let strict = edit.proxy.strict_inbound_ports && !strict_ports.is_empty();
+    let strict = !strict_ports.is_empty();
     let ports = strict.then(|| edit.proxy.inbounds.iter().map(|inbound| inbound.port).collect());
     let inputs = transparent_proxy::TransparentProxyInputs { strict_inbound_ports: ports, ..inputs.clone() };
     for family in [IpFamily::V4, IpFamily::V6] {

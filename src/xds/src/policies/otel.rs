@@ -1,5 +1,5 @@
 //! OpenTelemetry collectors. A MeshOpenTelemetryBackend is found by its labels. Proxies reach it through
-//! a socket of kuma-dp, or directly if kuma-dp does not support that.
+//! a socket of kuma-dp.
 
 use model::kinds::mesh_open_telemetry_backend::Env;
 use model::kinds::otel_backend_ref::OtelBackendRef;
@@ -8,10 +8,7 @@ use model::labels;
 use serde::Deserialize;
 
 use super::ProxyTraits;
-use crate::bootstrap::Feature;
-use crate::envoy::cluster::Cluster;
-use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType, DnsLookupFamily};
-use crate::envoy::{pipe, socket_address};
+use crate::envoy::pipe;
 use crate::generators::envoy_builders::{http_options, static_cluster};
 use crate::protocol::Protocol;
 use crate::resource_set::{ClusterResource, Origin};
@@ -91,37 +88,13 @@ impl Collector {
         })
     }
 
-    /// The cluster of the collector. It uses kuma-dp if possible.
+    /// The cluster for the socket on which kuma-dp receives telemetry for this collector.
     pub(super) fn cluster(&self, name: &str, origin: Origin, proxy: &ProxyTraits<'_>) -> ClusterResource {
-        let through_kuma_dp = is_piped(proxy);
-        let message = if through_kuma_dp {
-            static_cluster(name, CONNECT_TIMEOUT_S, pipe(&proxy.socket(&format!("kuma-otel-{}", self.name))))
-        } else {
-            collector_cluster(name, &self.address, self.port, proxy)
-        };
-        let mut cluster = ClusterResource::new(origin, message);
-        if through_kuma_dp || !self.is_http {
-            cluster.http_options = http_options(Protocol::Http2);
-        }
+        let socket = pipe(&proxy.socket(&format!("kuma-otel-{}", self.name)));
+        let mut cluster = ClusterResource::new(origin, static_cluster(name, CONNECT_TIMEOUT_S, socket));
+        cluster.http_options = http_options(Protocol::Http2);
         cluster
     }
-}
-
-/// Whether kuma-dp forwards telemetry.
-pub(super) fn is_piped(proxy: &ProxyTraits<'_>) -> bool {
-    proxy.metadata.has(Feature::OtelViaKumaDp)
-}
-
-/// A cluster with one collector, by address or host name.
-pub(super) fn collector_cluster(name: &str, address: &str, port: u16, proxy: &ProxyTraits<'_>) -> Cluster {
-    let mut cluster = static_cluster(name, CONNECT_TIMEOUT_S, socket_address(address, port));
-    if address.parse::<std::net::IpAddr>().is_err() {
-        cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::StrictDns.into()));
-        let is_ipv6 = proxy.address.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_ipv6());
-        let family = if is_ipv6 { DnsLookupFamily::Auto } else { DnsLookupFamily::V4Only };
-        cluster.dns_lookup_family = family.into();
-    }
-    cluster
 }
 
 /// Makes a text valid in the name of a system resource: characters outside `[a-z0-9_-]` become `-`.

@@ -144,7 +144,6 @@ fn nobody<'a>(proxy: &ProxyTraits<'a>) -> ProxyTraits<'a> {
         zone_listeners: &[],
         zone_origins: &NO_ORIGINS,
         passthrough: None,
-        strict_inbound_ports: false,
         metadata: &NO_METADATA,
         otel_backends: &[],
     }

@@ -92,7 +92,6 @@ impl ProxyContext<'_> {
             admin_socket_path: &metadata.admin_socket_path,
             readiness_port: u16::try_from(metadata.readiness_port).unwrap_or(0),
             readiness_socket_path: &readiness_socket_path,
-            reuse_port: self.has(Feature::ReusePort),
             certs: self.inputs.admin.as_deref().unwrap_or(&none),
         };
         admin::generate(&inputs).unwrap_or_else(|error| {
@@ -156,7 +155,6 @@ impl ProxyContext<'_> {
         let traits = EgressTraits {
             identity,
             internal: self.internal(),
-            reuse_port: self.has(Feature::ReusePort),
             ipv6: is_ipv6(self.entry.spec.address()),
             system_ca_path: &self.inputs.metadata.system_ca_path,
         };

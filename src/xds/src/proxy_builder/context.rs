@@ -108,12 +108,11 @@ impl<'a> ProxyContext<'a> {
         if !self.is_transparent || self.binds_outbounds || !redirect.outbound.enabled {
             return None;
         }
-        let is_strict = self.has(Feature::StrictInboundPorts) && self.identity.is_some() && !self.inbounds.is_empty();
+        let is_strict = self.identity.is_some() && !self.inbounds.is_empty();
         Some(transparent_proxy::TransparentProxyInputs {
             redirect_port_inbound: redirect.inbound.port,
             redirect_port_outbound: redirect.outbound.port,
             ipv6: self.redirection.enabled_ipv6(),
-            reuse_port: self.has(Feature::ReusePort),
             strict_inbound_ports: is_strict.then(|| self.inbounds.iter().map(|inbound| inbound.port).collect()),
         })
     }
@@ -144,7 +143,6 @@ impl<'a> ProxyContext<'a> {
             zone_origins: &self.zone_origins,
             passthrough: self.passthrough.as_ref(),
             internal: self.internal(),
-            strict_inbound_ports: self.has(Feature::StrictInboundPorts),
             hardens_listeners: self.view.settings().hardens_listeners,
             metadata: &self.inputs.metadata,
             otel_backends: &self.otel_backends,

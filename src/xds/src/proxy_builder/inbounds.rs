@@ -7,7 +7,6 @@ use std::sync::Arc;
 use super::assemble::EncodedPart;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
-use crate::bootstrap::Feature;
 use crate::encode::{OwnFields, Template};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::names;
@@ -30,7 +29,6 @@ impl ProxyContext<'_> {
         InboundTraits {
             labels: &self.entry.resource.meta.labels,
             transparent: self.is_transparent,
-            reuse_port: self.has(Feature::ReusePort),
             internal: self.internal(),
         }
     }
@@ -107,7 +105,7 @@ impl ProxyContext<'_> {
         };
         let inbounds: Vec<_> = self.inbounds.iter().map(of).collect();
         let traits = self.inbound_traits();
-        let common = (traits.transparent, traits.reuse_port, traits.internal, traits.labels.is_empty());
+        let common = (traits.transparent, traits.internal, traits.labels.is_empty());
         let is_old = self.inputs.metadata.has_old_envoy();
         Some(digest((inbounds, common, is_old, &self.identity, &self.trust_domains, self.view.mesh())))
     }

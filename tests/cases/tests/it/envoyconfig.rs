@@ -70,7 +70,7 @@ fn sidecar(name: &'static str, inbound: Value, labels: Value) -> world::Proxy {
         "inbound": [inbound],
         "transparentProxying": {"redirectPortInbound": 15006, "redirectPortOutbound": 15001},
     });
-    world::Proxy { name, labels, networking, reuse_port: true }
+    world::Proxy { name, labels, networking }
 }
 
 fn client(name: &'static str) -> world::Proxy {
@@ -84,7 +84,7 @@ fn server(name: &'static str) -> world::Proxy {
 
 fn zone_proxy(name: &'static str, kind: &str, port: u16) -> world::Proxy {
     let networking = json!({"listeners": [{"type": kind, "address": "", "port": port, "name": name}]});
-    world::Proxy { name, labels: json!({"kuma.io/workload": name}), networking, reuse_port: true }
+    world::Proxy { name, labels: json!({"kuma.io/workload": name}), networking }
 }
 
 #[test]
@@ -100,8 +100,6 @@ fn sidecars_run_what_kumas_do() {
 
 #[test]
 fn zone_proxies_run_what_kumas_do() {
-    let mut old = server("zone-proxy-test-server-no-reusable-ports");
-    old.reuse_port = false;
     let external = json!({
         "type": "MeshExternalService", "name": "mes-zone-proxy",
         "labels": {
@@ -125,7 +123,7 @@ fn zone_proxies_run_what_kumas_do() {
         proxies: vec![
             client("zone-proxy-demo-client"),
             server("zone-proxy-test-server"),
-            old,
+            server("zone-proxy-test-server-no-reusable-ports"),
             zone_proxy("zone-proxy-egress", "ZoneEgress", 11002),
             zone_proxy("zone-proxy-ingress", "ZoneIngress", 11001),
         ],

@@ -74,7 +74,6 @@ fn admin_case(dir: &Path, case: &str, input: &Path) -> Result<(), String> {
         admin_socket_path: if case == "09" { "/tmp/kuma-dp/kuma-envoy-admin.sock" } else { "" },
         readiness_port: if case == "06" { 9400 } else { 9902 },
         readiness_socket_path: if case == "08" { "kuma-readiness-reporter.sock" } else { "" },
-        reuse_port: false,
         certs: &certs,
     };
     let set = admin::generate(&inputs).map_err(|e| e.to_string())?;
@@ -123,7 +122,6 @@ fn inbound_case(dir: &Path, case: &str, input: &Path) -> Result<(), String> {
     let traits = inbound::InboundTraits {
         labels: &BTreeMap::new(),
         transparent: spec.networking.as_ref().is_some_and(|n| n.transparent_proxying.is_some()),
-        reuse_port: false,
         internal: &internal,
     };
     let set = inbound::generate(&dataplane::inbounds(&spec), &traits);
@@ -135,7 +133,6 @@ fn transparent_case(case: &str, golden: &Path) -> Result<(), String> {
         redirect_port_inbound: 15006,
         redirect_port_outbound: 15001,
         ipv6: case != "04",
-        reuse_port: false,
         strict_inbound_ports: ["06", "10"].contains(&case).then(|| BTreeSet::from([8080])),
     };
     holds(passthrough_resources(&inputs), golden)
@@ -171,7 +168,7 @@ fn ingress_case(case: &str, golden: &Path) -> Result<(), String> {
     let listener =
         ZoneListener { section: "zone-ingress-port".to_owned(), address: "10.0.0.1".to_owned(), port: 10001 };
     let endpoints = Arc::new(load_assignment(&kri.to_string(), &endpoints));
-    holds(ingress::generate(&listener, false, &[ingress::IngressDestination { kri, endpoints }]), golden)
+    holds(ingress::generate(&listener, &[ingress::IngressDestination { kri, endpoints }]), golden)
 }
 
 fn egress_case(case: &str, golden: &Path) -> Result<(), String> {
@@ -205,7 +202,6 @@ fn egress_case(case: &str, golden: &Path) -> Result<(), String> {
     let traits = egress::EgressTraits {
         identity: &TlsIdentity::issued("my-identity-secret"),
         internal: &internal,
-        reuse_port: false,
         ipv6: false,
         system_ca_path: "",
     };
@@ -225,7 +221,6 @@ fn profile_case(case: &str, golden: &Path) -> Result<(), String> {
         admin_socket_path: "",
         readiness_port: 9903,
         readiness_socket_path: "",
-        reuse_port: false,
         certs: &certs,
     })
     .map_err(|e| e.to_string())?;
@@ -233,7 +228,6 @@ fn profile_case(case: &str, golden: &Path) -> Result<(), String> {
         redirect_port_inbound: 15006,
         redirect_port_outbound: 15001,
         ipv6: false,
-        reuse_port: false,
         strict_inbound_ports: None,
     };
     if is_transparent {
@@ -241,8 +235,7 @@ fn profile_case(case: &str, golden: &Path) -> Result<(), String> {
     }
     let internal = InternalAddresses::parse(&["10.8.0.0/16"]);
     let labels = BTreeMap::new();
-    let traits =
-        inbound::InboundTraits { labels: &labels, transparent: is_transparent, reuse_port: false, internal: &internal };
+    let traits = inbound::InboundTraits { labels: &labels, transparent: is_transparent, internal: &internal };
     let dataplane: Dataplane = serde_json::from_value(json!({
         "networking": {"address": "192.168.0.1", "inbound": [{"port": 80, "servicePort": 8080}]},
     }))

@@ -18,7 +18,7 @@ const TRANSPARENT_PROXY: &str = "{kumaDPUser: '5678', ipFamilyMode: dualstack}";
 fn settings(case: &str) -> InjectorSettings {
     let resources = json!({"requests": {"cpu": "20m", "memory": "20M"}, "limits": {"cpu": "0", "memory": "50M"}});
     let mut settings = json!({
-        "applicationProbeProxyPort": 0, "otelPipeEnabled": false,
+        "applicationProbeProxyPort": 0,
         "exceptions": {"labels": {"openshift.io/deployer-pod-for.name": "*"}},
         "builtinDNS": {"enabled": false, "port": 0},
         "sidecarContainer": {

@@ -42,8 +42,6 @@ pub struct EgressTraits<'a> {
     pub identity: &'a TlsIdentity,
     /// Source addresses that count as internal.
     pub internal: &'a InternalAddresses,
-    /// Whether inbound listeners reuse their port.
-    pub reuse_port: bool,
     /// Whether the address of the zone egress is an IPv6 address.
     pub ipv6: bool,
     /// CAs of the proxy's system; empty when unknown.
@@ -85,7 +83,7 @@ pub fn generate(
     }
     if !chains.is_empty() {
         let name = names::zone_egress(&listener.section);
-        set.add_listener(listener.resource(Origin::Egress, name, traits.reuse_port, chains));
+        set.add_listener(listener.resource(Origin::Egress, name, chains));
     }
     (set, refused)
 }

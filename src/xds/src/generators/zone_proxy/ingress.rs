@@ -25,7 +25,7 @@ pub struct IngressDestination {
 
 /// The listener of a zone ingress and its clusters; nothing without destinations. If two destinations
 /// have the same server name, the first one wins. Destinations without a valid server name are left out.
-pub fn generate(listener: &ZoneListener, reuse_port: bool, destinations: &[IngressDestination]) -> ResourceSet {
+pub fn generate(listener: &ZoneListener, destinations: &[IngressDestination]) -> ResourceSet {
     let mut set = ResourceSet::new();
     let mut server_names = BTreeSet::new();
     let mut chains = BTreeMap::new();
@@ -50,7 +50,7 @@ pub fn generate(listener: &ZoneListener, reuse_port: bool, destinations: &[Ingre
     }
     if !chains.is_empty() {
         let name = names::zone_ingress(&listener.section);
-        set.add_listener(listener.resource(Origin::Ingress, name, reuse_port, chains.into_values().collect()));
+        set.add_listener(listener.resource(Origin::Ingress, name, chains.into_values().collect()));
     }
     set
 }

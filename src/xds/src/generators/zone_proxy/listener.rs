@@ -18,17 +18,11 @@ pub struct ZoneListener {
 
 impl ZoneListener {
     /// The Envoy listener. It selects the destination by the SNI of clients.
-    pub(super) fn resource(
-        &self,
-        origin: Origin,
-        name: String,
-        reuse_port: bool,
-        chains: Vec<Chain>,
-    ) -> ListenerResource {
+    pub(super) fn resource(&self, origin: Origin, name: String, chains: Vec<Chain>) -> ListenerResource {
         let message = Listener {
             address: Some(socket_address(&self.address, self.port)),
             traffic_direction: TrafficDirection::Inbound.into(),
-            enable_reuse_port: Some(BoolValue { value: reuse_port }),
+            enable_reuse_port: Some(BoolValue { value: true }),
             listener_filters: vec![tls_inspector()],
             stat_prefix: name.clone(),
             name,

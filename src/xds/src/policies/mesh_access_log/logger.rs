@@ -13,7 +13,7 @@ use crate::envoy::core::substitution_format_string::Format as Layout;
 use crate::envoy::core::{DataSource, GrpcService, SubstitutionFormatString};
 use crate::envoy::{Struct, Value, pack, value};
 use crate::policies::ProxyTraits;
-use crate::policies::otel::{Collector, clean_name, is_piped};
+use crate::policies::otel::{Collector, clean_name};
 use crate::resource_set::{ClusterResource, Origin};
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::{FileAccessLog, file_access_log::AccessLogFormat};
 use envoy_types::pb::envoy::extensions::access_loggers::open_telemetry::v3::OpenTelemetryAccessLogConfig;
@@ -73,11 +73,7 @@ impl Loggers {
         let Some(collector) = conf.backend_ref.as_ref().and_then(|reference| Collector::find(proxy, reference)) else {
             return;
         };
-        let cluster = if is_piped(proxy) {
-            format!("system_meshaccesslog_otel_{}", clean_name(&collector.name))
-        } else {
-            format!("system_meshaccesslog_{}", clean_name(&format!("{}-{}", collector.address, collector.port)))
-        };
+        let cluster = format!("system_meshaccesslog_otel_{}", clean_name(&collector.name));
         self.clusters.push(collector.cluster(&cluster, Origin::MeshAccessLog, proxy));
         let attribute = |KeyValue { key, value }: &KeyValue| string_pair(key, &operators.replace(value));
         let resource = [

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use model::kinds::duration::GoDuration;
-use model::kinds::mesh_metric::{MetricBackendType, MetricConf, OtelMetricBackend, Sidecar};
+use model::kinds::mesh_metric::{MetricBackendType, MetricConf, Sidecar};
 use serde::Serialize;
 
 use crate::policies::ProxyTraits;
@@ -45,28 +44,9 @@ struct Backend {
     #[serde(rename = "type")]
     kind: &'static str,
     name: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    open_telemetry: Option<Export>,
 }
 
-/// A collector that kuma-dp reaches through Envoy.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Export {
-    #[serde(skip)]
-    name: String,
-    endpoint: String,
-    refresh_interval: GoDuration,
-}
-
-impl Export {
-    pub(super) fn new(name: &str, socket: String, conf: &OtelMetricBackend) -> Self {
-        let refresh_interval = conf.refresh_interval.unwrap_or(GoDuration::from_secs(60));
-        Self { name: name.to_owned(), endpoint: socket, refresh_interval }
-    }
-}
-
-pub(super) fn body(conf: &MetricConf, exports: Vec<Export>, proxy: &ProxyTraits<'_>) -> String {
+pub(super) fn body(conf: &MetricConf, proxy: &ProxyTraits<'_>) -> String {
     let is_zone_proxy_only = proxy.inbounds.is_empty() && !proxy.zone_listeners.is_empty();
     let applications: Vec<_> = conf
         .applications
@@ -81,13 +61,6 @@ pub(super) fn body(conf: &MetricConf, exports: Vec<Export>, proxy: &ProxyTraits<
         })
         .collect();
     let has_prometheus = conf.backends.iter().flatten().any(|backend| backend.kind == MetricBackendType::Prometheus);
-    let prometheus = has_prometheus.then_some(Backend { kind: "Prometheus", name: None, open_telemetry: None });
-    let exports = exports.into_iter().map(|export| Backend {
-        kind: "OpenTelemetry",
-        name: Some(export.name.clone()),
-        open_telemetry: Some(export),
-    });
-    let backends: Vec<_> = prometheus.into_iter().chain(exports).collect();
     let mut extra_labels =
         BTreeMap::from([("mesh", proxy.mesh.to_owned()), ("kuma.proxy_role", role(proxy).to_owned())]);
     if let Some(zone) = proxy.labels.get(model::labels::ZONE).filter(|zone| !zone.is_empty()) {
@@ -98,7 +71,7 @@ pub(super) fn body(conf: &MetricConf, exports: Vec<Export>, proxy: &ProxyTraits<
     }
     let metrics = Metrics {
         applications: (!applications.is_empty()).then_some(applications),
-        backends: (!backends.is_empty()).then_some(backends),
+        backends: has_prometheus.then(|| vec![Backend { kind: "Prometheus", name: None }]),
         sidecar: conf.sidecar.as_ref(),
         extra_labels,
     };

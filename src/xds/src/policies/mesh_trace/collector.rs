@@ -1,23 +1,19 @@
 //! Tracers and the clusters of their collectors.
 
-use std::time::Duration;
-
 use model::kinds::mesh_trace::{CollectorUrl, Datadog, OtelTraceBackend, TraceBackend, TraceBackendType, Zipkin};
 
+use crate::envoy::core::GrpcService;
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
-use crate::envoy::core::{GrpcService, HttpService, HttpUri, http_uri};
 use crate::envoy::tls::UpstreamTlsContext;
-use crate::envoy::{Any, BoolValue, duration, pack};
+use crate::envoy::{Any, BoolValue, pack};
+use crate::generators::envoy_builders::host_cluster;
 use crate::generators::tls::transport_socket;
 use crate::policies::ProxyTraits;
-use crate::policies::otel::{Collector, clean_name, collector_cluster, is_piped};
+use crate::policies::otel::{Collector, clean_name};
 use crate::resource_set::{ClusterResource, Origin};
 use envoy_types::pb::envoy::config::trace::v3::{
     DatadogConfig, OpenTelemetryConfig, ZipkinConfig, tracing::Http, tracing::http::ConfigType, zipkin_config,
 };
-
-/// Port of a collector that speaks HTTP over TLS.
-const HTTPS_PORT: u16 = 443;
 
 #[derive(Debug)]
 pub(super) struct Tracer {
@@ -29,8 +25,7 @@ pub(super) struct Tracer {
 enum Kind {
     Zipkin(Box<ZipkinConfig>),
     Datadog { is_split: bool },
-    OtelGrpc,
-    OtelHttp { uri: String },
+    OpenTelemetry,
 }
 
 /// Where Zipkin takes spans, for URLs without a path. Envoy refuses a tracer without one.
@@ -53,7 +48,7 @@ impl Tracer {
     fn zipkin(conf: &Zipkin, proxy: &ProxyTraits<'_>) -> Result<Self, String> {
         let url = CollectorUrl::parse(&conf.url).map_err(|why| format!("URL of Zipkin {why}: {}", conf.url))?;
         let name = format!("system_meshtrace_zipkin_{}", clean_name(&conf.url));
-        let mut cluster = collector_cluster(&name, &url.host, url.port, proxy);
+        let mut cluster = host_cluster(&name, &url.host, url.port, proxy.address);
         if url.is_tls {
             let context = UpstreamTlsContext { sni: url.host.clone(), ..Default::default() };
             cluster.transport_socket = Some(transport_socket(&context));
@@ -78,7 +73,7 @@ impl Tracer {
     fn datadog(conf: &Datadog, proxy: &ProxyTraits<'_>) -> Result<Self, String> {
         let url = CollectorUrl::parse(&conf.url).map_err(|why| format!("URL of Datadog {why}: {}", conf.url))?;
         let name = format!("system_meshtrace_datadog_{}", clean_name(&conf.url));
-        let cluster = collector_cluster(&name, &url.host, url.port, proxy);
+        let cluster = host_cluster(&name, &url.host, url.port, proxy.address);
         let cluster = ClusterResource::new(Origin::MeshTrace, cluster);
         Ok(Self { kind: Kind::Datadog { is_split: conf.split_service.unwrap_or_default() }, cluster })
     }
@@ -86,27 +81,12 @@ impl Tracer {
     fn otel(conf: &OtelTraceBackend, proxy: &ProxyTraits<'_>) -> Option<Self> {
         let collector = Collector::find(proxy, conf.backend_ref.as_ref()?)?;
         let name = format!("system_meshtrace_otel_{}", clean_name(&collector.name));
-        let mut cluster = collector.cluster(&name, Origin::MeshTrace, proxy);
-        if is_piped(proxy) || !collector.is_http {
-            return Some(Self { kind: Kind::OtelGrpc, cluster });
-        }
-        let is_tls = collector.port == HTTPS_PORT;
-        if is_tls {
-            let context = UpstreamTlsContext { sni: collector.address.clone(), ..Default::default() };
-            cluster.cluster.transport_socket = Some(transport_socket(&context));
-        }
-        let scheme = if is_tls { "https" } else { "http" };
-        let base = collector.path.trim_matches('/');
-        let base = if base.is_empty() { String::new() } else { format!("/{base}") };
-        let uri = format!("{scheme}://{}:{}{base}/v1/traces", collector.address, collector.port);
-        Some(Self { kind: Kind::OtelHttp { uri }, cluster })
+        Some(Self { kind: Kind::OpenTelemetry, cluster: collector.cluster(&name, Origin::MeshTrace, proxy) })
     }
 
     /// The tracing provider for one listener.
     pub(super) fn provider(&self, service: &str, suffix: &str) -> Http {
         let cluster = self.cluster.name().to_owned();
-        let otel =
-            |config: OpenTelemetryConfig| pack(&OpenTelemetryConfig { service_name: service.to_owned(), ..config });
         let (name, config): (&str, Any) = match &self.kind {
             Kind::Zipkin(config) => ("envoy.tracers.zipkin", pack(&**config)),
             Kind::Datadog { is_split } => {
@@ -114,24 +94,18 @@ impl Tracer {
                 let config = DatadogConfig { collector_cluster: cluster, service_name, ..Default::default() };
                 ("envoy.tracers.datadog", pack(&config))
             }
-            Kind::OtelGrpc => {
+            Kind::OpenTelemetry => {
                 let envoy_grpc = EnvoyGrpc { cluster_name: cluster, ..Default::default() };
                 let grpc_service = GrpcService {
                     target_specifier: Some(TargetSpecifier::EnvoyGrpc(envoy_grpc)),
                     ..Default::default()
                 };
-                let config = OpenTelemetryConfig { grpc_service: Some(grpc_service), ..Default::default() };
-                ("envoy.tracers.opentelemetry", otel(config))
-            }
-            Kind::OtelHttp { uri } => {
-                let http_uri = HttpUri {
-                    uri: uri.clone(),
-                    timeout: Some(duration(Duration::from_secs(10))),
-                    http_upstream_type: Some(http_uri::HttpUpstreamType::Cluster(cluster)),
+                let config = OpenTelemetryConfig {
+                    grpc_service: Some(grpc_service),
+                    service_name: service.to_owned(),
+                    ..Default::default()
                 };
-                let http_service = HttpService { http_uri: Some(http_uri), ..Default::default() };
-                let config = OpenTelemetryConfig { http_service: Some(http_service), ..Default::default() };
-                ("envoy.tracers.opentelemetry", otel(config))
+                ("envoy.tracers.opentelemetry", pack(&config))
             }
         };
         Http { name: name.to_owned(), config_type: Some(ConfigType::TypedConfig(config)) }

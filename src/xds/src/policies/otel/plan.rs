@@ -11,7 +11,7 @@ use model::{Kind, registry};
 use policy::{Conf, Rules};
 use serde::{Deserialize, Serialize};
 
-use super::{Collector, HTTPS_PORT, is_piped};
+use super::{Collector, HTTPS_PORT};
 use crate::bootstrap::{OtelEnvInventory, OtelSignalEnv};
 use crate::generators::dynamic_config::{self, ListenerLocation};
 use crate::policies::ProxyTraits;
@@ -102,16 +102,13 @@ struct SignalPlan {
 /// The used collectors by name, with the interval of each signal.
 type Uses = BTreeMap<String, (Collector, BTreeMap<Signal, Option<GoDuration>>)>;
 
-/// Adds the document if kuma-dp forwards telemetry and a policy uses a collector. `rules_of` returns the
+/// Adds the document if a policy uses a collector. `rules_of` returns the
 /// rules of a kind.
 pub(crate) fn publish<'a>(
     rules_of: impl Fn(Kind) -> Option<Cow<'a, Rules>>,
     proxy: &ProxyTraits<'_>,
     set: &mut ResourceSet,
 ) {
-    if !is_piped(proxy) {
-        return;
-    }
     let mut uses = Uses::new();
     for (kind, signal) in [
         (registry::MESH_TRACE, Signal::Traces),

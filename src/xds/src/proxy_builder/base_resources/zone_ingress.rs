@@ -13,7 +13,6 @@ use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::{Resource, registry};
 
-use crate::bootstrap::Feature;
 use crate::envoy::canonical_ip;
 use crate::generators::dataplane::zone_listeners;
 use crate::generators::outbound::{Endpoint, load_assignment};
@@ -99,7 +98,7 @@ impl ProxyContext<'_> {
         }
         faults.extend(by_service.into_iter().map(|(key, message)| PolicyFault { key, message }));
         for listener in &listeners {
-            set.append(ingress::generate(listener, self.has(Feature::ReusePort), &destinations));
+            set.append(ingress::generate(listener, &destinations));
         }
     }
 

@@ -23,7 +23,6 @@ pub(super) struct Proxy {
     pub name: &'static str,
     pub labels: Value,
     pub networking: Value,
-    pub reuse_port: bool,
 }
 
 /// What a world consists of.
@@ -102,14 +101,9 @@ impl World {
             "type": "Dataplane", "name": proxy.name, "labels": proxy.labels, "networking": networking,
         }))
         .await?;
-        let mut features =
-            vec!["feature-tcp-accesslog-via-named-pipe", "feature-otel-via-kuma-dp", "feature-strict-inbound-ports"];
-        if proxy.reuse_port {
-            features.push("feature-reuse-port");
-        }
         let mut metadata = json!({
             "dataplane.proxyType": "dataplane", "dataplane.admin.port": "9901", "dataplane.admin.address": "127.0.0.1",
-            "dataplane.readinessReporter.port": "9902", "features": features, "workdir": "/tmp",
+            "dataplane.readinessReporter.port": "9902", "workdir": "/tmp",
             "ipv6Enabled": false, "systemCaPath": "/etc/ssl/certs/ca-certificates.crt",
         });
         if is_transparent {
