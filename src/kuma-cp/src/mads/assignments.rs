@@ -55,14 +55,16 @@ fn assignment(view: &MeshView, entry: &DataplaneEntry, prometheus: &Prometheus) 
     let host = if is_ipv6(address) { format!("[{address}]") } else { address.to_owned() };
     let port = if prometheus.port == 0 { DEFAULT_PORT } else { prometheus.port };
     let path = if prometheus.path.is_empty() { DEFAULT_PATH } else { &prometheus.path };
-    let provides_tls = prometheus.tls.as_ref().is_some_and(|tls| tls.mode == Some(PrometheusTlsMode::ProvidedTls));
+    let uses_tls = prometheus.tls.as_ref().is_some_and(|tls| {
+        matches!(tls.mode, Some(PrometheusTlsMode::ProvidedTls | PrometheusTlsMode::ActiveMtlsBackend))
+    });
     json!({
         "@type": TYPE,
         "mesh": &**view.mesh(),
         "service": entry.labels.get(WORKLOAD).map_or("unknown", String::as_str),
         "targets": [{
             "name": &**entry.name(),
-            "scheme": if provides_tls { "https" } else { "http" },
+            "scheme": if uses_tls { "https" } else { "http" },
             "address": format!("{host}:{port}"),
             "metrics_path": path,
         }],

@@ -184,8 +184,10 @@ pub(crate) fn wait_for_handshakes(set: &mut ResourceSet) {
 
 /// Envoy does not check the certificate of a resumed TLS session, so a client could connect for hours after it has expired.
 pub(crate) fn refuse_resumption(set: &mut ResourceSet) {
-    let listeners =
-        set.listeners.values_mut().filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress));
+    let listeners = set
+        .listeners
+        .values_mut()
+        .filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress | Origin::Prometheus));
     for socket in
         listeners.flat_map(|listener| &mut listener.chains).flat_map(|chain| &mut chain.chain.transport_socket)
     {

@@ -11,7 +11,7 @@ use super::otel::clean_name;
 use super::{Edit, Part, PolicyPlugin, ProxyTraits, Reads};
 use crate::envoy::core::{DataSource, TrafficDirection, data_source::Specifier};
 use crate::envoy::hcm::HttpConnectionManager;
-use crate::envoy::listener::{FilterChainMatch, Listener};
+use crate::envoy::listener::{FilterChainMatch, Listener, filter_chain_match::ConnectionSourceType};
 use crate::envoy::route::{RouteAction, route::Action};
 use crate::envoy::tls::{CommonTlsContext, DownstreamTlsContext, TlsCertificate};
 use crate::envoy::{BoolValue, pipe, socket_address};
@@ -38,14 +38,9 @@ fn edit(edit: &mut Edit<'_>) {
     if backends.is_empty() {
         return;
     }
-    for backend in backends {
-        if let Some(prometheus) = backend.prometheus() {
-            match certificate(prometheus, edit.proxy) {
-                Err(why) if edit.proxy.hardens_listeners => {
-                    edit.faults.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"))
-                }
-                certificate => serve(prometheus, certificate.ok().flatten(), edit.proxy, edit.set),
-            }
+    for prometheus in backends.iter().filter_map(|backend| backend.prometheus()) {
+        if let Err(why) = serve(prometheus, edit.proxy, edit.set) {
+            edit.faults.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"));
         }
     }
     let body = document::body(&conf, edit.proxy);
@@ -53,34 +48,35 @@ fn edit(edit: &mut Edit<'_>) {
     dynamic_config::add(edit.set, place, "meshmetric", body);
 }
 
-/// The certificate of kuma-dp, if the conf asks for TLS.
+/// The filter chains for the TLS mode of a backend.
 ///
 /// # Errors
-/// Why the proxy cannot have that TLS. Kuma serves plain text then.
-fn certificate(conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Result<Option<TlsCertificate>, &'static str> {
+/// Why the proxy cannot use that mode. Kuma serves plain text then.
+fn chains(plain: Chain, conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Result<Vec<Chain>, &'static str> {
     let (cert, key) = (&proxy.metadata.metrics_cert_path, &proxy.metadata.metrics_key_path);
     let file = |path: &str| DataSource { specifier: Some(Specifier::Filename(path.to_owned())), ..Default::default() };
     match conf.tls.as_ref().and_then(|tls| tls.mode.as_ref()) {
-        None | Some(PrometheusTlsMode::Disabled) => Ok(None),
+        None | Some(PrometheusTlsMode::Disabled) => Ok(vec![plain]),
+        Some(PrometheusTlsMode::ActiveMtlsBackend) => Ok(with_mesh_identity(plain, proxy)),
         Some(PrometheusTlsMode::ProvidedTls) if cert.is_empty() || key.is_empty() => Err(
             "ProvidedTLS needs KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH and KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH for kuma-dp",
         ),
-        Some(PrometheusTlsMode::ProvidedTls) => Ok(Some(TlsCertificate {
-            certificate_chain: Some(file(cert)),
-            private_key: Some(file(key)),
-            ..Default::default()
-        })),
-        Some(_) => Err("its tls.mode is not supported, expected ProvidedTLS or Disabled"),
+        Some(PrometheusTlsMode::ProvidedTls) => Ok(with_certificate(
+            plain,
+            TlsCertificate { certificate_chain: Some(file(cert)), private_key: Some(file(key)), ..Default::default() },
+        )),
+        Some(PrometheusTlsMode::Unknown(_)) => {
+            Err("its tls.mode is not supported, expected ActiveMTLSBackend, ProvidedTLS or Disabled")
+        }
     }
 }
 
 /// The listener for Prometheus. It forwards to kuma-dp.
-fn serve(conf: &Prometheus, certificate: Option<TlsCertificate>, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) {
+fn serve(conf: &Prometheus, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) -> Result<(), &'static str> {
     let client = conf.client().unwrap_or("default-backend");
     let name = format!("system_meshmetric_prometheus_{}", clean_name(client));
     let hijacker = proxy.socket(&format!("kuma-mh-{}-{}", proxy.name, proxy.mesh));
     let cluster = static_cluster(&name, CONNECT_TIMEOUT_S, pipe(&hijacker));
-    set.add_cluster(ClusterResource::new(Origin::Prometheus, cluster));
     let path = if conf.path.is_empty() { DEFAULT_PATH } else { &conf.path };
     let port = u16::try_from(conf.port).ok().filter(|port| *port > 0).unwrap_or(DEFAULT_PORT);
     let message = Listener {
@@ -92,13 +88,26 @@ fn serve(conf: &Prometheus, certificate: Option<TlsCertificate>, proxy: &ProxyTr
         ..Default::default()
     };
     let plain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path)))]);
-    let chains = secured(plain, certificate);
+    let chains = chains(plain, conf, proxy)?;
+    set.add_cluster(ClusterResource::new(Origin::Prometheus, cluster));
     set.add_listener(ListenerResource::new(Origin::Prometheus, Protocol::Http, message, chains));
+    Ok(())
 }
 
-/// Adds TLS, if there is a certificate.
-fn secured(plain: Chain, certificate: Option<TlsCertificate>) -> Vec<Chain> {
-    let Some(certificate) = certificate else { return vec![plain] };
+/// Local scrapers use plain text. All others need a certificate that the mesh trusts, so a proxy without an identity
+/// refuses them.
+fn with_mesh_identity(plain: Chain, proxy: &ProxyTraits<'_>) -> Vec<Chain> {
+    let mut local = plain.clone();
+    local.chain.filter_chain_match.get_or_insert_default().set_source_type(ConnectionSourceType::SameIpOrLoopback);
+    let Some(identity) = proxy.identity else { return vec![local] };
+    let mut remote = plain;
+    // The trust bundle decides which trust domains are accepted.
+    remote.chain.transport_socket = Some(transport_socket(&identity.downstream([], proxy.upstream_tls.cloned())));
+    vec![local, remote]
+}
+
+/// TLS with the certificate of kuma-dp.
+fn with_certificate(plain: Chain, certificate: TlsCertificate) -> Vec<Chain> {
     let context = DownstreamTlsContext {
         common_tls_context: Some(CommonTlsContext { tls_certificates: vec![certificate], ..Default::default() }),
         ..Default::default()

@@ -42,7 +42,7 @@ fn prometheus_reads_through_a_listener_of_its_own() {
 
 #[test]
 fn metrics_that_should_have_tls_are_not_served_in_plain_text() {
-    for (mode, is_served) in [("Disabled", true), ("ProvidedTLS", false), ("ActiveMTLSBackend", false)] {
+    for (mode, is_served) in [("Disabled", true), ("ProvidedTLS", false)] {
         let spec = json!({"default": {"backends": [{"type": "Prometheus", "prometheus": {"tls": {"mode": mode}}}]}});
         let (set, faults) = World::new().policy(POLICY.kind, spec).edited_by(POLICY);
         let has_port = set.listeners.contains_key("system_meshmetric_prometheus_default-backend");
@@ -63,9 +63,20 @@ fn the_document_says_what_to_gather() {
 }
 
 #[test]
-fn kuma_dp_passes_telemetry_on_where_it_can() {
+fn telemetry_goes_through_kuma_dp_without_a_feature_flag() {
     let reference = json!({"kind": "MeshOpenTelemetryBackend", "labels": {"kuma.io/display-name": "collector"}});
     let set = edited(json!({"backends": [{"type": "OpenTelemetry", "openTelemetry": {"backendRef": reference}}]}));
     assert!(document(&set).contains(r#""backends":null"#));
     assert!(!set.clusters.contains_key("system_meshmetric_otel_collector"));
+}
+
+#[test]
+fn only_local_scrapers_need_no_certificate_of_the_mesh() {
+    let set =
+        edited(json!({"backends": [{"type": "Prometheus", "prometheus": {"tls": {"mode": "ActiveMTLSBackend"}}}]}));
+    let listener = listener(&set, "system_meshmetric_prometheus_default-backend");
+    let [local, remote] = &listener["filterChains"].as_array().expect("chains")[..] else { panic!("{listener}") };
+    assert_eq!(local["filterChainMatch"], json!({"sourceType": "SAME_IP_OR_LOOPBACK"}));
+    assert_eq!(local.get("transportSocket"), None);
+    assert_eq!(remote["transportSocket"]["typedConfig"]["requireClientCertificate"], true);
 }
