@@ -6,7 +6,7 @@ use super::registered::{SpecType, plain};
 use super::rules::one_of;
 use super::target_ref::{self, TargetRef};
 use super::text_enum::text_enum;
-use super::tls_version::{TlsVersionRange, range_schema};
+use super::tls_version::{TlsVersion, TlsVersionRange, range_schema};
 use crate::codec::Codec;
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
@@ -87,6 +87,16 @@ impl SpecType for MeshTls {
             schema::object([("targetRef", target_ref::top_schema()), ("rules", schema::array(rule))])
         });
         Some(&SCHEMA)
+    }
+
+    fn warnings(&self, _document: &crate::Document<'_>) -> Vec<String> {
+        let ignores_ciphers = |conf: &TlsConf| {
+            let max = conf.tls_version.as_ref().and_then(|range| range.max.as_ref());
+            conf.tls_ciphers.is_some() && matches!(max, None | Some(TlsVersion::Auto | TlsVersion::Tls13))
+        };
+        let warning =
+            "tlsCiphers has no effect on TLS 1.3, which proxies prefer; set tlsVersion.max to TLS12 to enforce it";
+        self.rules.iter().any(|rule| ignores_ciphers(&rule.default)).then(|| warning.to_owned()).into_iter().collect()
     }
 
     fn check(&self, faults: &mut Violations) {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::tls::{exact_san, inline_bytes, prefix_san, version_params};
+use super::tls::{client_params, exact_san, inline_bytes, prefix_san, version_params};
 use crate::envoy::core::{DataSource, data_source::Specifier};
 use crate::envoy::tls::common_tls_context::ValidationContextType;
 use crate::envoy::tls::subject_alt_name_matcher::SanType;
@@ -122,10 +122,8 @@ impl ExternalTls {
         own.into_iter().chain(others).collect()
     }
 
-    /// Envoy's default maximum is 1.2. It could not connect to servers that require 1.3.
     fn params(&self) -> TlsParameters {
-        let max = if self.max_version == TlsProtocol::TlsAuto { TlsProtocol::TlSv13 } else { self.max_version };
-        version_params(self.min_version, max)
+        client_params(version_params(self.min_version, self.max_version))
     }
 }
 

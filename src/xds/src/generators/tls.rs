@@ -116,7 +116,10 @@ impl TlsIdentity {
         }
         UpstreamTlsContext {
             sni: sni.to_owned(),
-            common_tls_context: Some(self.common(sans, vec![MESH_ALPN.to_owned()])),
+            common_tls_context: Some(CommonTlsContext {
+                tls_params: Some(client_params(TlsParameters::default())),
+                ..self.common(sans, vec![MESH_ALPN.to_owned()])
+            }),
             ..Default::default()
         }
     }
@@ -152,6 +155,14 @@ pub fn version_params(min: TlsProtocol, max: TlsProtocol) -> TlsParameters {
         tls_maximum_protocol_version: max.into(),
         ..Default::default()
     }
+}
+
+/// The parameters for a client: it offers TLS 1.3 unless a maximum is set. Envoy's default maximum is 1.2.
+pub fn client_params(mut params: TlsParameters) -> TlsParameters {
+    if params.tls_maximum_protocol_version() == TlsProtocol::TlsAuto {
+        params.set_tls_maximum_protocol_version(TlsProtocol::TlSv13);
+    }
+    params
 }
 
 /// The version as Envoy names it; an absent one is Envoy's to choose.

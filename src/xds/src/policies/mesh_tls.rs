@@ -18,7 +18,9 @@ use crate::envoy::tls::{TlsParameters, UpstreamTlsContext};
 use crate::envoy::{pack, unpack};
 use crate::generators::envoy_builders::tls_inspector;
 use crate::generators::inbound::{self, InboundListener};
-use crate::generators::tls::{MESH_ALPN, TlsIdentity, protocol_version, transport_socket, version_params};
+use crate::generators::tls::{
+    MESH_ALPN, TlsIdentity, client_params, protocol_version, transport_socket, version_params,
+};
 use crate::generators::transparent_proxy::{self, IpFamily};
 use crate::names;
 use crate::resource_set::{Chain, ListenerResource};
@@ -125,7 +127,7 @@ fn set_upstream_params(edit: &mut Edit<'_>, params: &TlsParameters) {
         let Some(socket) = &mut cluster.cluster.transport_socket else { continue };
         let Some(transport_socket::ConfigType::TypedConfig(config)) = &mut socket.config_type else { continue };
         let Some(mut context) = unpack::<UpstreamTlsContext>(config) else { continue };
-        context.common_tls_context.get_or_insert_default().tls_params = Some(params.clone());
+        context.common_tls_context.get_or_insert_default().tls_params = Some(client_params(params.clone()));
         *config = pack(&context);
     }
 }
