@@ -38,10 +38,12 @@ async fn paths_ports_and_weights_are_taken_at_their_word() -> Result<()> {
         [rule("/api", without_prefix), rule("/secure", to_https), rule("/closed", json!({"backendRefs": [closed]}))];
     mesh.apply("MeshHTTPRoute", "r", json!({"to": [{"targetRef": service("app"), "rules": rules}]})).await?;
 
-    for (asked, seen) in [("/api", "/"), ("/api/", "/"), ("/api/v1?a=b", "/v1?a=b"), ("/apis", "/apis")] {
+    for (asked, seen) in [("/api", "/"), ("/api/", "/"), ("/api/v1?a=b", "/v1?a=b")] {
         let answer = mesh.ask("GET", asked, "").await?;
         assert!(answer.ends_with(&format!("GET {seen} HTTP/1.1")), "{asked}: {answer}");
     }
+    let unmatched = mesh.ask("GET", "/apis", "").await?;
+    assert!(unmatched.starts_with("HTTP/1.1 404 "), "{unmatched}");
     // The client asks for `app:8080`.
     let answer = mesh.ask("GET", "/secure/a?b=c", "").await?;
     assert_eq!(header(&answer, "location"), Some("https://app/secure/a?b=c"), "{answer}");

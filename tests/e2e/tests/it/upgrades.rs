@@ -13,8 +13,9 @@ async fn upgrades_pass_both_proxies_and_outlive_the_timeouts_of_requests() -> Re
     let short = json!({"http": {"requestTimeout": "300ms"}});
     mesh.apply("MeshTimeout", "out", json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": short}]})).await?;
     mesh.apply("MeshTimeout", "in", json!({"rules": [{"default": short}]})).await?;
-    let rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": "/chat"}}], "default": {}});
-    mesh.apply("MeshHTTPRoute", "chat", json!({"to": [{"targetRef": service("app"), "rules": [rule]}]})).await?;
+    let rules = ["/chat", "/"]
+        .map(|prefix| json!({"matches": [{"path": {"type": "PathPrefix", "value": prefix}}], "default": {}}));
+    mesh.apply("MeshHTTPRoute", "chat", json!({"to": [{"targetRef": service("app"), "rules": rules}]})).await?;
 
     let mut streams = Vec::new();
     for (path, protocol) in [("/", "websocket"), ("/chat", "websocket"), ("/", "spdy/3.1"), ("/chat", "tcp")] {

@@ -40,6 +40,13 @@ impl SpecType for MeshHttpRoute {
         Some(&SCHEMA)
     }
 
+    fn warnings(&self, _document: &crate::Document<'_>) -> Vec<String> {
+        let hiding = self.to.iter().enumerate().filter(|(_, to)| hides_expressions(&to.rules));
+        let warning = "a match for all requests ranks above paths of type RegularExpression, which then never match; \
+                       use the RegularExpression '.*' for the remaining requests";
+        hiding.map(|(i, _)| format!("spec.to[{i}].rules: {warning}")).collect()
+    }
+
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
         size::check(faults, &self.to);
@@ -282,4 +289,17 @@ impl HeaderModifier {
         }
         faults
     }
+}
+
+/// Whether the rules match both a regular expression and all requests.
+fn hides_expressions(rules: &[HttpRouteRule]) -> bool {
+    let matches = || rules.iter().flat_map(|rule| &rule.matches);
+    let matches_all = |one: &RouteMatch| {
+        one.path.as_ref().is_none_or(|path| path.kind == PathMatchType::PathPrefix && path.value == "/")
+            && one.method.is_none()
+            && one.headers.as_ref().is_none_or(Vec::is_empty)
+            && one.query_params.as_ref().is_none_or(Vec::is_empty)
+    };
+    matches().any(matches_all)
+        && matches().flat_map(|one| &one.path).any(|path| path.kind == PathMatchType::RegularExpression)
 }

@@ -50,8 +50,7 @@ pub(super) fn is_catch_all(matches: &RouteMatch) -> bool {
 
 /// Orders matches: the more specific one comes first.
 ///
-/// A missing path is treated as the prefix `/`. Both come after all other paths, so that they do not hide
-/// matches by header or by regular expression.
+/// Exact paths come first, then prefixes, then regular expressions. A missing path is the prefix `/`.
 pub(super) fn compare(a: &RouteMatch, b: &RouteMatch) -> Ordering {
     let rank = |matches: &RouteMatch| {
         (
@@ -66,8 +65,7 @@ pub(super) fn compare(a: &RouteMatch, b: &RouteMatch) -> Ordering {
 
 fn path_rank(path: Option<&PathMatch>) -> (u8, Reverse<usize>) {
     match path {
-        None => (3, Reverse(0)),
-        Some(PathMatch { kind: PathMatchType::PathPrefix, value }) if value == "/" => (3, Reverse(0)),
+        None => (1, Reverse("/".len())),
         Some(PathMatch { kind, value }) => match kind {
             PathMatchType::Exact => (0, Reverse(0)),
             PathMatchType::PathPrefix => (1, Reverse(value.len())),

@@ -11,12 +11,15 @@ use crate::envoy::route::route_action::{ClusterSpecifier, HostRewriteSpecifier};
 use crate::envoy::route::weighted_cluster::ClusterWeight;
 use crate::envoy::route::{DirectResponseAction, Route, RouteAction, RouteMatch as EnvoyMatch, WeightedCluster};
 use crate::envoy::{BoolValue, UInt32Value, seconds};
+use crate::generators::envoy_builders::prefix_match;
 use crate::generators::outbound::Split;
 use crate::policies::destinations::{Backend, Clusters, Destinations};
 
 /// Name of the default route: the hash of its matches in Kuma's JSON. Policies and metrics refer to it.
 const CATCH_ALL: &str = "9Zuf5Tg79OuZcQITwBbQykxAk2u4fRKrwYn3//AL4Yo=";
 
+/// Status of the response when no rule matches.
+const NOT_FOUND: u32 = 404;
 /// Status of the response when the backends of a route do not exist.
 const SERVER_ERROR: u32 = 500;
 /// Status of the response when no backend of a route accepts requests.
@@ -32,7 +35,8 @@ struct Entry<'a> {
     unresolved: u32,
 }
 
-/// The routes of an outbound in the order in which Envoy tries them. The last one matches everything.
+/// The routes of an outbound in the order in which Envoy tries them. Without rules, all requests go to the destination.
+/// With rules, a request that matches none gets 404.
 pub(super) fn routes(
     rules: &HttpRules,
     own: &Backend,
@@ -54,7 +58,7 @@ pub(super) fn routes(
         }
     }
     entries.sort_by(|a, b| compare(&a.matches, &b.matches));
-    if !entries.iter().any(|entry| is_catch_all(&entry.matches)) {
+    if entries.is_empty() {
         entries.push(Entry {
             name: CATCH_ALL,
             matches: catch_all(),
@@ -63,7 +67,13 @@ pub(super) fn routes(
             unresolved: 0,
         });
     }
-    entries.iter().flat_map(Entry::routes).collect()
+    let unmatched = (!entries.iter().any(|entry| is_catch_all(&entry.matches))).then(|| Route {
+        name: CATCH_ALL.to_owned(),
+        r#match: Some(prefix_match("/")),
+        action: Some(Action::DirectResponse(refusal(NOT_FOUND))),
+        ..Default::default()
+    });
+    entries.iter().flat_map(Entry::routes).chain(unmatched).collect()
 }
 
 /// The backends of a rule, and the weight of those that do not exist.

@@ -206,10 +206,10 @@ fn specific_matches_come_before_general_ones() {
         /v1/long/* => kri_msvc_m___web_80 [r]
         /v1 => kri_msvc_m___web_80 [r]
         /v1/* => kri_msvc_m___web_80 [r]
-        ~/x.* => kri_msvc_m___web_80 [r]
         /* :method=GET => kri_msvc_m___web_80 [r]
         /* a=b => kri_msvc_m___web_80 [r]
-        /* => kri_msvc_m___web_80 [catch-all]
+        ~/x.* => kri_msvc_m___web_80 [r]
+        /* => 404 [catch-all]
     "#]],
     );
 }
@@ -235,7 +235,7 @@ fn headers_and_parameters_match_in_every_way() {
         rules,
         expect![[r#"
         /* e=1 p?true a?false r~x+ s=y* t?true ?q=1 ?u~.+ => kri_msvc_m___web_80 [r]
-        /* => kri_msvc_m___web_80 [catch-all]
+        /* => 404 [catch-all]
     "#]],
     );
 }
@@ -262,7 +262,7 @@ fn the_share_of_missing_backends_is_refused() {
         /a => kri_msvc_m___api_8080 [r]
         /a/* 50/Hundred => 500 [r]
         /a/* => kri_msvc_m___api_8080 [r]
-        /* => kri_msvc_m___web_80 [catch-all]
+        /* => 404 [catch-all]
     "#]],
     );
     let refs = json!([backend("api", 8080, 2), backend("gone", 80, 1)]);
@@ -299,12 +299,12 @@ fn prefixes_are_rewritten_by_whole_segments() {
                 "/v2" => expect![[r#"
                     /v1 => kri_msvc_m___web_80 host=h path=/v2 [r]
                     /v1/* => kri_msvc_m___web_80 host=h prefix=/v2/ [r]
-                    /* => kri_msvc_m___web_80 [catch-all]
+                    /* => 404 [catch-all]
                 "#]],
                 _ => expect![[r#"
                     /v1 => kri_msvc_m___web_80 host=h path=/v2/ [r]
                     /v1/* => kri_msvc_m___web_80 host=h prefix=/v2/ [r]
-                    /* => kri_msvc_m___web_80 [catch-all]
+                    /* => 404 [catch-all]
                 "#]],
             },
         );
@@ -321,7 +321,7 @@ fn the_last_of_two_rewrites_of_a_path_counts() {
         expect![[r#"
             /v1 => kri_msvc_m___web_80 path=/ [r]
             /v1/* => kri_msvc_m___web_80 prefix=/ [r]
-            /* => kri_msvc_m___web_80 [catch-all]
+            /* => 404 [catch-all]
         "#]],
     );
 }
@@ -336,7 +336,7 @@ fn a_prefix_can_be_taken_away_without_a_slash_too_many_or_too_few() {
             expect![[r#"
                 /v1 => kri_msvc_m___web_80 path=/ [r]
                 /v1/* => kri_msvc_m___web_80 prefix=/ [r]
-                /* => kri_msvc_m___web_80 [catch-all]
+                /* => 404 [catch-all]
             "#]],
         );
     }
