@@ -83,7 +83,7 @@ impl SpecType for MeshTrafficPermission {
             }
             for (name, list) in lists {
                 for (j, one) in list.iter().flatten().enumerate() {
-                    faults.nest(&format!("spec.rules[{i}].{name}[{j}]"), one.faults());
+                    faults.nest(&format!("spec.rules[{i}].{name}[{j}]"), one.strict_faults());
                 }
             }
         }

@@ -106,8 +106,11 @@ fn to_faults(to: &To<LoadBalancingConf>) -> Violations {
             faults.nest("localityAwareness.localZone", local.faults());
         }
         if let Some(cross) = &locality.cross_zone {
-            if to.target_ref.kind == RefKind::MeshService {
-                faults.add("localityAwareness.crossZone", "must not be set: MeshService traffic is local");
+            if to.target_ref.kind != RefKind::MeshMultiZoneService {
+                faults.add(
+                    "localityAwareness.crossZone",
+                    "must not be set: crossZone is only supported when targetRef.kind is MeshMultiZoneService",
+                );
             }
             faults.nest("localityAwareness.crossZone", cross.faults());
         }

@@ -126,11 +126,12 @@ fn load_balancing() {
                  spec.to[0].default.localityAwareness: field is not allowed when targetRef.kind is MeshHTTPRoute, only hashPolicies is supported",
             ),
             (
-                to("MeshService", json!({"localityAwareness": {"crossZone": {}}})),
-                "spec.to[0].default.localityAwareness.crossZone: must not be set: MeshService traffic is local",
+                to_mesh(json!({"localityAwareness": {"crossZone": {}}})),
+                "spec.to[0].default.localityAwareness.crossZone: must not be set: crossZone is only supported when targetRef.kind is MeshMultiZoneService",
             ),
             (
-                to_mesh(
+                to(
+                    "MeshMultiZoneService",
                     json!({"localityAwareness": {"localZone": {"affinityTags": [{"key": "", "weight": 0}, {"key": "b"}]},
                     "crossZone": {"failover": [{"from": {"zones": [""]}, "to": {"type": "Any", "zones": ["a"]}}, {"to": {"type": "Only"}}],
                         "failoverThreshold": {"percentage": 0}}}}),
