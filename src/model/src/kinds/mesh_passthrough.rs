@@ -1,6 +1,7 @@
 //! MeshPassthrough: which destinations outside the mesh are reached without an outbound.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::LazyLock;
 
 use ipnet::IpNet;
@@ -88,7 +89,7 @@ pub struct PassthroughMatch {
     pub kind: PassthroughMatchType,
     /// The name, address or range.
     pub value: String,
-    /// The port; absent means any.
+    /// The port; absent means any. A domain without a wildcard needs one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
     /// The protocol.
@@ -120,50 +121,52 @@ impl SpecType for MeshPassthrough {
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
-        let mut ports = Ports::default();
+        let mut earlier = EarlierMatches::default();
         for (i, item) in self.default.append_match.iter().flatten().enumerate() {
             let path = format!("spec.default.appendMatch[{i}]");
-            faults.nest(&path, ports.faults(item));
+            faults.nest(&path, item.port_faults());
+            faults.nest(&path, earlier.conflicts(i, item));
             faults.nest(&path, item.faults());
         }
     }
 }
 
-/// What earlier items said of ports.
-#[derive(Default)]
-struct Ports<'a> {
-    /// The protocols by which requests are routed, by port.
-    routed: BTreeMap<u32, &'a PassthroughProtocol>,
-    seen: BTreeSet<(u32, &'a PassthroughProtocol, &'a str)>,
+/// What Envoy can tell apart when it chooses a filter chain. It rejects a listener with two equal ones.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PassthroughChain {
+    port: Option<u32>,
+    /// TCP, TLS or HTTP.
+    protocol: PassthroughProtocol,
+    /// `None` for HTTP domains, which are virtual hosts of one chain.
+    destination: Option<String>,
 }
 
-impl<'a> Ports<'a> {
-    /// One port cannot speak two of the protocols by which requests are routed; TLS and bytes may
-    /// stand beside one of them.
-    fn faults(&mut self, item: &'a PassthroughMatch) -> Violations {
+/// The matches of a policy that have been checked.
+#[derive(Default)]
+struct EarlierMatches<'a> {
+    protocols: BTreeMap<PassthroughChain, &'a PassthroughProtocol>,
+    /// The index of the first match with each value.
+    values: BTreeMap<(PassthroughChain, String), usize>,
+}
+
+impl<'a> EarlierMatches<'a> {
+    /// Adds a match. A filter chain has one protocol, and each value once.
+    fn conflicts(&mut self, index: usize, item: &'a PassthroughMatch) -> Violations {
         let mut faults = Violations::new();
-        let protocol = &item.protocol;
-        let Some(port) = item.port else {
-            if *protocol == PassthroughProtocol::Mysql {
-                faults.add("port", "port must be defined for Mysql protocol");
-            }
-            return faults;
-        };
-        if !is_port(port.into()) {
-            faults.add("port", "port must be a valid (1-65535)");
-            return faults;
-        }
-        if protocol.is_routed() {
-            let first = self.routed.entry(port).or_insert(protocol);
-            if *first != protocol {
-                faults.add(
-                    "port",
-                    "using the same port in multiple matches requires the same protocol for the following protocols: [grpc http http2]",
-                );
-            }
-        }
-        if !self.seen.insert((port, protocol, &item.value)) {
-            faults.add("value", format!("value {} is already defiend for this port and protocol", item.value));
+        let chain = item.chain(item.port);
+        let protocol = *self.protocols.entry(chain.clone()).or_insert(&item.protocol);
+        let first = *self.values.entry((chain, item.canonical_value())).or_insert(index);
+        if protocol.is_routed() && *protocol != item.protocol {
+            faults.add(
+                "port",
+                "using the same port in multiple matches requires the same protocol for the following protocols: [grpc http http2]",
+            );
+        } else if first != index {
+            let value = &item.value;
+            faults.add(
+                "value",
+                format!("value {value} is already defined for this port and protocol by appendMatch[{first}]"),
+            );
         }
         faults
     }
@@ -177,6 +180,40 @@ impl PassthroughProtocol {
 }
 
 impl PassthroughMatch {
+    /// Whether the proxy resolves the name, instead of connecting to the address that the client dialed.
+    pub fn is_resolved(&self) -> bool {
+        self.kind == PassthroughMatchType::Domain && !self.value.starts_with('*')
+    }
+
+    /// The filter chain that serves this match on a port, or on all other ports.
+    pub fn chain(&self, port: Option<u32>) -> PassthroughChain {
+        let protocol = match &self.protocol {
+            PassthroughProtocol::Mysql => PassthroughProtocol::Tcp,
+            routed if routed.is_routed() => PassthroughProtocol::Http,
+            other => other.clone(),
+        };
+        let is_virtual_host = self.kind == PassthroughMatchType::Domain && protocol.is_routed();
+        PassthroughChain { port, protocol, destination: (!is_virtual_host).then(|| self.canonical_value()) }
+    }
+
+    /// The same text for all spellings of a name, an address or a range.
+    fn canonical_value(&self) -> String {
+        let range = self.value.parse::<IpAddr>().map(IpNet::from).or_else(|_| self.value.parse::<IpNet>());
+        range.map_or_else(|_| self.value.to_ascii_lowercase(), |range| range.trunc().to_string())
+    }
+
+    fn port_faults(&self) -> Violations {
+        let mut faults = Violations::new();
+        match self.port {
+            None if self.protocol == PassthroughProtocol::Mysql => {
+                faults.add("port", "port must be defined for Mysql protocol")
+            }
+            Some(port) if !is_port(port.into()) => faults.add("port", "port must be a valid (1-65535)"),
+            None | Some(_) => {}
+        }
+        faults
+    }
+
     fn faults(&self) -> Violations {
         let mut faults = Violations::new();
         if !self.protocol.is_known() {
@@ -208,6 +245,9 @@ impl PassthroughMatch {
         if is_wildcard && self.port.is_none() && protocol.is_routed() {
             faults.add("port", "wildcard domains doesn't work for all ports and layer 7 protocol");
         }
+        if self.is_resolved() && self.port.is_none() {
+            faults.add("port", "port must be defined for a domain without a wildcard, because the proxy resolves it");
+        }
         let name = self.value.strip_prefix("*.").unwrap_or(&self.value);
         if !is_dns_name(name) {
             faults.add("value", "provided DNS has incorrect value");
@@ -217,3 +257,38 @@ impl PassthroughMatch {
 }
 
 pub(crate) const CODEC: Codec = plain::<MeshPassthrough>();
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn matches_need_distinct_filter_chains_and_domains_a_port() {
+        for (matches, refused) in [
+            (["Domain *.a.test tls", "Domain a.test tls"], "port"),
+            (["Domain a.test tls 80", "Domain A.test tls 80"], "value"),
+            (["IP 10.0.0.1 tcp", "CIDR 10.0.0.1/32 tcp"], "value"),
+            (["CIDR 10.0.0.1/24 tls 1", "CIDR 10.0.0.0/24 tls 1"], "value"),
+            (["IP fd00::1 tcp 1", "IP FD00:0::1 tcp 1"], "value"),
+            (["IP 10.0.0.1 tcp 1", "IP 10.0.0.1 mysql 1"], "value"),
+            (["IP 10.0.0.1 http", "IP 10.0.0.1 grpc"], "port"),
+            (["Domain a.test http 80", "Domain b.test http 80"], ""),
+            (["Domain a.test tls 80", "Domain a.test http 80"], ""),
+            (["IP 10.0.0.1 http 80", "Domain a.test grpc 80"], ""),
+            (["IP 10.0.0.1 http", "IP 10.0.0.1 grpc 80"], ""),
+        ] {
+            let items = matches.map(|text| {
+                let words: Vec<_> = text.split(' ').collect();
+                let port = words.get(3).map(|port| port.parse::<u16>().unwrap());
+                json!({"type": words[0], "value": words[1], "protocol": words[2], "port": port})
+            });
+            let spec: MeshPassthrough = serde_json::from_value(json!({"default": {"appendMatch": items}})).unwrap();
+            let mut faults = Violations::new();
+            spec.check(&mut faults);
+            let faults = faults.to_string().replace("spec.default.appendMatch[1].", "");
+            assert_eq!(faults.split(':').next(), Some(refused), "{matches:?}: {faults}");
+        }
+    }
+}

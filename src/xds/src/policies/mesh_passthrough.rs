@@ -1,6 +1,6 @@
 //! MeshPassthrough: which destinations outside the mesh a transparent proxy lets through.
 //! Resource: Kuma `MeshPassthrough`. Touches: filter chains and listener filters of the outbound
-//! passthrough. Adds: an original-destination cluster for each destination. Removes: the clusters for
+//! passthrough. Adds: a cluster for each destination. Removes: the clusters for
 //! unrestricted passthrough.
 
 mod chains;
@@ -8,7 +8,6 @@ mod matchers;
 
 use model::kinds::mesh_passthrough::{PassthroughConf, PassthroughMode};
 use model::registry;
-use prost::Message;
 
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::bootstrap::Feature;
@@ -43,8 +42,7 @@ fn edit(edit: &mut Edit<'_>) {
             format!("only {most} matches are used, and one without a port counts for each port of the others");
         edit.faults.blame(rules.origin.last(), &message);
     }
-    for port in refused {
-        let message = format!("you cannot configure http, http2, grpc on the same port {port}");
+    for message in refused {
         edit.faults.blame(rules.origin.last(), &message);
     }
     for (family, version) in [(IpFamily::V4, 4), (IpFamily::V6, 6)] {
@@ -56,17 +54,11 @@ fn edit(edit: &mut Edit<'_>) {
 /// cluster is gone.
 fn replace_chains(edit: &mut Edit<'_>, matchers: &Matchers, family: IpFamily, name: &str) {
     let Some(listener) = edit.set.listeners.get_mut(name) else { return };
-    let mut seen = std::collections::BTreeSet::new();
     let mut made = Vec::new();
     let mut clusters = Vec::new();
     for matcher in matchers.list.iter().filter(|matcher| matcher.is_of(family)) {
-        let chain = chains::chain(matcher, edit.proxy.internal);
-        // Envoy rejects listeners with duplicate matches, and the same address can be written in two ways.
-        let condition = chain.chain.filter_chain_match.as_ref().map(Message::encode_to_vec);
-        if seen.insert(condition) {
-            made.push(chain);
-            clusters.extend(chains::clusters(matcher));
-        }
+        made.push(chains::chain(matcher, edit.proxy.internal));
+        clusters.extend(chains::clusters(matcher, edit.proxy.address));
     }
     if made.is_empty() {
         return;

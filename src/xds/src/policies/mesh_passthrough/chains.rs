@@ -12,7 +12,7 @@ use crate::envoy::route::{
     route_action::ClusterSpecifier,
 };
 use crate::generators::envoy_builders::{
-    http_options, original_dst_cluster, prefix_match, tcp_proxy, workload_connection_manager,
+    host_cluster, http_options, original_dst_cluster, prefix_match, tcp_proxy, workload_connection_manager,
 };
 use crate::generators::internal_addresses::InternalAddresses;
 use crate::names::stat_name;
@@ -38,15 +38,24 @@ pub(super) fn chain(matcher: &Matcher, internal: &InternalAddresses) -> Chain {
     Chain { chain, filters: vec![filter] }
 }
 
-/// The clusters that the filter chain uses.
-pub(super) fn clusters(matcher: &Matcher) -> Vec<ClusterResource> {
-    let names = match matcher.target {
-        Target::Hosts => matcher.hosts.iter().map(|host| name_of(matcher, Some(&host.0))).collect(),
-        _ => vec![chain_name(matcher)],
+/// The clusters that the filter chain uses. Envoy resolves a domain itself: otherwise a client could reach any address by
+/// sending an allowed name. It cannot resolve a wildcard.
+pub(super) fn clusters(matcher: &Matcher, proxy_address: &str) -> Vec<ClusterResource> {
+    let names = match &matcher.target {
+        Target::Hosts => matcher
+            .hosts
+            .iter()
+            .map(|host| (name_of(matcher, Some(&host.0)), (!host.is_wildcard()).then_some(&host.0)))
+            .collect(),
+        Target::Domain(domain) => vec![(chain_name(matcher), Some(domain))],
+        Target::WildcardDomain(_) | Target::Cidr(..) | Target::Ip(..) => vec![(chain_name(matcher), None)],
     };
     let speaks_http2 = matches!(matcher.protocol, PassthroughProtocol::Http2 | PassthroughProtocol::Grpc);
-    let cluster = |name: String| {
-        let mut message = original_dst_cluster(&name);
+    let cluster = |(name, domain): (String, Option<&String>)| {
+        let mut message = match domain.zip(matcher.port) {
+            Some((domain, port)) => host_cluster(&name, domain, port, proxy_address),
+            None => original_dst_cluster(&name),
+        };
         message.alt_stat_name = stat_name(&name);
         let mut cluster = ClusterResource::new(Origin::MeshPassthrough, message);
         cluster.http_options = speaks_http2.then(|| http_options(Protocol::Http2)).flatten();
@@ -122,12 +131,7 @@ fn virtual_host(name: &str, domains: Vec<String>, action: Action) -> VirtualHost
 /// The values of the Host header for a host: with and without port.
 fn domains(host: &Host, port: Option<u16>) -> Vec<String> {
     let name = &host.0;
-    let with_port = match port {
-        Some(port) => Some(format!("{name}:{port}")),
-        // Envoy supports a wildcard only at one end.
-        None if host.is_wildcard() => None,
-        None => Some(format!("{name}:*")),
-    };
+    let with_port = port.map(|port| format!("{name}:{port}"));
     std::iter::once(name.clone()).chain(with_port).collect()
 }
 

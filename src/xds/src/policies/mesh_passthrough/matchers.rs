@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use model::kinds::mesh_passthrough::{PassthroughMatch, PassthroughMatchType, PassthroughProtocol};
+use model::kinds::mesh_passthrough::{PassthroughChain, PassthroughMatch, PassthroughMatchType, PassthroughProtocol};
 
 use crate::generators::transparent_proxy::IpFamily;
 
@@ -50,63 +50,48 @@ pub(super) struct Matchers {
     pub(super) is_incomplete: bool,
 }
 
-type Place = (Option<u16>, Target);
-
-/// Collects the matches.
-#[derive(Default)]
-struct Gathered {
-    list: BTreeMap<(u8, Place), (PassthroughProtocol, Vec<Host>)>,
-    /// The HTTP protocol of each port.
-    routed: BTreeMap<Option<u16>, PassthroughProtocol>,
-    refused: BTreeSet<u16>,
-}
-
 impl Matchers {
-    /// Reads the matches. Also returns the ports for which a second HTTP protocol was configured (0 means
-    /// any port): the first one wins.
-    pub(super) fn of(items: &[PassthroughMatch]) -> (Self, BTreeSet<u16>) {
+    /// Reads the matches. Also returns why some are not applied: matches of different policies can conflict, and then the
+    /// first one wins.
+    pub(super) fn of(items: &[PassthroughMatch]) -> (Self, BTreeSet<String>) {
         let port_of = |item: &PassthroughMatch| item.port.and_then(|port| u16::try_from(port).ok()).filter(|p| *p > 0);
         let ports: BTreeSet<_> = items.iter().filter_map(port_of).collect();
-        let read: Vec<_> = items.iter().filter_map(|item| Some((item, target(item)?))).collect();
-        let mut gathered = Gathered::default();
+        let read = items.iter().filter_map(|item| Some((item, target(item)?)));
+        let (lacking, read): (Vec<_>, Vec<_>) =
+            read.partition(|(item, _)| item.is_resolved() && port_of(item).is_none());
+        let mut refused: BTreeSet<_> = lacking
+            .iter()
+            .map(|(item, _)| format!("the match for {} is not applied: add a port", item.value))
+            .collect();
         let for_all_ports = read.iter().filter(|(item, _)| item.port.is_none());
         let repeated = for_all_ports.flat_map(|matched| ports.iter().map(move |port| (matched, Some(*port))));
         let mut all = read.iter().map(|matched| (matched, port_of(matched.0))).chain(repeated);
+        let mut chains: BTreeMap<PassthroughChain, Matcher> = BTreeMap::new();
         for ((item, target), port) in all.by_ref().take(MATCHES_MAX) {
-            gathered.add(item, port, target.clone());
+            let new = || Matcher { protocol: item.protocol.clone(), port, target: target.clone(), hosts: Vec::new() };
+            let Matcher { protocol, hosts, .. } = chains.entry(item.chain(port.map(u32::from))).or_insert_with(new);
+            if *protocol == item.protocol {
+                hosts.extend((*target == Target::Hosts).then(|| Host(item.value.to_ascii_lowercase())));
+            } else if port == port_of(item) {
+                let value = &item.value;
+                refused.insert(format!(
+                    "the match for {value} is not applied: an earlier one uses {protocol} on its port"
+                ));
+            }
         }
-        let matcher =
-            |((_, (port, target)), (protocol, mut hosts)): ((u8, Place), (PassthroughProtocol, Vec<Host>))| {
-                hosts.sort_by(Host::order);
-                hosts.dedup();
-                Matcher { protocol, port, target, hosts }
-            };
-        let mut list: Vec<_> = gathered.list.into_iter().map(matcher).collect();
+        let mut list: Vec<_> = chains.into_values().collect();
+        for Matcher { hosts, .. } in &mut list {
+            hosts.sort_by(Host::order);
+            hosts.dedup();
+        }
         list.sort_by(Matcher::order);
-        (Self { list, is_incomplete: all.next().is_some() }, gathered.refused)
+        (Self { list, is_incomplete: all.next().is_some() }, refused)
     }
 
     /// Ports of MySQL, where the server speaks first.
     pub(super) fn mysql_ports(&self) -> Vec<u16> {
         let mysql = self.list.iter().filter(|matcher| matcher.protocol == PassthroughProtocol::Mysql);
         mysql.filter_map(|matcher| matcher.port).collect::<BTreeSet<_>>().into_iter().collect()
-    }
-}
-
-impl Gathered {
-    fn add(&mut self, item: &PassthroughMatch, port: Option<u16>, target: Target) {
-        let protocol = &item.protocol;
-        if protocol.is_routed() && self.routed.entry(port).or_insert_with(|| protocol.clone()) != protocol {
-            self.refused.insert(port.unwrap_or(0));
-            return;
-        }
-        let key = (name_rank(protocol), (port, target));
-        let is_hosts = key.1.1 == Target::Hosts;
-        let (_, hosts) = self.list.entry(key).or_insert_with(|| (protocol.clone(), Vec::new()));
-        let host = Host(item.value.to_ascii_lowercase());
-        if is_hosts {
-            hosts.push(host);
-        }
     }
 }
 
@@ -184,11 +169,6 @@ fn domains(a: &str, b: &str) -> Ordering {
     labels(b).cmp(&labels(a)).then_with(|| a.cmp(b))
 }
 
-/// A number that is different for each protocol.
-fn name_rank(protocol: &PassthroughProtocol) -> u8 {
-    if *protocol == PassthroughProtocol::Mysql { u8::MAX } else { rank(protocol) }
-}
-
 fn rank(protocol: &PassthroughProtocol) -> u8 {
     match protocol {
         PassthroughProtocol::Tls | PassthroughProtocol::Mysql => 0,
@@ -205,7 +185,7 @@ mod tests {
 
     use super::*;
 
-    fn matchers(items: serde_json::Value) -> (Vec<String>, BTreeSet<u16>) {
+    fn matchers(items: serde_json::Value) -> (Vec<String>, BTreeSet<String>) {
         let items: Vec<PassthroughMatch> = serde_json::from_value(items).unwrap();
         let (matchers, refused) = Matchers::of(&items);
         let shown = matchers.list.iter().map(|m| {
@@ -221,11 +201,11 @@ mod tests {
     #[test]
     fn a_match_of_any_port_is_repeated_for_each_that_is_named() {
         let (list, _) = matchers(json!([
-            {"type": "Domain", "value": "a.test", "protocol": "http"},
+            {"type": "Domain", "value": "a.test", "protocol": "http", "port": 80},
             {"type": "Domain", "value": "b.test", "protocol": "http", "port": 80},
             {"type": "IP", "value": "10.0.0.1"},
         ]));
-        assert_eq!(list, ["tcp 10.0.0.1 80", "tcp 10.0.0.1 0", "http a.test,b.test 80", "http a.test 0"]);
+        assert_eq!(list, ["tcp 10.0.0.1 80", "tcp 10.0.0.1 0", "http a.test,b.test 80"]);
     }
 
     #[test]
@@ -249,10 +229,29 @@ mod tests {
     #[test]
     fn a_second_protocol_with_requests_on_a_port_is_refused() {
         let (list, refused) = matchers(json!([
-            {"type": "Domain", "value": "a.test", "protocol": "http"},
+            {"type": "Domain", "value": "a.test", "protocol": "http", "port": 80},
             {"type": "Domain", "value": "b.test", "protocol": "grpc", "port": 80},
         ]));
-        assert_eq!(list, ["http a.test 0", "grpc b.test 80"]);
-        assert_eq!(refused, [80].into());
+        assert_eq!(list, ["http a.test 80"]);
+        assert_eq!(
+            refused,
+            ["the match for b.test is not applied: an earlier one uses http on its port".to_owned()].into()
+        );
+    }
+
+    #[test]
+    fn a_match_with_a_port_owns_that_port() {
+        let (list, refused) = matchers(json!([
+            {"type": "IP", "value": "10.0.0.1", "protocol": "http"},
+            {"type": "CIDR", "value": "10.0.0.1/32", "protocol": "grpc", "port": 80},
+        ]));
+        assert_eq!(list, ["http 10.0.0.1 0", "grpc 10.0.0.1/32 80"]);
+        assert!(refused.is_empty());
+    }
+
+    #[test]
+    fn a_stored_domain_without_a_port_opens_nothing() {
+        let (list, refused) = matchers(json!([{"type": "Domain", "value": "a.test", "protocol": "tls"}]));
+        assert_eq!((list.len(), refused.len()), (0, 1));
     }
 }

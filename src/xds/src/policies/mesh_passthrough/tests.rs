@@ -97,8 +97,20 @@ fn names_that_differ_in_case_are_one() {
 
 #[test]
 fn names_and_ports_do_not_multiply_without_end() {
-    let item = |n: u16| json!({"type": "Domain", "value": format!("a{n}.test"), "port": (n > 200).then_some(n), "protocol": "tls"});
+    let item = |n: u16| json!({"type": "Domain", "value": format!("*.a{n}.test"), "port": (n > 200).then_some(n), "protocol": "tls"});
     let items: Vec<_> = serde_json::from_value((0..400).map(item).collect()).unwrap();
     let (matchers, _) = super::Matchers::of(&items);
     assert_eq!((matchers.list.len(), matchers.is_incomplete), (10_000, true));
+}
+
+#[test]
+fn an_allowed_name_does_not_lead_to_the_address_that_the_client_dialed() {
+    for protocol in ["tls", "http", "http2", "grpc"] {
+        let set =
+            edited(json!({"appendMatch": [{"type": "Domain", "value": "a.test", "port": 81, "protocol": protocol}]}));
+        let cluster = cluster(&set, &format!("meshpassthrough_{protocol}_a.test_81"));
+        assert_eq!(cluster["type"], "STRICT_DNS");
+        let endpoint = &cluster["loadAssignment"]["endpoints"][0]["lbEndpoints"][0]["endpoint"];
+        assert_eq!(endpoint["address"]["socketAddress"], json!({"address": "a.test", "portValue": 81}));
+    }
 }

@@ -147,7 +147,7 @@ fn rules_of_a_namespace_do_not_multiply_by_matches_and_inbounds() {
 
 #[test]
 fn loggers_do_not_multiply_by_the_matches_of_a_passthrough() {
-    let domain = |n| json!({"type": "Domain", "value": format!("a{n}.test"), "protocol": "tls"});
+    let domain = |n| json!({"type": "Domain", "value": format!("*.a{n}.test"), "protocol": "tls"});
     let file = json!({"type": "File", "file": {"path": format!("/{}", "a".repeat(100_000))}});
     let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"backends": [file]}}]);
     for (domains, is_logged) in [(10, true), (200, false)] {
