@@ -42,9 +42,8 @@ struct Endpoint {
 pub(super) struct Collector {
     /// Display name of the backend.
     pub(super) name: String,
+    /// Empty for a collector on the node: kuma-dp knows that address.
     pub(super) address: String,
-    /// The address in the backend; `None` when the node provides it.
-    pub(super) stated_address: Option<String>,
     pub(super) port: u16,
     /// Path prefix of its HTTP API.
     pub(super) path: String,
@@ -66,21 +65,9 @@ impl Collector {
         let backend = candidates.min_by_key(|backend| (backend.meta.creation_time, backend.key.clone()))?;
         let spec: Spec = serde_json::from_str(backend.spec.json()).ok()?;
         let endpoint = spec.endpoint.unwrap_or_default();
-        // It is copied into each listener.
-        let local = || {
-            proxy
-                .metadata
-                .dynamic_metadata
-                .get("HOST_IP")
-                .filter(|host| host.len() <= model::names::DNS_NAME_LEN_MAX)
-                .cloned()
-        };
-        let stated_address = endpoint.address.filter(|address| !address.is_empty());
-        let address = stated_address.clone().or_else(local);
         Some(Self {
             name: display_name(backend).to_owned(),
-            address: address.unwrap_or_else(|| "127.0.0.1".to_owned()),
-            stated_address,
+            address: endpoint.address.unwrap_or_default(),
             port: endpoint.port.unwrap_or(DEFAULT_PORT),
             path: endpoint.path.unwrap_or_default(),
             is_http: spec.protocol.as_deref() == Some("http"),

@@ -411,3 +411,31 @@ fn proxy_patches() {
         ],
     );
 }
+
+#[test]
+fn permissions_have_no_empty_matches() {
+    for list in ["allow", "deny", "allowWithShadowDeny"] {
+        let expected = format!("spec.rules[0].{list}[0]: must specify at least one of 'spiffeID' or 'sni'");
+        check("MeshTrafficPermission", &[(json!({"rules": [{"default": {list: [{}]}}]}), &expected)]);
+    }
+}
+
+#[test]
+fn hidden_expressions_and_ignored_ciphers_get_a_warning() {
+    use crate::kinds::registered::SpecType;
+    use crate::kinds::{mesh_http_route::MeshHttpRoute, mesh_tls::MeshTls};
+
+    let spec = crate::registry::MESH_TLS.codec.admit(json!({})).unwrap();
+    let document = crate::Document { mesh: "m", name: "p", labels: &crate::Labels::new(), spec: &spec };
+    for (prefix, count) in [("/", 1), ("/a", 0)] {
+        let matches = [("RegularExpression", "/b.*"), ("PathPrefix", prefix)]
+            .map(|(kind, value)| json!({"path": {"type": kind, "value": value}}));
+        let route: MeshHttpRoute = serde_json::from_value(json!({"to": [{"rules": [{"matches": matches}]}]})).unwrap();
+        assert_eq!(route.warnings(&document).len(), count);
+    }
+    for (max, count) in [("TLSAuto", 1), ("TLS12", 0)] {
+        let conf = json!({"tlsCiphers": ["ECDHE-RSA-AES128-GCM-SHA256"], "tlsVersion": {"max": max}});
+        let tls: MeshTls = serde_json::from_value(json!({"rules": [{"default": conf}]})).unwrap();
+        assert_eq!(tls.warnings(&document).len(), count);
+    }
+}

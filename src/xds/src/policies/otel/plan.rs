@@ -166,7 +166,7 @@ fn planned(
     Planned {
         name: collector.name.clone(),
         socket_path: proxy.socket(&format!("kuma-otel-{}", collector.name)),
-        endpoint: format!("{}:{}", collector.stated_address.as_deref().unwrap_or_default(), collector.port),
+        endpoint: format!("{}:{}", collector.address, collector.port),
         use_http: collector.is_http,
         use_https: collector.is_http && collector.port == HTTPS_PORT,
         path: collector.path.clone(),
