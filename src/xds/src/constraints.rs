@@ -78,7 +78,8 @@ fn check_message(message: &DynamicMessage, path: &dyn Fn() -> String, depth: usi
             return Err(BrokenConstraint { field: path(), expected });
         }
     }
-    for field in descriptor.fields() {
+    // The rules of a `oneof` member count only if it is the chosen one.
+    for field in descriptor.fields().filter(|field| field.containing_oneof().is_none() || message.has_field(field)) {
         let path = || below(&path(), &field);
         if let Some(rules) = OPTIONS.rules.as_ref().filter(|option| field.options().has_extension(option)) {
             let options = field.options();
@@ -88,6 +89,9 @@ fn check_message(message: &DynamicMessage, path: &dyn Fn() -> String, depth: usi
                 && let Err(expected) = value::check(rules, given.as_deref())
             {
                 return Err(BrokenConstraint { field: path(), expected });
+            }
+            if rules.as_message().is_some_and(value::skips_message) {
+                continue;
             }
         }
         if message.has_field(&field) {

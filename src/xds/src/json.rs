@@ -1,15 +1,15 @@
 //! Converts Envoy's messages to JSON and back, including packed messages.
 //!
-//! The descriptors of Envoy's API are embedded: `descriptors/envoy.bin` is the descriptor set from which
-//! `envoy-types` is generated, without comments.
+//! The descriptors of Envoy's API are embedded. `examples/descriptors.rs` generates `descriptors/envoy.bin`.
 
 mod diff;
+mod normalize;
 mod tolerant;
 
 use std::sync::LazyLock;
 
 use prost::{Message, Name};
-use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::Value;
 
 pub use diff::{DiffOp, OpKind, diff, diff_at};
@@ -36,7 +36,7 @@ pub fn descriptors() -> &'static DescriptorPool {
     &POOL
 }
 
-fn descriptor(full_name: &str) -> Result<MessageDescriptor, JsonError> {
+pub(crate) fn descriptor(full_name: &str) -> Result<MessageDescriptor, JsonError> {
     POOL.get_message_by_name(full_name).ok_or_else(|| JsonError::UnknownType(full_name.to_owned()))
 }
 
@@ -87,31 +87,21 @@ pub fn shorten_numbers(json: &mut Value) {
     }
 }
 
-/// Reads a message from JSON. Field names may be in camelCase or snake_case.
+/// Reads a message from JSON. It accepts the spellings that Envoy or Kuma accept, such as snake_case and `3h`.
 ///
 /// # Errors
 /// When a field or `@type` is unknown, or a value has the wrong type.
 pub fn from_json<T: Message + Name + Default>(json: &Value) -> Result<T, JsonError> {
-    read(json, true)
-}
-
-/// As [`from_json`], but fields that the message does not have are left out: another version of Envoy may
-/// have them.
-///
-/// # Errors
-/// When the JSON has an unknown `@type` or a value of the wrong shape.
-pub fn from_json_of_any_version<T: Message + Name + Default>(json: &Value) -> Result<T, JsonError> {
-    read(json, false)
-}
-
-fn read<T: Message + Name + Default>(json: &Value, denies_unknown: bool) -> Result<T, JsonError> {
     let malformed = |error: String| JsonError::Malformed(error);
     if let Some(url) = type_with_leading_dot(json) {
         return Err(malformed(format!("@type {url:.200}: expected the name of a message without a dot before it")));
     }
-    let options = DeserializeOptions::new().deny_unknown_fields(denies_unknown);
-    let dynamic = DynamicMessage::deserialize_with_options(descriptor(&T::full_name())?, json, &options)
-        .map_err(|e| malformed(e.to_string()))?;
+    let descriptor = descriptor(&T::full_name())?;
+    let dynamic = DynamicMessage::deserialize(descriptor.clone(), json).or_else(|_| {
+        let mut json = json.clone();
+        normalize::message(&descriptor, &mut json).map_err(|e| malformed(e.to_string()))?;
+        DynamicMessage::deserialize(descriptor, json).map_err(|e| malformed(e.to_string()))
+    })?;
     dynamic.transcode_to().map_err(|e| malformed(e.to_string()))
 }
 

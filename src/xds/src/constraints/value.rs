@@ -29,10 +29,16 @@ pub(super) fn check(rules: &DynamicMessage, value: Option<&Value>) -> Result<(),
             "enum" => check_enum(rule, value)?,
             "duration" => check_bounds(rule, &|bound| Some(seconds(value)?.total_cmp(&seconds(bound)?)))?,
             "message" | "any" | "bool" | "timestamp" => {}
+            _ if is_set(rule, "ignore_empty") && number(unwrapped(value)) == Some(0.0) => {}
             _ => check_bounds(rule, &|bound| Some(number(unwrapped(value))?.total_cmp(&number(bound)?)))?,
         }
     }
     Ok(())
+}
+
+/// Whether the rules exempt the message in a field from its own constraints.
+pub(super) fn skips_message(rules: &DynamicMessage) -> bool {
+    rules.fields().any(|(_, rule)| rule.as_message().is_some_and(|rule| is_set(rule, "skip")))
 }
 
 /// The value inside of a `UInt32Value` and its like.
@@ -139,7 +145,7 @@ fn check_header(rule: &DynamicMessage, text: &str) -> Result<(), String> {
     let is_valid = match known {
         Some(HEADER_NAME) if is_strict => {
             let name = text.strip_prefix(':').unwrap_or(text);
-            name.bytes().all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_|~`".contains(&b))
+            name.bytes().all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+,-.^_|~`".contains(&b))
         }
         Some(HEADER_VALUE) if is_strict => !text.chars().any(|c| c.is_ascii_control() && c != '\t'),
         Some(HEADER_NAME | HEADER_VALUE) => !text.contains(['\0', '\r', '\n']),

@@ -6,6 +6,7 @@
 mod budget;
 mod check;
 mod filters;
+mod merge;
 mod patch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +54,9 @@ fn edit(edit: &mut Edit<'_>) {
         }
     }
     edit.set.listeners.values_mut().flat_map(ListenerResource::hcms_mut).for_each(keep_last_upgrades);
+    // A patch can remove a cluster, or give it another source of endpoints.
+    let ResourceSet { clusters, endpoints, .. } = &mut *edit.set;
+    endpoints.retain(|name, _| clusters.get(name).is_some_and(ClusterResource::needs_endpoints));
 }
 
 /// Envoy refuses two upgrades of one type. A patch that adds one which proxies allow by themselves (Kuma's

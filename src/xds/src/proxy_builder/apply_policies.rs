@@ -2,8 +2,6 @@
 
 use super::context::ProxyContext;
 use crate::bootstrap::Feature;
-use crate::envoy::cluster::Cluster;
-use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
 use crate::generators::{admin, direct_access, transparent_proxy};
 use crate::policies::{self, Part, PolicyFaults, ProxyTraits, guards};
 use crate::proxy_config::PolicyFault;
@@ -85,7 +83,7 @@ impl ProxyContext<'_> {
         });
         let endpoints = &set.endpoints;
         set.clusters.retain(|name, cluster| {
-            let is_valid = !name.is_empty() && (!is_eds(&cluster.cluster) || endpoints.contains_key(name));
+            let is_valid = !name.is_empty() && (!cluster.needs_endpoints() || endpoints.contains_key(name));
             if !is_valid {
                 refuse("cluster", name, "it has no name or no endpoints");
             }
@@ -93,16 +91,11 @@ impl ProxyContext<'_> {
         });
         let clusters = &set.clusters;
         set.endpoints.retain(|name, _| {
-            let is_valid = clusters.get(name).is_some_and(|cluster| is_eds(&cluster.cluster));
+            let is_valid = clusters.get(name).is_some_and(|cluster| cluster.needs_endpoints());
             if !is_valid {
                 refuse("endpoints", name, "they have no cluster");
             }
             is_valid
         });
     }
-}
-
-/// Whether the endpoints of a cluster are delivered over xDS.
-pub(super) fn is_eds(cluster: &Cluster) -> bool {
-    cluster.cluster_discovery_type == Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()))
 }

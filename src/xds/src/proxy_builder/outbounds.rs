@@ -20,7 +20,6 @@ use prost::Message;
 use self::affinity::Affinity;
 use self::envoy_memory::{LeftOut, MemoryEstimate, ProxyLimits};
 use self::route_inputs::RouteInputs;
-use super::apply_policies::is_eds;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
 use super::usable_endpoints::UsableEndpoints;
@@ -309,7 +308,7 @@ impl ProxyContext<'_> {
         });
         let listeners = listeners.collect();
         let clusters = set.clusters.into_values().map(|cluster| {
-            let destination = cluster.destination.clone().filter(|_| is_eds(&cluster.cluster));
+            let destination = cluster.destination.clone().filter(|_| cluster.needs_endpoints());
             let message = cluster.pack();
             (self.encoded(ResourceType::Cluster, &message.name, &message), destination)
         });

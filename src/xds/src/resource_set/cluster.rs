@@ -2,6 +2,8 @@
 
 use super::Origin;
 use crate::envoy::cluster::Cluster;
+use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType};
+use crate::envoy::core::config_source::ConfigSourceSpecifier;
 use crate::envoy::{pack, unpack, upstream_http::HttpProtocolOptions};
 use crate::names::Kri;
 use crate::protocol::Protocol;
@@ -40,6 +42,14 @@ impl ClusterResource {
 
     pub fn name(&self) -> &str {
         &self.cluster.name
+    }
+
+    /// Whether it gets its endpoints from this control plane.
+    pub fn needs_endpoints(&self) -> bool {
+        let config = self.cluster.eds_cluster_config.as_ref();
+        let source = config.and_then(|config| config.eds_config.as_ref()?.config_source_specifier.as_ref());
+        self.cluster.cluster_discovery_type == Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()))
+            && matches!(source, None | Some(ConfigSourceSpecifier::Ads(_) | ConfigSourceSpecifier::Self_(_)))
     }
 
     /// The HTTP options; created if absent.

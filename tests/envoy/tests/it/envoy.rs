@@ -1,10 +1,14 @@
 //! One Envoy, connected to a control plane in this process.
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use sandbox::Process;
 use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::documents;
+use crate::mesh::Mesh;
 
 /// The bootstrap of a proxy: its node and where the control plane listens.
 fn bootstrap(node: &str, metadata: &Value, control_plane: u16) -> Value {
@@ -35,11 +39,40 @@ fn bootstrap(node: &str, metadata: &Value, control_plane: u16) -> Value {
     })
 }
 
-/// Starts Envoy in `dir`; it ends when the process is dropped.
-pub(crate) fn start(binary: &Path, dir: &Path, node: &str, metadata: &Value, control_plane: u16) -> Result<Process> {
-    let path = dir.join(format!("{node}.json"));
-    std::fs::write(&path, bootstrap(node, metadata, control_plane).to_string()).context("no bootstrap")?;
-    let path = path.display().to_string();
-    let arguments = ["-c", &path, "--use-dynamic-base-id", "--concurrency", "1", "--log-level", "critical"];
-    Process::start("Envoy", binary, &arguments, &[], dir.join(format!("{node}.log")))
+/// A running Envoy. It stops when this is dropped.
+pub(crate) struct Envoy {
+    pub(crate) process: Process,
+    pub(crate) binary: PathBuf,
+    admin_port: u16,
+    _dir: TempDir,
+}
+
+impl Envoy {
+    /// Starts the proxy `client`, and waits until it has a configuration.
+    pub(crate) async fn connect(mesh: &Mesh) -> Result<Self> {
+        let test = std::env::current_exe()?;
+        let binary = sandbox::envoy::find_or_fetch(test.ancestors().nth(2).unwrap_or(&test)).await?;
+        let dir = tempfile::tempdir()?;
+        let [inbound, outbound, admin_listener, admin_port, readiness] = sandbox::free_ports()?;
+        mesh.put(&documents::dataplane("client", [inbound, outbound])).await?;
+        mesh.reconcile()?;
+        let metadata = json!({
+            "dataplane.proxyType": "dataplane", "dataplane.admin.port": admin_listener.to_string(),
+            "dataplane.readinessReporter.port": readiness.to_string(), "workdir": dir.path(),
+        });
+        let mut config = bootstrap("m.client", &metadata, mesh.port);
+        config["admin"] = json!({"address": {"socketAddress": {"address": "127.0.0.1", "portValue": admin_port}}});
+        let path = dir.path().join("bootstrap.json").display().to_string();
+        std::fs::write(&path, config.to_string()).context("no bootstrap")?;
+        let arguments = ["-c", &path, "--use-dynamic-base-id", "--concurrency", "1", "--log-level", "critical"];
+        let process = Process::start("Envoy", &binary, &arguments, &[], dir.path().join("envoy.log"))?;
+        mesh.until_connected(1).await?;
+        Ok(Self { process, binary, admin_port, _dir: dir })
+    }
+
+    /// Reads a page of the admin API.
+    pub(crate) async fn admin(&self, page: &str) -> Result<String> {
+        let client = reqwest::Client::builder().no_proxy().build()?;
+        Ok(client.get(format!("http://127.0.0.1:{}/{page}", self.admin_port)).send().await?.text().await?)
+    }
 }

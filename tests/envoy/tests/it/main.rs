@@ -1,7 +1,8 @@
-//! Random policies go through the API to a real Envoy, which must refuse none of them.
+//! The API and a real Envoy agree: Envoy accepts random policies, and the API accepts valid Envoy configuration.
 
 mod documents;
 mod envoy;
 mod mesh;
+mod patches;
 mod policies;
 mod values;

@@ -8,9 +8,10 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 
+use crate::documents;
+use crate::envoy::Envoy;
 use crate::mesh::Mesh;
 use crate::values::Values;
-use crate::{documents, envoy};
 
 /// How many minutes random policies are tried; without it a few rounds are.
 const MINUTES: &str = "ENVOY_ACCEPTS_MINUTES";
@@ -74,24 +75,11 @@ async fn round(mesh: &Mesh, values: &mut Values<'_>, tally: &mut Tally) -> Resul
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn envoy_accepts_what_the_api_accepts() -> Result<()> {
-    let bin_dir = std::env::current_exe()?;
-    let bin_dir = bin_dir.ancestors().nth(2).unwrap_or(&bin_dir);
-    let binary = sandbox::envoy::find_or_fetch(bin_dir).await?;
     let mesh = Mesh::start().await?;
     for document in documents::mesh() {
         mesh.put(&document).await?;
     }
-    let dir = tempfile::tempdir()?;
-    let [inbound, outbound, admin, readiness] = sandbox::free_ports()?;
-    mesh.put(&documents::dataplane("client", [inbound, outbound])).await?;
-    mesh.reconcile()?;
-    let metadata = json!({
-        "dataplane.proxyType": "dataplane", "dataplane.admin.port": admin.to_string(),
-        "dataplane.readinessReporter.port": readiness.to_string(), "workdir": dir.path(),
-        "features": ["feature-tcp-accesslog-via-named-pipe"],
-    });
-    let mut running = envoy::start(&binary, dir.path(), "m.client", &metadata, mesh.port)?;
-    mesh.until_connected(1).await?;
+    let mut envoy = Envoy::connect(&mesh).await?;
 
     let seed = variable(SEED).unwrap_or(1);
     let mut random = StdRng::seed_from_u64(seed);
@@ -104,10 +92,10 @@ async fn envoy_accepts_what_the_api_accepts() -> Result<()> {
             break;
         }
         if let Err(why) = round(&mesh, &mut values, &mut tally).await {
-            bail!("seed {seed}, round {number}: {why:#}\n{}", running.log_tail());
+            bail!("seed {seed}, round {number}: {why:#}\n{}", envoy.process.log_tail());
         }
     }
-    running.stop().await?;
+    envoy.process.stop().await?;
     let count: usize = tally.accepted.values().sum();
     println!(
         "seed {seed}: {count} policies in {:?}, {} were invalid: {:?}",

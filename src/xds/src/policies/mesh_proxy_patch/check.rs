@@ -11,7 +11,7 @@ use crate::envoy::cluster::Cluster;
 use crate::envoy::hcm::HttpFilter;
 use crate::envoy::listener::{Filter, Listener};
 use crate::envoy::route::VirtualHost;
-use crate::json::from_json_of_any_version;
+use crate::json::from_json;
 
 /// The values of a policy must fit into the budget of a proxy with so many clusters and listeners.
 const USUAL_RESOURCES: usize = 64;
@@ -67,7 +67,7 @@ fn fault<T: Message + Name + Default>(
 ) -> Option<String> {
     // The two bytes `{}` can become a message of two kilobytes.
     let json = read_json(Some(value?)).and_then(|json| budget.add("", &json).map(|()| json));
-    let message = json.and_then(|json| from_json_of_any_version::<T>(&json).map_err(|error| error.to_string()));
+    let message = json.and_then(|json| from_json::<T>(&json).map_err(|error| error.to_string()));
     match message {
         Ok(_) if *operation == ModOperation::Patch => None,
         Ok(message) => constraints::check(&message).err().map(|broken| broken.to_string()),
@@ -91,7 +91,14 @@ mod tests {
         const PATH: &str = "spec.default.appendModifications[0].cluster.value: native Envoy resource is not valid: ";
         for (operation, value, expected) in [
             ("Add", "{name: a, connectTimeout: 1s}", ""),
-            ("Add", "{name: a, connect_timeout: 1s, ofANewerEnvoy: 1}", ""),
+            ("Add", "{name: a, connect_timeout: 3h}", ""),
+            (
+                "Patch",
+                "{healthChecks: [{timeot: 1s}]}",
+                r#"healthChecks[0].timeot: unknown field, did you mean "timeout"?"#,
+            ),
+            ("Patch", "{colour: red}", "colour: unknown field of envoy.config.cluster.v3.Cluster"),
+            ("Patch", "{transportSocket: {typedConfig: {}}}", "transportSocket.typedConfig.@type: is required"),
             ("Add", "{name: a, connectTimeout: 0s}", "connectTimeout: must be greater than 0s"),
             ("Patch", "{connectTimeout: 3s}", ""),
         ] {
@@ -100,7 +107,7 @@ mod tests {
             assert_eq!(faults_of(modification), expected, "{operation} {value}");
         }
         let unreadable = faults_of(json!({"cluster": {"operation": "Patch", "value": "{connectTimeout: soon}"}}));
-        assert!(unreadable.starts_with(PATH), "{unreadable}");
+        assert!(unreadable.starts_with(&format!("{PATH}connectTimeout: ")), "{unreadable}");
     }
 
     #[test]

@@ -6,8 +6,9 @@ use prost::{Message, Name};
 use serde_json::{Value, json};
 
 use super::budget::{Budget, DEPTH_MAX, levels};
+use super::merge::merge_fields;
 use crate::constraints;
-use crate::json::{from_json, to_json};
+use crate::json::{descriptor, from_json, to_json};
 
 /// Fields with keys and with other values of Secrets. Answers of the API hide these values where they belong, but could
 /// not in a name or in an error.
@@ -52,7 +53,11 @@ impl Change<'_> {
         match self.json_patches {
             Some(patches) => apply_patches(&mut json, patches, self.budget)?,
             // Converting it to a message first allows both spellings of field names.
-            None => merge(&mut json, to_json(&self.parse::<T>()?).map_err(|e| e.to_string())?),
+            None => merge_fields(
+                descriptor(&T::full_name()).ok().as_ref(),
+                &mut json,
+                to_json(&self.parse::<T>()?).map_err(|e| e.to_string())?,
+            ),
         }
         from_json(&json).map_err(|e| e.to_string())
     }
@@ -76,7 +81,9 @@ impl Change<'_> {
                         config["@type"], change["@type"]
                     ));
                 }
-                merge_fields(config, change);
+                let name = config["@type"].as_str().and_then(|url| url.rsplit('/').next()).unwrap_or_default();
+                let descriptor = descriptor(name).ok();
+                merge_fields(descriptor.as_ref(), config, change);
             }
         }
         from_json(&json).map_err(|e| e.to_string())
@@ -94,27 +101,6 @@ impl<T: Message + Default> CloneByBytes for T {
     }
 }
 
-/// Merges as protobuf does: messages by field, lists by appending, everything else by replacing. Packed
-/// messages are replaced as a whole.
-fn merge(into: &mut Value, change: Value) {
-    let is_packed = change.get("@type").is_some();
-    match (into, change) {
-        (into @ Value::Object(_), change @ Value::Object(_)) if !is_packed => merge_fields(into, change),
-        (Value::Array(into), Value::Array(mut change)) => into.append(&mut change),
-        (into, change) => *into = change,
-    }
-}
-
-fn merge_fields(into: &mut Value, change: Value) {
-    let Value::Object(fields) = change else { return };
-    for (key, value) in fields {
-        match into.get_mut(&key) {
-            Some(current) => merge(current, value),
-            None => into[key] = value,
-        }
-    }
-}
-
 /// Applies JSON Patch with three differences to RFC 6902: removing an absent value does nothing, adding
 /// creates missing parents, and negative indices count from the end.
 fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Result<(), String> {
@@ -122,8 +108,8 @@ fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Re
         if let Some((field, why)) = pointer_fault(patch) {
             return Err(format!("{field}: {why}"));
         }
-        let path = from_end(json, &patch.path);
-        let from = patch.from.as_ref().map(|from| from_end(json, from));
+        let path = resolve(json, &patch.path);
+        let from = patch.from.as_ref().map(|from| resolve(json, from));
         let source = from
             .as_ref()
             .filter(|_| matches!(patch.op, PatchOp::Copy | PatchOp::Move))
@@ -163,7 +149,7 @@ const POINTER_LEN_MAX: usize = 1024;
 /// The field of an operation that is wrong for every message, and why.
 pub(super) fn pointer_fault(patch: &JsonPatch) -> Option<(&'static str, String)> {
     let from = patch.from.as_deref().unwrap_or_default();
-    if from.split('/').any(|part| SECRET_FIELDS.contains(&part)) {
+    if from.split('/').any(|part| SECRET_FIELDS.contains(&camel_case(part).as_str())) {
         return Some(("from", NO_SECRETS.to_owned()));
     }
     [("path", &*patch.path), ("from", from)].into_iter().find_map(|(field, path)| {
@@ -184,20 +170,27 @@ fn has_secret(value: &Value) -> bool {
     }
 }
 
-/// Resolves negative indices in a path.
-fn from_end(json: &Value, path: &str) -> String {
+/// Resolves negative indices and snake_case field names in a path.
+fn resolve(json: &Value, path: &str) -> String {
     let mut resolved = String::new();
     for part in path.split('/').skip(1) {
-        let list = json.pointer(&resolved).and_then(Value::as_array);
+        let parent = json.pointer(&resolved).unwrap_or(&Value::Null);
         let index = part.strip_prefix('-').and_then(|back| back.parse::<usize>().ok());
-        let part = match (list, index) {
+        let part = match (parent.as_array(), index) {
             (Some(list), Some(back)) if back > 0 && back <= list.len() => (list.len() - back).to_string(),
+            _ if parent.get(part).is_none() && parent.get(camel_case(part)).is_some() => camel_case(part),
             _ => part.to_owned(),
         };
         resolved.push('/');
         resolved.push_str(&part);
     }
     resolved
+}
+
+fn camel_case(name: &str) -> String {
+    let previous = std::iter::once(' ').chain(name.chars());
+    let letters = previous.zip(name.chars()).filter(|(_, letter)| *letter != '_');
+    letters.map(|(previous, letter)| if previous == '_' { letter.to_ascii_uppercase() } else { letter }).collect()
 }
 
 fn make_parents(json: &mut Value, path: &str) {

@@ -28,6 +28,38 @@ fn clusters_are_added_removed_and_merged() {
 }
 
 #[test]
+fn thresholds_are_merged_by_priority() {
+    let patch = |list: &str| json!({"cluster": {"operation": "Patch", "value": format!("circuitBreakers: {{thresholds: [{list}]}}")}});
+    let (set, _) = patched(json!([
+        patch("{maxConnections: 1, maxRetries: 2}"),
+        patch("{priority: HIGH, maxRetries: 3}, {priority: DEFAULT, maxRetries: 0}, {maxRetries: 5}")
+    ]));
+    let expected = json!([{"maxConnections": 1, "maxRetries": 0}, {"priority": "HIGH", "maxRetries": 3}]);
+    assert_eq!(cluster(&set, &kri_of("api"))["circuitBreakers"]["thresholds"], expected);
+}
+
+#[test]
+fn a_member_of_a_oneof_replaces_the_others() {
+    let (set, faults) = patched(json!([{"cluster": {"operation": "Patch", "value": "cluster_type: {name: other}"}}]));
+    assert_eq!(faults, PolicyFaults::default());
+    let cluster = cluster(&set, &kri_of("api"));
+    assert_eq!((cluster.get("type"), &cluster["clusterType"]), (None, &json!({"name": "other"})));
+    assert!(set.endpoints.is_empty());
+}
+
+#[test]
+fn go_durations_and_snake_case_paths_are_accepted() {
+    let (set, faults) = patched(json!([
+        {"cluster": {"operation": "Patch", "value": "{outlierDetection: {interval: 3h}, altStatName: 3h}"}},
+        {"cluster": {"operation": "Patch", "jsonPatches": [
+            {"op": "add", "path": "/outlier_detection/base_ejection_time", "value": "1m500ms"}]}}]));
+    assert_eq!(faults, PolicyFaults::default());
+    let cluster = cluster(&set, &kri_of("api"));
+    assert_eq!(cluster["outlierDetection"], json!({"interval": "10800s", "baseEjectionTime": "60.500s"}));
+    assert_eq!(cluster["altStatName"], "3h");
+}
+
+#[test]
 fn json_patches_may_reach_what_is_not_there() {
     let (set, faults) = patched(json!([
         {"listener": {"operation": "Patch", "match": {"name": "inbound:passthrough:ipv4"}, "jsonPatches": [
@@ -123,7 +155,14 @@ fn short_patches_make_no_large_or_deep_messages() {
 fn patches_do_not_copy_keys() {
     let key = json!({"op": "add", "path": "/tls", "value": [{"privateKey": {"inlineBytes": "a2V5"}}]});
     for op in ["copy", "move"] {
-        for from in ["", "/tls", "/tls/-1", "/tls/0/privateKey", "/tls/0/privateKey/inlineBytes"] {
+        for from in [
+            "",
+            "/tls",
+            "/tls/-1",
+            "/tls/0/privateKey",
+            "/tls/0/privateKey/inlineBytes",
+            "/tls/0/private_key/inline_bytes",
+        ] {
             let fault = fault_of(&[key.clone(), json!({"op": op, "from": from, "path": "/type"})]);
             assert!(fault.contains("cannot be copied or moved"), "{op} {from}: {fault}");
         }
