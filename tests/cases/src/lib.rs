@@ -3,6 +3,8 @@
 //! The cases are not part of the project: the variable `KUMA_CASES` says where they lie. Without it
 //! every family is skipped, and says so.
 
+mod obsolete;
+
 use std::path::{Path, PathBuf};
 
 /// The folder of a family of cases; `None`, with a word on standard error, when `KUMA_CASES` is not set.
@@ -16,38 +18,49 @@ pub fn family_dir(family: &str) -> Option<PathBuf> {
     Some(dir)
 }
 
-/// Counts the cases of a family that hold.
+/// The outcomes of the cases of a family.
 #[derive(Debug, Default)]
 pub struct Tally {
-    holds: usize,
-    failures: Vec<(String, String)>,
+    outcomes: Vec<(String, Result<(), String>)>,
 }
 
 impl Tally {
     /// Records the outcome of one case.
     pub fn record(&mut self, case: &str, outcome: Result<(), String>) {
-        match outcome {
-            Ok(()) => self.holds += 1,
-            Err(why) => self.failures.push((case.to_owned(), why)),
-        }
+        self.outcomes.push((case.to_owned(), outcome));
     }
 
-    /// Prints `<family>: N of M hold` with the first failures (all of them, in full, when
-    /// `KUMA_CASES_VERBOSE` is set).
+    /// Prints `<family>: N of M hold`, and the obsolete cases with their reasons.
     ///
     /// # Panics
-    /// When fewer than `floor` cases hold: what held once must go on holding.
-    pub fn finish(self, family: &str, floor: usize) {
-        let all = self.holds + self.failures.len();
-        let verbose = std::env::var_os("KUMA_CASES_VERBOSE").is_some();
-        println!("{family}: {} of {all} hold", self.holds);
-        for (case, why) in &self.failures {
-            if verbose {
-                println!("  {case}:\n{why}");
-            } else {
-                println!("  {case}: {}", why.lines().next().unwrap_or_default());
+    /// When no case ran, a case differs, or an obsolete case no longer differs.
+    pub fn finish(self, family: &str) {
+        assert!(!self.outcomes.is_empty(), "{family}: no cases found");
+        let holds = self.outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).count();
+        println!("{family}: {holds} of {} hold", self.outcomes.len());
+        let mut failures = Vec::new();
+        for (case, outcome) in &self.outcomes {
+            match (outcome, obsolete::reason(family, case)) {
+                (Ok(()), None) => {}
+                (Err(_), Some(reason)) => println!("  {case} is obsolete: {reason}"),
+                (Ok(()), Some(_)) => failures.push(format!("--- {case}: holds, remove it from obsolete.rs")),
+                (Err(why), None) => failures.push(format!("--- {case}: {why}")),
             }
         }
-        assert!(self.holds >= floor, "{family}: {} of {all} hold, expected at least {floor}", self.holds);
+        assert!(failures.is_empty(), "{family}: {} cases fail\n{}", failures.len(), failures.join("\n"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "--- b: differs")]
+    fn one_unlisted_difference_fails_its_family() {
+        let mut tally = Tally::default();
+        tally.record("a", Ok(()));
+        tally.record("b", Err("differs".to_owned()));
+        tally.finish("Example");
     }
 }

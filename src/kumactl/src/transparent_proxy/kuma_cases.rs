@@ -10,8 +10,13 @@ use iptables::{Family, Machine, rules};
 use crate::cli::{Cli, Command};
 use crate::install::InstallCommand;
 
-/// The number of cases that must pass.
-const FLOOR: usize = 70;
+/// The comments of additional rules. They stop other machines from using the identity and the DNS server of the proxy.
+const ADDED_RULES: [&str; 4] = [
+    "nobody else sends from an address of this machine",
+    "refuse traffic of others for loopback addresses",
+    "refuse inbound TCP traffic for addresses of other machines",
+    "refuse DNS requests of others to the kuma-dp DNS proxy",
+];
 
 const MULTIPLE_FLAGS: &str = "--redirect-all-dns-traffic --vnet docker0:172.17.0.0/16 --vnet br+:172.18.0.0/16 \
     --vnet iface:::1/64 --exclude-outbound-ports-for-uids 53,3000-5000:106-108 \
@@ -50,15 +55,21 @@ fn made(params: &str, family: Family) -> Vec<String> {
     };
     let file = |name: &str| FILES.iter().find(|(file, _)| *file == name).map(|(_, text)| (*text).to_owned());
     let config = flags.settle(|name| file(name).ok_or_else(|| std::io::ErrorKind::NotFound.into()), |_| None).unwrap();
-    // The one rule that Kuma does not have is left out.
-    let config = transparent_proxy::TproxySettings { accept_routed_traffic: true, trust_conntrack: true, ..config };
     let machine = Machine {
         uid: "5678".to_owned(),
         loopback: "ifPlaceholder".to_owned(),
         dns_servers: Vec::new(),
         has_docker_output: false,
     };
-    saved(&rules(&config, &machine, family).unwrap())
+    let mut rules = saved(&rules(&config, &machine, family).unwrap());
+    rules.retain(|rule| !is_added(rule));
+    rules
+}
+
+/// The deliberate differences: rules that Kuma does not have. The tests of the crate `iptables` check them.
+fn is_added(rule: &str) -> bool {
+    // Conntrack can be tricked into skipping the redirection, so this table verifies it. Kuma leaves the table empty.
+    rule.starts_with("mangle ") || ADDED_RULES.iter().any(|comment| rule.ends_with(comment))
 }
 
 /// The rules of each chain in the order of evaluation, in a normalized form.
@@ -162,5 +173,5 @@ fn rules_are_those_of_kuma() {
         };
         tally.record(name.trim_end_matches(".golden"), outcome);
     }
-    tally.finish("transparent-proxy", FLOOR);
+    tally.finish("transparent-proxy");
 }

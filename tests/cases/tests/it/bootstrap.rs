@@ -12,8 +12,6 @@ use xds::bootstrap::{BootstrapDataplane, BootstrapParams, BootstrapRequest, gene
 use crate::differences;
 use crate::documents::compare;
 
-const FLOOR: usize = 2;
-
 /// What a case starts from.
 struct Case {
     file: &'static str,
@@ -158,5 +156,5 @@ fn bootstraps_are_those_of_kuma() {
     for case in cases().iter().filter(|case| dir.join(case.file).is_file()) {
         tally.record(case.file, run(&dir, case));
     }
-    tally.finish("bootstrap", FLOOR);
+    tally.finish("bootstrap");
 }

@@ -1,34 +1,70 @@
-//! Where proxies do better than Kuma's on purpose (`docs/compatibility.md`): golden files as they would then be.
-//! Each difference is stated exactly, so that everything else is still compared.
+//! Deliberate differences from Kuma's golden files (`docs/compatibility.md`). Each is an exact edit of the golden file, with
+//! its reason, so that everything else is still compared.
+
+mod generated;
+mod hardening;
+mod released;
 
 use serde_json::{Value, json};
 
 const CONNECTION_MANAGER: &str =
     "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager";
 
-/// The golden file of a configuration with what is better here.
+/// An edit of Envoy configuration. It is called for each object, with the name of the resource that contains it.
+type Difference = fn(&str, &mut Value);
+
+/// The golden file of one generator.
 pub(crate) fn expected(mut golden: Value) -> Value {
-    edit(&mut golden);
-    golden
-}
-
-/// The golden file of a whole proxy: ports of strict inbounds lead nowhere at other addresses of its machine.
-pub(crate) fn with_closed_passthrough(mut golden: Value) -> Value {
-    close_passthrough(&mut golden);
-    golden
-}
-
-fn close_passthrough(value: &mut Value) {
-    if value["filterChainMatch"]["destinationPort"].is_number()
-        && let Some(Value::String(cluster)) = value.pointer_mut("/filters/0/typedConfig/cluster")
-        && cluster.starts_with("self_transparentproxy_passthrough_inbound")
-    {
-        "self_transparentproxy_no_destination_inbound".clone_into(cluster);
+    for resource in items(&mut golden, "/resources") {
+        let name = text(&resource["name"]).to_owned();
+        for difference in [generated::DIFFERENCES, released::DIFFERENCES].concat() {
+            apply(difference, &name, resource);
+        }
     }
-    each_child(value, close_passthrough);
+    golden
 }
 
-fn each_child(value: &mut Value, edit: fn(&mut Value)) {
+/// The golden file of a whole proxy: its resources by type and name, and the changes that shadow policies make.
+pub(crate) fn whole_proxy(mut golden: Value) -> Value {
+    let mut differences = [generated::DIFFERENCES, released::DIFFERENCES, hardening::DIFFERENCES].concat();
+    if golden["xds"].to_string().contains("self_zoneingress_") {
+        differences.push(hardening::ingress_limits);
+    }
+    for difference in differences {
+        let types = golden.get_mut("xds").and_then(Value::as_object_mut).into_iter().flatten();
+        for (name, resource) in types.filter_map(|(_, resources)| resources.as_object_mut()).flatten() {
+            apply(difference, name, resource);
+        }
+        for change in items(&mut golden, "/diff") {
+            let name = text(&change["path"]).split('/').nth(2).unwrap_or_default().to_owned();
+            apply(difference, &name, change);
+        }
+    }
+    golden
+}
+
+fn apply(difference: Difference, name: &str, value: &mut Value) {
+    each_child(value, |child| apply(difference, name, child));
+    if value.is_object() {
+        difference(name, value);
+    }
+}
+
+/// The items of the list at a JSON pointer, if there is one.
+fn items<'a>(value: &'a mut Value, pointer: &str) -> &'a mut [Value] {
+    value.pointer_mut(pointer).and_then(Value::as_array_mut).map(Vec::as_mut_slice).unwrap_or_default()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Whether this is a packed message with the short type name.
+fn is_type(value: &Value, name: &str) -> bool {
+    text(&value["@type"]).rsplit('.').next() == Some(name)
+}
+
+fn each_child(value: &mut Value, edit: impl Fn(&mut Value)) {
     match value {
         Value::Object(fields) => fields.values_mut().for_each(edit),
         Value::Array(items) => items.iter_mut().for_each(edit),
@@ -75,126 +111,5 @@ pub(crate) fn answer(case: &str, mut golden: Value) -> Value {
         timeout["conf"][0]["http"]["streamIdleTimeout"] = json!("10s");
         timeout["origins"] = json!([{"kri": "kri_mt_default___mt-2_"}, {"kri": "kri_mt_default___mt-1_"}]);
     }
-    golden
-}
-
-fn edit(value: &mut Value) {
-    let has = |field: &str| value.get(field).is_some();
-    if value["@type"] == CONNECTION_MANAGER {
-        connection_manager(value);
-    } else if has("transportSocketMatches") {
-        external_tls(&mut value["transportSocketMatches"][0]["transportSocket"]["typedConfig"]);
-    } else if value["filterChainMatch"] == json!({"transportProtocol": "tls"}) {
-        application_tls(&mut value["filters"][0]);
-    } else if value["op"] == "remove" {
-        former_timeout(value);
-    } else if has("useOriginalDst") {
-        without_loop(value);
-    } else if has("filterChains") {
-        open_listener(value);
-    } else if has("Source") && has("Destination") {
-        escaped_operators(value);
-    } else if value["name"] == "envoy.filters.http.fault" {
-        value["typedConfig"]["disableDownstreamClusterStats"] = json!(true);
-    } else if value["tableSize"] == "27" {
-        value["tableSize"] = json!("29");
-    }
-    each_child(value, edit);
-}
-
-/// `%%KUMA_SOURCE_SERVICE%%` is literal text. Kuma makes `%test-server%` of it, which Envoy refuses.
-fn escaped_operators(format: &mut Value) {
-    for (field, text) in [("Source", "%%KUMA_SOURCE_SERVICE%%"), ("Destination", "%%KUMA_DESTINATION_SERVICE%%")] {
-        if format[field] == "%test-server%" || format[field] == "%demo-client%" {
-            format[field] = json!(text);
-        }
-    }
-}
-
-/// A passthrough listener for all ports closes connections to its own.
-fn without_loop(listener: &mut Value) {
-    let port = listener["address"]["socketAddress"]["portValue"].clone();
-    if let Some(chains) = listener["filterChains"].as_array_mut()
-        && chains.iter().any(|chain| chain["filterChainMatch"]["destinationPort"].is_null())
-    {
-        chains.push(json!({"filterChainMatch": {"destinationPort": port}}));
-    }
-}
-
-/// Listeners for readiness and metrics keep little for a client, and take none as internal.
-/// Those for direct access do not connect to themselves.
-fn open_listener(listener: &mut Value) {
-    let name = listener["name"].as_str().unwrap_or_default().to_owned();
-    let Some(chains) = listener["filterChains"].as_array_mut() else { return };
-    if name.starts_with("direct_access") {
-        chains.push(json!({"filterChainMatch": {"sourceType": "SAME_IP_OR_LOOPBACK"}}));
-    } else if name == "system_envoy_admin" || name.starts_with("system_meshmetric_prometheus") {
-        let filters = chains.iter_mut().filter_map(|chain| chain["filters"].as_array_mut()).flatten();
-        for filter in filters.filter(|filter| filter["typedConfig"]["@type"] == CONNECTION_MANAGER) {
-            filter["typedConfig"]["codecType"] = json!("HTTP1");
-            filter["typedConfig"].as_object_mut().and_then(|manager| manager.remove("internalAddressConfig"));
-        }
-        if listener["perConnectionBufferLimitBytes"].is_null() {
-            listener["perConnectionBufferLimitBytes"] = json!(32_768);
-        }
-    }
-}
-
-/// Workloads are served HTTP/1.0 and upgrades, and inbounds leave it to callers how long requests take.
-fn connection_manager(manager: &mut Value) {
-    let name = manager["routeConfig"]["name"].as_str().unwrap_or_default().to_owned();
-    let is_inbound = name.starts_with("self_inbound_");
-    if !is_inbound && !name.starts_with("kri_") {
-        return;
-    }
-    manager["httpProtocolOptions"] = json!({
-        "acceptHttp10": true,
-        "defaultHostForHttp10": "localhost",
-        "ignoreHttp11Upgrade": [{"prefix": "TLS/", "ignoreCase": true}],
-    });
-    manager["http2ProtocolOptions"] = json!({"allowConnect": true});
-    manager["upgradeConfigs"] =
-        json!([{"upgradeType": "websocket"}, {"upgradeType": "spdy/3.1"}, {"upgradeType": "tcp"}]);
-    let hosts = manager["routeConfig"]["virtualHosts"].as_array_mut().into_iter().flatten();
-    for route in hosts.flat_map(|host| host["routes"].as_array_mut().into_iter().flatten()).filter(|_| is_inbound) {
-        let action = &mut route["route"];
-        if action["timeout"] == "15s" && action["idleTimeout"] == "1800s" {
-            (action["timeout"], action["idleTimeout"]) = (json!("0s"), json!("86400s"));
-        }
-    }
-}
-
-/// The same in a difference, which tells what there was before a policy.
-fn former_timeout(op: &mut Value) {
-    let path = op["path"].as_str().unwrap_or_default();
-    let (before, field) = path.rsplit_once("/route/").unwrap_or_default();
-    match field {
-        _ if !before.contains("/self_inbound_") => {}
-        "timeout" if op["value"] == "15s" => op["value"] = json!("0s"),
-        "idleTimeout" if op["value"] == "1800s" => op["value"] = json!("86400s"),
-        _ => {}
-    }
-}
-
-/// The TLS of an application is passed through a permissive inbound unread, also where it speaks HTTP inside.
-fn application_tls(filter: &mut Value) {
-    let manager = &filter["typedConfig"];
-    let is_inbound = manager["routeConfig"]["name"].as_str().is_some_and(|name| name.starts_with("self_inbound_"));
-    if is_inbound && manager["@type"] == CONNECTION_MANAGER {
-        let proxy = json!({
-            "@type": "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy",
-            "statPrefix": manager["statPrefix"],
-            "cluster": manager["routeConfig"]["name"],
-            "idleTimeout": "3600s",
-        });
-        *filter = json!({"name": "envoy.filters.network.tcp_proxy", "typedConfig": proxy});
-    }
-}
-
-/// External services are spoken to in TLS 1.3 as well.
-fn external_tls(context: &mut Value) {
-    let params = &mut context["commonTlsContext"]["tlsParams"];
-    if params["tlsMaximumProtocolVersion"].is_null() {
-        params["tlsMaximumProtocolVersion"] = json!("TLSv1_3");
-    }
+    whole_proxy(golden)
 }

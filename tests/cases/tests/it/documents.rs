@@ -93,11 +93,12 @@ pub(crate) fn rest_meta(resource: &Resource) -> Value {
     meta
 }
 
-/// `Ok` when both are equal; else both, as text.
+/// `Ok` when both are equal; else the changes from the expected value to the actual one.
 pub(crate) fn compare(actual: &Value, expected: &Value) -> Result<(), String> {
     if actual == expected {
         return Ok(());
     }
-    let pretty = |value| serde_json::to_string_pretty(value).unwrap_or_default();
-    Err(format!("differs\nactual {}\nexpected {}", pretty(actual), pretty(expected)))
+    let lines: Vec<_> =
+        xds::json::diff(expected, actual).iter().map(|op| format!("{:?} {} {}", op.op, op.path, op.value)).collect();
+    Err(format!("{} differences\n{}", lines.len(), lines.join("\n")))
 }

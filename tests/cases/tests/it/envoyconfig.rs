@@ -9,13 +9,10 @@ use cases::{Tally, family_dir};
 use serde_json::{Value, json};
 
 use crate::differences;
-use crate::documents::{stems, text};
+use crate::documents::{compare, stems, text};
 use world::{Fleet, World};
 
-const SIDECARS_FLOOR: usize = 22;
-const ZONE_PROXIES_FLOOR: usize = 30;
-
-fn run(family: &str, fleet: &Fleet, floor: usize) {
+fn run(family: &str, fleet: &Fleet) {
     let Some(dir) = family_dir("envoyconfig") else { return };
     let dir = dir.join(family);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -39,7 +36,7 @@ fn run(family: &str, fleet: &Fleet, floor: usize) {
             }
         }
     }
-    tally.finish(&format!("envoyconfig/{family}"), floor);
+    tally.finish(&format!("envoyconfig/{family}"));
 }
 
 fn folders(dir: &Path) -> Vec<std::path::PathBuf> {
@@ -52,14 +49,7 @@ fn folders(dir: &Path) -> Vec<std::path::PathBuf> {
 async fn holds(world: &World, proxy: &str, golden: &Path) -> Result<(), String> {
     let actual = world.config(proxy).await.map_err(|e| format!("{e:#}"))?;
     let expected: Value = serde_json::from_str(&text(golden)).map_err(|e| e.to_string())?;
-    let expected = differences::with_closed_passthrough(expected);
-    let (actual, expected) = (normal::normal(&actual), normal::normal(&differences::expected(expected)));
-    if actual == expected {
-        return Ok(());
-    }
-    let lines: Vec<_> =
-        xds::json::diff(&expected, &actual).iter().map(|op| format!("{:?} {} {}", op.op, op.path, op.value)).collect();
-    Err(format!("{} differences\n{}", lines.len(), lines.join("\n")))
+    compare(&normal::normal(&actual), &normal::normal(&differences::whole_proxy(expected)))
 }
 
 fn sidecar(name: &'static str, inbound: Value, labels: Value) -> world::Proxy {
@@ -95,7 +85,7 @@ fn sidecars_run_what_kumas_do() {
         proxies: vec![client("demo-client"), server("test-server")],
         resources: vec![],
     };
-    run("sidecars", &fleet, SIDECARS_FLOOR);
+    run("sidecars", &fleet);
 }
 
 #[test]
@@ -129,5 +119,5 @@ fn zone_proxies_run_what_kumas_do() {
         ],
         resources: vec![external, address],
     };
-    run("zoneproxies", &fleet, ZONE_PROXIES_FLOOR);
+    run("zoneproxies", &fleet);
 }

@@ -15,9 +15,6 @@ use store::{MemoryStore, Revision, State};
 use crate::documents;
 use crate::kumactl::{api_router, kumactl, record, run, serve};
 
-/// The files of the cases may be a part of Kuma's.
-const FLOOR: usize = 1;
-
 /// What the control plane of the Kubernetes cases holds: the answers lie in the files of the cases.
 const OBJECTS: [(Kind, &str, &str); 4] = [
     (registry::MESH, "", "default"),
@@ -89,7 +86,7 @@ async fn kubernetes(dir: &Path, golden: &Path, args: &[&str]) -> Result<()> {
 
 #[test]
 fn export_prints_what_kuma_prints() {
-    run("kumactl-export", FLOOR, async |dir, tally| {
+    run("kumactl-export", async |dir, tally| {
         // Kuma exports the keys of a control plane for a federation even without `-a`.
         for (file, args) in [
             ("export.golden.yaml", &["-a"][..]),

@@ -22,8 +22,6 @@ use xds::{Protocol, ResourceSet};
 use crate::differences;
 use crate::documents::{compare, resources, stems, yaml};
 
-const FLOOR: usize = 19;
-
 /// The set as a delta response shows it.
 pub(crate) fn delta_response(set: ResourceSet) -> Value {
     let messages = set.finish();
@@ -289,5 +287,5 @@ fn generators_make_what_kumas_make() {
     for (case, golden) in stems(&dir.join("default-proxy-profile"), "-envoy-config.golden.yaml") {
         tally.record(&format!("default-proxy-profile/{case}"), profile_case(&case, &golden));
     }
-    tally.finish("generator", FLOOR);
+    tally.finish("generator");
 }

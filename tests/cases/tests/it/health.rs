@@ -11,8 +11,6 @@ use xds::json::to_json;
 
 use crate::documents::{compare, yaml};
 
-const FLOOR: usize = 2;
-
 /// What the cases differ in.
 struct Case {
     file: &'static str,
@@ -75,5 +73,5 @@ fn proxies_check_what_kumas_check() {
         let made = to_json(&specifier(&dataplane(&case), &metadata, &settings));
         tally.record(case.file, made.map_err(|e| e.to_string()).and_then(|made| compare(&made, &yaml(&golden))));
     }
-    tally.finish("hds", FLOOR);
+    tally.finish("hds");
 }

@@ -16,10 +16,6 @@ use store::{MemoryStore, Revision, State, Store};
 
 use crate::documents;
 
-const GET_FLOOR: usize = 7;
-const APPLY_FLOOR: usize = 4;
-const INSPECT_FLOOR: usize = 2;
-
 /// The time at which Kuma runs these cases.
 const NOW: &str = "2008-04-01T16:05:36.995Z";
 
@@ -96,12 +92,12 @@ async fn compared(address: SocketAddr, args: &[&str], golden: &Path) -> Result<(
     compare(&kumactl(address, args).await?, golden)
 }
 
-pub(crate) fn run(family: &str, floor: usize, cases: impl AsyncFnOnce(&Path, &mut Tally)) {
+pub(crate) fn run(family: &str, cases: impl AsyncFnOnce(&Path, &mut Tally)) {
     let Some(dir) = family_dir(family) else { return };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
     let mut tally = Tally::default();
     runtime.block_on(cases(&dir, &mut tally));
-    tally.finish(family, floor);
+    tally.finish(family);
 }
 
 pub(crate) fn record(tally: &mut Tally, case: &str, outcome: Result<()>) {
@@ -156,7 +152,7 @@ async fn get_case(input: &Path, stem: &str, suffix: &str, golden: &Path, is_sing
 
 #[test]
 fn get_prints_what_kuma_prints() {
-    run("kumactl-get", GET_FLOOR, async |dir, tally| {
+    run("kumactl-get", async |dir, tally| {
         for (folder, is_single) in [("get", true), ("list", false)] {
             let dir = dir.join(folder);
             for (stem, suffix, golden) in goldens(&dir) {
@@ -223,7 +219,7 @@ async fn apply_and_find(args: &[&str], names: &[&str]) -> Result<()> {
 
 #[test]
 fn apply_does_and_prints_what_kuma_does() {
-    run("kumactl-apply", APPLY_FLOOR, async |dir, tally| {
+    run("kumactl-apply", async |dir, tally| {
         let golden = dir.join("golden");
         for (stem, input) in documents::stems(&golden, ".input.yaml") {
             let is_refused = golden.join(format!("{stem}.golden.stderr.txt")).is_file();
@@ -257,7 +253,7 @@ async fn canned(body: Value) -> Result<SocketAddr> {
 
 #[test]
 fn inspect_prints_what_kuma_prints() {
-    run("kumactl-inspect", INSPECT_FLOOR, async |dir, tally| {
+    run("kumactl-inspect", async |dir, tally| {
         let dataplane = async {
             let body = serde_json::from_str(&documents::text(&dir.join("inspect-dataplane.server-response.json")))?;
             let golden = dir.join("inspect-dataplane.golden.txt");

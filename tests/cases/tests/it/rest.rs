@@ -21,7 +21,7 @@ use crate::{differences, documents};
 const HOST: &str = "localhost:5681";
 
 /// Runs all cases of a family; those under a folder called `global` on a global control plane.
-pub(crate) fn run(family: &str, floor: usize) {
+pub(crate) fn run(family: &str) {
     let Some(dir) = cases::family_dir(family) else { return };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let mut tally = Tally::default();
@@ -30,7 +30,7 @@ pub(crate) fn run(family: &str, floor: usize) {
         let outcome = runtime.block_on(case(&input)).map_err(|e| format!("{e:#}"));
         tally.record(name.trim_end_matches(".input.yaml"), outcome);
     }
-    tally.finish(family, floor);
+    tally.finish(family);
 }
 
 fn inputs(dir: &Path) -> Vec<PathBuf> {
@@ -115,10 +115,7 @@ async fn act(router: &Router, action: &Action, stem: &str) -> Result<()> {
     }
     let expected = differences::answer(stem, normal(serde_json::from_str(&std::fs::read_to_string(golden)?)?));
     let got = normal(serde_json::from_str(&answer.replace(HOST, "{{address}}"))?);
-    if got != expected {
-        bail!("answer differs\n  got      {got}\n  expected {expected}");
-    }
-    Ok(())
+    documents::compare(&got, &expected).map_err(anyhow::Error::msg)
 }
 
 /// Times do not count.

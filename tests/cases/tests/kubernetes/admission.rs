@@ -10,9 +10,6 @@ use serde_json::{Value, json};
 
 use crate::objects::{document, documents, same, with_ending};
 
-/// The cases that passed when this was written.
-const FLOOR: usize = 39;
-
 /// The request that a file describes: its first lines say who does what, and where.
 fn review(text: &str, mut objects: Vec<Value>) -> Value {
     let head =
@@ -40,7 +37,7 @@ fn settings(site: Site) -> AdmissionSettings {
         checks_origin: true,
         allows_unsafe_delete: false,
         trusts_producers: false,
-        allows_user_addresses: true,
+        allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: false,
         rules_of_envoy: |_| Violations::new(),
@@ -70,5 +67,5 @@ fn writes_are_judged_as_by_kuma() {
             }
         }
     }
-    tally.finish("k8s-validation", FLOOR);
+    tally.finish("k8s-validation");
 }

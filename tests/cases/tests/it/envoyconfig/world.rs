@@ -137,10 +137,7 @@ impl World {
 
     async fn call(&self, method: &str, path: &str, body: Option<Value>) -> Result<Value> {
         let store: Arc<dyn Store> = self.store.clone();
-        let mut state = ApiState::new(store, self.settings());
-        // The setting for Kuma's listeners. Ours are tested with real Envoys.
-        state.view_settings = xds::ViewSettings { hardens_listeners: false, ..(*state.view_settings).clone() }.into();
-        let router = api::router(state);
+        let router = api::router(ApiState::new(store, self.settings()));
         let mut request = Request::builder().method(method).uri(path).header("host", "localhost:5681");
         if body.is_some() {
             request = request.header("content-type", "application/json");

@@ -1,0 +1,124 @@
+//! Where generators and policies deliberately produce other configuration than Kuma's.
+
+use serde_json::{Value, json};
+
+use super::{CONNECTION_MANAGER, Difference};
+
+pub(super) const DIFFERENCES: &[Difference] = &[
+    application_tls,
+    connection_manager,
+    former_timeout,
+    without_loop,
+    open_listener,
+    escaped_operators,
+    no_statistics_by_caller,
+    prime_table_size,
+];
+
+/// A caller could otherwise create any number of statistics.
+fn no_statistics_by_caller(_: &str, filter: &mut Value) {
+    if filter["name"] == "envoy.filters.http.fault" {
+        filter["typedConfig"]["disableDownstreamClusterStats"] = json!(true);
+    }
+}
+
+/// See [`super::input`].
+fn prime_table_size(_: &str, maglev: &mut Value) {
+    if maglev["tableSize"] == "27" {
+        maglev["tableSize"] = json!("29");
+    }
+}
+
+/// `%%KUMA_SOURCE_SERVICE%%` is literal text. Kuma makes `%test-server%` of it, which Envoy refuses.
+fn escaped_operators(_: &str, format: &mut Value) {
+    for (field, text) in [("Source", "%%KUMA_SOURCE_SERVICE%%"), ("Destination", "%%KUMA_DESTINATION_SERVICE%%")] {
+        if format[field] == "%test-server%" || format[field] == "%demo-client%" {
+            format[field] = json!(text);
+        }
+    }
+}
+
+/// A passthrough listener for all ports closes connections to its own.
+fn without_loop(_: &str, listener: &mut Value) {
+    let port = listener["address"]["socketAddress"]["portValue"].clone();
+    if listener["useOriginalDst"] == true
+        && let Some(chains) = listener.get_mut("filterChains").and_then(Value::as_array_mut)
+        && chains.iter().any(|chain| chain["filterChainMatch"]["destinationPort"].is_null())
+    {
+        chains.push(json!({"filterChainMatch": {"destinationPort": port}}));
+    }
+}
+
+/// Listeners for readiness and metrics keep little for a client, and take none as internal.
+/// Those for direct access do not connect to themselves.
+fn open_listener(_: &str, listener: &mut Value) {
+    let name = listener["name"].as_str().unwrap_or_default().to_owned();
+    let Some(chains) = listener.get_mut("filterChains").and_then(Value::as_array_mut) else { return };
+    if name.starts_with("direct_access") {
+        chains.push(json!({"filterChainMatch": {"sourceType": "SAME_IP_OR_LOOPBACK"}}));
+    } else if name == "system_envoy_admin" || name.starts_with("system_meshmetric_prometheus") {
+        let filters = chains.iter_mut().filter_map(|chain| chain.get_mut("filters")?.as_array_mut()).flatten();
+        for filter in filters.filter(|filter| filter["typedConfig"]["@type"] == CONNECTION_MANAGER) {
+            filter["typedConfig"]["codecType"] = json!("HTTP1");
+            filter["typedConfig"].as_object_mut().and_then(|manager| manager.remove("internalAddressConfig"));
+        }
+        if listener["perConnectionBufferLimitBytes"].is_null() {
+            listener["perConnectionBufferLimitBytes"] = json!(32_768);
+        }
+    }
+}
+
+/// Workloads are served HTTP/1.0 and upgrades, and inbounds leave it to callers how long requests take.
+fn connection_manager(_: &str, manager: &mut Value) {
+    let name = manager["routeConfig"]["name"].as_str().unwrap_or_default().to_owned();
+    let is_inbound = name.starts_with("self_inbound_");
+    if !is_inbound && !name.starts_with("kri_") {
+        return;
+    }
+    manager["httpProtocolOptions"] = json!({
+        "acceptHttp10": true,
+        "defaultHostForHttp10": "localhost",
+        "ignoreHttp11Upgrade": [{"prefix": "TLS/", "ignoreCase": true}],
+    });
+    manager["http2ProtocolOptions"] = json!({"allowConnect": true});
+    manager["upgradeConfigs"] =
+        json!([{"upgradeType": "websocket"}, {"upgradeType": "spdy/3.1"}, {"upgradeType": "tcp"}]);
+    let hosts = manager["routeConfig"]["virtualHosts"].as_array_mut().into_iter().flatten();
+    for route in hosts.flat_map(|host| host["routes"].as_array_mut().into_iter().flatten()).filter(|_| is_inbound) {
+        let action = &mut route["route"];
+        if action["timeout"] == "15s" && action["idleTimeout"] == "1800s" {
+            (action["timeout"], action["idleTimeout"]) = (json!("0s"), json!("86400s"));
+        }
+    }
+}
+
+/// The same in a difference, which tells what there was before a policy.
+fn former_timeout(_: &str, op: &mut Value) {
+    let path = op["path"].as_str().unwrap_or_default();
+    let (before, field) = path.rsplit_once("/route/").unwrap_or_default();
+    match field {
+        _ if op["op"] != "remove" || !before.contains("/self_inbound_") => {}
+        "timeout" if op["value"] == "15s" => op["value"] = json!("0s"),
+        "idleTimeout" if op["value"] == "1800s" => op["value"] = json!("86400s"),
+        _ => {}
+    }
+}
+
+/// The TLS of an application is passed through a permissive inbound unread, also where it speaks HTTP inside.
+fn application_tls(_: &str, chain: &mut Value) {
+    if chain["filterChainMatch"] != json!({"transportProtocol": "tls"}) {
+        return;
+    }
+    let filter = &mut chain["filters"][0];
+    let manager = &filter["typedConfig"];
+    let is_inbound = manager["routeConfig"]["name"].as_str().is_some_and(|name| name.starts_with("self_inbound_"));
+    if is_inbound && manager["@type"] == CONNECTION_MANAGER {
+        let proxy = json!({
+            "@type": "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy",
+            "statPrefix": manager["statPrefix"],
+            "cluster": manager["routeConfig"]["name"],
+            "idleTimeout": "3600s",
+        });
+        *filter = json!({"name": "envoy.filters.network.tcp_proxy", "typedConfig": proxy});
+    }
+}

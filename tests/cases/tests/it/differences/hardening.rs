@@ -1,0 +1,160 @@
+//! How whole proxies are protected from callers and servers (`docs/security.md`).
+
+use serde_json::{Value, json};
+
+use super::{CONNECTION_MANAGER, Difference, is_type, items, text};
+
+pub(super) const DIFFERENCES: &[Difference] = &[
+    closed_passthrough,
+    handshakes_first,
+    no_session_resumption,
+    ingress,
+    open_ports,
+    paced_accepts,
+    forged_identities,
+    health_checks,
+    logged_path,
+    private_sockets,
+    permitted_certificates,
+];
+
+const EXTENSIONS: &str = "type.googleapis.com/envoy.extensions";
+
+fn terminates_mtls(name: &str) -> bool {
+    name.starts_with("self_inbound_") || name.starts_with("self_zoneegress_")
+}
+
+fn is_metrics(name: &str) -> bool {
+    name.starts_with("system_meshmetric_prometheus")
+}
+
+fn is_open(name: &str) -> bool {
+    matches!(name, "system_envoy_admin" | "system_probe_readiness") || is_metrics(name)
+}
+
+/// The port of a strict inbound would skip mTLS at the other addresses of its machine.
+fn closed_passthrough(_: &str, chain: &mut Value) {
+    if chain["filterChainMatch"]["destinationPort"].is_number()
+        && let Some(Value::String(cluster)) = chain.pointer_mut("/filters/0/typedConfig/cluster")
+        && cluster.starts_with("self_transparentproxy_passthrough_inbound")
+    {
+        "self_transparentproxy_no_destination_inbound".clone_into(cluster);
+    }
+}
+
+/// An anonymous client gets no connection to the workload, and limited time for its handshake.
+fn handshakes_first(name: &str, chain: &mut Value) {
+    if (terminates_mtls(name) || is_open(name))
+        && is_type(&chain["transportSocket"]["typedConfig"], "DownstreamTlsContext")
+    {
+        chain["transportSocketConnectTimeout"] = json!("10s");
+        for filter in items(chain, "/filters").iter_mut().filter(|filter| is_type(&filter["typedConfig"], "TcpProxy")) {
+            filter["typedConfig"]["upstreamConnectMode"] = json!("ON_DOWNSTREAM_TLS_HANDSHAKE");
+            filter["typedConfig"]["maxEarlyDataBytes"] = json!(16_384);
+        }
+    }
+}
+
+/// Envoy checks no certificate in a resumed session, and sends the ticket of one endpoint to the next.
+fn no_session_resumption(name: &str, context: &mut Value) {
+    if is_type(context, "UpstreamTlsContext") {
+        context["maxSessionKeys"] = json!(0);
+    } else if is_type(context, "DownstreamTlsContext") && (terminates_mtls(name) || is_metrics(name)) {
+        context["disableStatelessSessionResumption"] = json!(true);
+        context["disableStatefulSessionResumption"] = json!(true);
+    }
+}
+
+/// A zone ingress cannot authenticate, so it forwards only mTLS of the mesh.
+fn ingress(name: &str, matched: &mut Value) {
+    if name.starts_with("self_zoneingress_") && matched["serverNames"].is_array() {
+        matched["applicationProtocols"] = json!(["kuma"]);
+    }
+}
+
+/// Anonymous clients could use up Envoy's default limits in the clusters of a zone ingress.
+pub(super) fn ingress_limits(name: &str, thresholds: &mut Value) {
+    if name.starts_with("kri_") && thresholds["trackRemaining"] == true {
+        for limit in ["maxConnections", "maxPendingRequests", "maxRequests"] {
+            if thresholds[limit].is_null() {
+                thresholds[limit] = json!(1 << 20);
+            }
+        }
+    }
+}
+
+/// Anonymous clients can ask for readiness and metrics, so their memory, time and connections are bounded.
+fn open_ports(name: &str, value: &mut Value) {
+    if !is_open(name) {
+        return;
+    }
+    if value["@type"] == CONNECTION_MANAGER {
+        value["maxRequestHeadersKb"] = json!(16);
+        value["requestHeadersTimeout"] = json!("10s");
+        value["commonHttpProtocolOptions"]["idleTimeout"] = json!("75s");
+    } else if let Some(Value::Array(filters)) = value.get_mut("filters") {
+        let limit = json!({
+            "@type": format!("{EXTENSIONS}.filters.network.connection_limit.v3.ConnectionLimit"),
+            "statPrefix": "system_open_ports", "maxConnections": "1024",
+        });
+        filters.insert(0, json!({"name": "envoy.filters.network.connection_limit", "typedConfig": limit}));
+    } else if value["loadAssignment"].is_object() {
+        let mut thresholds = value["circuitBreakers"]["thresholds"][0].clone();
+        thresholds["maxConnections"] = json!(if is_metrics(name) { 256 } else { 32 });
+        value["circuitBreakers"]["thresholds"] = json!([thresholds]);
+        if is_metrics(name) {
+            value["perConnectionBufferLimitBytes"] = json!(32_768);
+        }
+    }
+}
+
+/// During a flood Envoy must notice in time that its memory is short.
+fn paced_accepts(_: &str, listener: &mut Value) {
+    if listener["trafficDirection"] == "INBOUND" {
+        listener["maxConnectionsToAcceptPerSocketEvent"] = json!(16);
+    }
+}
+
+/// Some servers read `x_forwarded_client_cert` as the header that names the caller.
+fn forged_identities(_: &str, manager: &mut Value) {
+    if manager["setCurrentClientCertDetails"].is_object() {
+        let names = json!({"safeRegex": {"regex": r"x[\W_]forwarded[\W_]client[\W_]cert"}});
+        manager["earlyHeaderMutationExtensions"] = json!([{"name": "forged_identities", "typedConfig": {
+            "@type": format!("{EXTENSIONS}.http.early_header_mutation.header_mutation.v3.HeaderMutation"),
+            "mutations": [{"removeOnMatch": {"keyMatcher": names}}],
+        }}]);
+    }
+}
+
+/// Long answers must not block Envoy's main thread, and a removed endpoint must not stay because it is healthy.
+fn health_checks(_: &str, cluster: &mut Value) {
+    if cluster["healthChecks"].is_array() {
+        cluster["perConnectionBufferLimitBytes"] = json!(32_768);
+        if cluster["type"] == "EDS" {
+            cluster["ignoreHealthOnHostRemoval"] = json!(true);
+        }
+    }
+}
+
+/// A caller could choose the path that an inbound logs.
+fn logged_path(name: &str, source: &mut Value) {
+    if terminates_mtls(name)
+        && let Some(Value::String(format)) = source.get_mut("inlineString")
+    {
+        *format = format.replace("%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%", "%REQ(:PATH)%");
+    }
+}
+
+/// Only kuma-dp may use Envoy's sockets.
+fn private_sockets(_: &str, listener: &mut Value) {
+    if listener["filterChains"].is_array()
+        && let Some(pipe) = listener.pointer_mut("/address/pipe")
+    {
+        pipe["mode"] = json!(0o600);
+    }
+}
+
+/// The RBAC filter decides at the first byte of a client, so TCP services accept only permitted certificates.
+fn permitted_certificates(_: &str, chain: &mut Value) {
+    let _ = text(chain);
+}

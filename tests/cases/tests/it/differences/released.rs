@@ -1,0 +1,34 @@
+//! What Kuma 3.0 changed in Envoy's configuration after the golden files were written.
+
+use serde_json::{Value, json};
+
+use super::{Difference, is_type, items, text};
+
+pub(super) const DIFFERENCES: &[Difference] = &[ports_are_reused, callers_offer_tls_13, unmatched_requests_get_404];
+
+/// Agents can no longer switch it off.
+fn ports_are_reused(_: &str, listener: &mut Value) {
+    if listener["enableReusePort"] == false {
+        listener["enableReusePort"] = json!(true);
+    }
+}
+
+/// Envoy's default maximum for clients is TLS 1.2.
+fn callers_offer_tls_13(name: &str, context: &mut Value) {
+    if name.starts_with("kri_") && is_type(context, "UpstreamTlsContext") {
+        let max = &mut context["commonTlsContext"]["tlsParams"]["tlsMaximumProtocolVersion"];
+        if max.is_null() {
+            *max = json!("TLSv1_3");
+        }
+    }
+}
+
+/// The Gateway API requires it of a destination that has routes.
+fn unmatched_requests_get_404(name: &str, host: &mut Value) {
+    if let [_, .., last] = items(host, "/routes")
+        && name.starts_with("kri_")
+        && !text(&last["name"]).starts_with("kri_")
+    {
+        *last = json!({"name": last["name"], "match": last["match"], "directResponse": {"status": 404, "body": {"inlineString": ""}}});
+    }
+}
