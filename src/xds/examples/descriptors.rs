@@ -77,8 +77,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (types, envoy) = (std::fs::read(types)?, std::fs::read(envoy)?);
     let is_in = |prefixes: &[&str], name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let mut files: Files<'_> = fields(&types).filter_map(|(.., file)| named(file)).collect();
-    let mut wanted: Vec<_> = files.keys().copied().collect();
-    for (name, file) in compiled_into(&envoy) {
+    let compiled = compiled_into(&envoy);
+    // Builds for other platforms have other extensions. Any other file that Envoy lacks is unused or was renamed.
+    let is_current = |name: &&str| compiled.contains_key(name) || is_in(&EXTENSIONS, name);
+    let mut wanted: Vec<_> = files.keys().copied().filter(is_current).collect();
+    for (name, file) in compiled {
         if !files.contains_key(name) || (name.starts_with("envoy/") && !is_in(&DECODED, name)) {
             files.insert(name, file);
         }

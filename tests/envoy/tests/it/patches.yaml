@@ -179,7 +179,9 @@ httpFilter:
   to-metadata: {'@type': ~filters.http.header_to_metadata.v3.Config, requestRules: [{cookie: v, onHeaderPresent: {key: v}}]}
   session:
     '@type': ~filters.http.stateful_session.v3.StatefulSession
-    sessionState: {name: c, typedConfig: {'@type': ~http.stateful_session.cookie.v3.CookieBasedSessionState, cookie: {name: s}}}
+    sessionState:
+      name: envoy.http.stateful_session.cookie
+      typedConfig: {'@type': ~http.stateful_session.cookie.v3.CookieBasedSessionState, cookie: {name: s}}
   concurrency:
     '@type': ~filters.http.adaptive_concurrency.v3.AdaptiveConcurrency
     gradientControllerConfig: {concurrencyLimitParams: {concurrencyUpdateInterval: 0.1s}, minRttCalcParams: {interval: 60s}}
