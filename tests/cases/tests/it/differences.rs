@@ -26,21 +26,47 @@ pub(crate) fn expected(mut golden: Value) -> Value {
 
 /// The golden file of a whole proxy: its resources by type and name, and the changes that shadow policies make.
 pub(crate) fn whole_proxy(mut golden: Value) -> Value {
-    let mut differences = [generated::DIFFERENCES, released::DIFFERENCES, hardening::DIFFERENCES].concat();
-    if golden["xds"].to_string().contains("self_zoneingress_") {
-        differences.push(hardening::ingress_limits);
-    }
-    for difference in differences {
-        let types = golden.get_mut("xds").and_then(Value::as_object_mut).into_iter().flatten();
-        for (name, resource) in types.filter_map(|(_, resources)| resources.as_object_mut()).flatten() {
-            apply(difference, name, resource);
-        }
-        for change in items(&mut golden, "/diff") {
-            let name = text(&change["path"]).split('/').nth(2).unwrap_or_default().to_owned();
-            apply(difference, &name, change);
-        }
+    let Some(after) = golden.get("xds").cloned() else { return golden };
+    golden["xds"] = edited(after.clone());
+    if let Some(changes) = golden["diff"].as_array() {
+        golden["diff"] = json!(xds::json::diff(&edited(before(&after, changes)), &golden["xds"]));
     }
     golden
+}
+
+fn edited(mut config: Value) -> Value {
+    let mut differences = [generated::DIFFERENCES, released::DIFFERENCES, hardening::DIFFERENCES].concat();
+    if config.to_string().contains("self_zoneingress_") {
+        differences.push(hardening::ingress_limits);
+    }
+    let types = config.as_object_mut().into_iter().flatten();
+    for (name, resource) in types.filter_map(|(_, resources)| resources.as_object_mut()).flatten() {
+        differences.iter().for_each(|difference| apply(*difference, name, resource));
+    }
+    config
+}
+
+/// Undoes the changes of a golden file, and checks that our diff finds the same ones.
+fn before(after: &Value, changes: &[Value]) -> Value {
+    let mut config = after.clone();
+    for change in changes.iter().rev().filter(|change| change["op"] != "test") {
+        let (parent, key) = text(&change["path"]).rsplit_once('/').expect("a JSON pointer");
+        let (key, value) = (key.replace("~1", "/"), change["value"].clone());
+        match (config.pointer_mut(parent), change["op"] == "add", key.parse()) {
+            (Some(Value::Object(fields)), true, _) => drop(fields.remove(&key)),
+            (Some(Value::Object(fields)), false, _) => drop(fields.insert(key, value)),
+            (Some(Value::Array(list)), true, Ok(index)) => drop(list.remove(index)),
+            (Some(Value::Array(list)), false, Ok(index)) => list.insert(index, value),
+            _ => panic!("cannot undo {change}"),
+        }
+    }
+    let sorted = |changes: &[Value]| {
+        let mut texts: Vec<_> = changes.iter().filter(|change| change["op"] != "test").map(Value::to_string).collect();
+        texts.sort();
+        texts
+    };
+    assert_eq!(sorted(items(&mut json!(xds::json::diff(&config, after)), "")), sorted(changes));
+    config
 }
 
 fn apply(difference: Difference, name: &str, value: &mut Value) {

@@ -7,7 +7,6 @@ use super::{CONNECTION_MANAGER, Difference};
 pub(super) const DIFFERENCES: &[Difference] = &[
     application_tls,
     connection_manager,
-    former_timeout,
     without_loop,
     open_listener,
     escaped_operators,
@@ -89,18 +88,6 @@ fn connection_manager(_: &str, manager: &mut Value) {
         if action["timeout"] == "15s" && action["idleTimeout"] == "1800s" {
             (action["timeout"], action["idleTimeout"]) = (json!("0s"), json!("86400s"));
         }
-    }
-}
-
-/// The same in a difference, which tells what there was before a policy.
-fn former_timeout(_: &str, op: &mut Value) {
-    let path = op["path"].as_str().unwrap_or_default();
-    let (before, field) = path.rsplit_once("/route/").unwrap_or_default();
-    match field {
-        _ if op["op"] != "remove" || !before.contains("/self_inbound_") => {}
-        "timeout" if op["value"] == "15s" => op["value"] = json!("0s"),
-        "idleTimeout" if op["value"] == "1800s" => op["value"] = json!("86400s"),
-        _ => {}
     }
 }
 

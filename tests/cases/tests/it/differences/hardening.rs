@@ -1,5 +1,7 @@
 //! How whole proxies are protected from callers and servers (`docs/security.md`).
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::{CONNECTION_MANAGER, Difference, is_type, items, text};
@@ -15,6 +17,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     health_checks,
     logged_path,
     private_sockets,
+    no_external_names_at_inbounds,
     permitted_certificates,
 ];
 
@@ -156,5 +159,47 @@ fn private_sockets(_: &str, listener: &mut Value) {
 
 /// The RBAC filter decides at the first byte of a client, so TCP services accept only permitted certificates.
 fn permitted_certificates(_: &str, chain: &mut Value) {
-    let _ = text(chain);
+    if chain["filters"][0]["name"] != "envoy.filters.network.rbac" {
+        return;
+    }
+    let (mut allowed, mut denied) = (BTreeMap::new(), BTreeMap::new());
+    for rule in items(chain, "/filters/0/typedConfig/matcher/matcherList/matchers") {
+        collect_ids(&rule["predicate"], if is_denial(rule) { &mut denied } else { &mut allowed });
+    }
+    let is_covered =
+        |id: &String| allowed.iter().any(|(other, kind)| kind == "prefix" && other != id && id.starts_with(other));
+    let matchers = allowed.iter().filter(|(id, _)| !is_covered(id)).map(|(id, kind)| {
+        let has_exceptions = denied.keys().any(|other| other.starts_with(id));
+        let regex = format!("{}{EXCEPTIONS}", id.replace('.', r"\.").replace('-', r"\-"));
+        json!({"sanType": "URI", "matcher": if has_exceptions { json!({"safeRegex": {"regex": regex}}) } else { json!({kind: id}) }})
+    });
+    let validation = &mut chain["transportSocket"]["typedConfig"]["commonTlsContext"]["combinedValidationContext"];
+    validation["defaultValidationContext"]["matchTypedSubjectAltNames"] = matchers.collect();
+}
+
+/// Stands for the part of an expression that excludes denied IDs. The tests of MeshTrafficPermission check that part.
+const EXCEPTIONS: &str = "(?:";
+
+fn is_denial(rule: &Value) -> bool {
+    rule["onMatch"]["action"]["typedConfig"]["action"] == "DENY"
+}
+
+/// Collects the SPIFFE IDs in a predicate, each with `exact` or `prefix`.
+fn collect_ids(predicate: &Value, ids: &mut BTreeMap<String, String>) {
+    predicate.as_array().into_iter().flatten().for_each(|item| collect_ids(item, ids));
+    for (key, value) in predicate.as_object().into_iter().flatten() {
+        if text(value).starts_with("spiffe://") {
+            ids.insert(text(value).to_owned(), key.clone());
+        }
+        collect_ids(value, ids);
+    }
+}
+
+/// A client can send any server name to an inbound, so a permission for an external service opens none.
+fn no_external_names_at_inbounds(name: &str, list: &mut Value) {
+    if name.starts_with("self_inbound_")
+        && let Some(Value::Array(rules)) = list.get_mut("matchers")
+    {
+        rules.retain(|rule| is_denial(rule) || !rule["predicate"].to_string().contains("sni.extsvc."));
+    }
 }

@@ -54,6 +54,10 @@ fn redact(key: &str, value: &mut Value) {
         }
         Value::Array(items) => items.iter_mut().for_each(|item| redact(key, item)),
         Value::String(_) if key == "statPrefix" => *value = Value::from("STAT_PREFIX_REDACTED"),
+        // See `EXCEPTIONS` in the differences.
+        Value::String(text) if key == "regex" && text.starts_with("spiffe://") => {
+            text.truncate(text.find("(?:").unwrap_or(text.len()))
+        }
         Value::String(text) => *text = without_addresses(text),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
