@@ -65,6 +65,9 @@ impl Timeouts {
     /// no caller waits for any more.
     fn of_inbound(conf: &TimeoutConf) -> Self {
         let mut conf = conf.clone();
+        // Twice the caller's defaults, so that the caller times out first.
+        conf.connection_timeout.get_or_insert(GoDuration::from_secs(10));
+        conf.idle_timeout.get_or_insert(GoDuration::from_secs(2 * 3600));
         let http = conf.http.get_or_insert_default();
         http.request_timeout.get_or_insert_default();
         http.stream_idle_timeout.get_or_insert(INBOUND_STREAM_IDLE);

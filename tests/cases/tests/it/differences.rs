@@ -29,7 +29,13 @@ pub(crate) fn whole_proxy(mut golden: Value) -> Value {
     let Some(after) = golden.get("xds").cloned() else { return golden };
     golden["xds"] = edited(after.clone());
     if let Some(changes) = golden["diff"].as_array() {
-        golden["diff"] = json!(xds::json::diff(&edited(before(&after, changes)), &golden["xds"]));
+        // Golden files omit this listener, but not its changes.
+        let (mut kept, changes): (Vec<_>, Vec<_>) =
+            changes.iter().cloned().partition(|change| text(&change["path"]).contains("/system_dynamicconfig"));
+        kept.extend(
+            xds::json::diff(&edited(before(&after, &changes)), &golden["xds"]).iter().map(|change| json!(change)),
+        );
+        golden["diff"] = kept.into();
     }
     golden
 }

@@ -170,15 +170,12 @@ fn permitted_certificates(_: &str, chain: &mut Value) {
         |id: &String| allowed.iter().any(|(other, kind)| kind == "prefix" && other != id && id.starts_with(other));
     let matchers = allowed.iter().filter(|(id, _)| !is_covered(id)).map(|(id, kind)| {
         let has_exceptions = denied.keys().any(|other| other.starts_with(id));
-        let regex = format!("{}{EXCEPTIONS}", id.replace('.', r"\.").replace('-', r"\-"));
+        let regex = id.replace('.', r"\.").replace('-', r"\-");
         json!({"sanType": "URI", "matcher": if has_exceptions { json!({"safeRegex": {"regex": regex}}) } else { json!({kind: id}) }})
     });
     let validation = &mut chain["transportSocket"]["typedConfig"]["commonTlsContext"]["combinedValidationContext"];
     validation["defaultValidationContext"]["matchTypedSubjectAltNames"] = matchers.collect();
 }
-
-/// Stands for the part of an expression that excludes denied IDs. The tests of MeshTrafficPermission check that part.
-const EXCEPTIONS: &str = "(?:";
 
 fn is_denial(rule: &Value) -> bool {
     rule["onMatch"]["action"]["typedConfig"]["action"] == "DENY"

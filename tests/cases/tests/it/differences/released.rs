@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::{Difference, is_type, items, text};
 
-pub(super) const DIFFERENCES: &[Difference] = &[ports_are_reused, callers_offer_tls_13, unmatched_requests_get_404];
+pub(super) const DIFFERENCES: &[Difference] =
+    &[longer_inbound_timeouts, ports_are_reused, callers_offer_tls_13, unmatched_requests_get_404];
 
 /// Agents can no longer switch it off.
 fn ports_are_reused(_: &str, listener: &mut Value) {
@@ -30,5 +31,15 @@ fn unmatched_requests_get_404(name: &str, host: &mut Value) {
         && !text(&last["name"]).starts_with("kri_")
     {
         *last = json!({"name": last["name"], "match": last["match"], "directResponse": {"status": 404, "body": {"inlineString": ""}}});
+    }
+}
+
+/// Without a MeshTimeout, an inbound waits longer than its callers.
+fn longer_inbound_timeouts(name: &str, value: &mut Value) {
+    for (field, former, now) in [("connectTimeout", "5s", "10s"), ("idleTimeout", "3600s", "7200s")] {
+        // The idle timeout of a route is that of its streams.
+        if name.starts_with("self_inbound_") && value[field] == former && value["timeout"].is_null() {
+            value[field] = json!(now);
+        }
     }
 }

@@ -54,7 +54,7 @@ fn redact(key: &str, value: &mut Value) {
         }
         Value::Array(items) => items.iter_mut().for_each(|item| redact(key, item)),
         Value::String(_) if key == "statPrefix" => *value = Value::from("STAT_PREFIX_REDACTED"),
-        // See `EXCEPTIONS` in the differences.
+        // Kuma has no expression that excludes denied IDs. The tests of MeshTrafficPermission check it.
         Value::String(text) if key == "regex" && text.starts_with("spiffe://") => {
             text.truncate(text.find("(?:").unwrap_or(text.len()))
         }
