@@ -36,21 +36,23 @@ fn timeouts(listener: &Value) -> Vec<(Value, Value)> {
 #[test]
 fn without_policy_the_defaults_hold_everywhere() {
     let set = edited(&[]);
-    for (name, request, idle) in [("self_inbound_dp_80", "0s", "86400s"), (&*kri_of("api"), "15s", "1800s")] {
+    for (name, connect, connection_idle, request, idle) in
+        [("self_inbound_dp_80", "10s", "7200s", "0s", "86400s"), (&*kri_of("api"), "5s", "3600s", "15s", "1800s")]
+    {
         let cluster = cluster(&set, name);
-        assert_eq!(cluster["connectTimeout"], "5s");
+        assert_eq!(cluster["connectTimeout"], connect);
         assert_eq!(
             common_options(&cluster),
-            json!({"idleTimeout": "3600s", "maxStreamDuration": "0s", "maxConnectionDuration": "0s"})
+            json!({"idleTimeout": connection_idle, "maxStreamDuration": "0s", "maxConnectionDuration": "0s"})
         );
         let listener = listener(&set, name);
         assert_eq!(hcm(&listener)["commonHttpProtocolOptions"], json!({"idleTimeout": "0s"}));
         assert_eq!(hcm(&listener)["requestHeadersTimeout"], "0s");
         assert!(timeouts(&listener).iter().all(|t| *t == (json!(request), json!(idle))));
     }
-    for name in ["self_inbound_dp_db", &kri_of("store")] {
-        assert_eq!(listener(&set, name)["filterChains"][0]["filters"][0]["typedConfig"]["idleTimeout"], "3600s");
-        assert_eq!(cluster(&set, name)["connectTimeout"], "5s");
+    for (name, connect, idle) in [("self_inbound_dp_db", "10s", "7200s"), (&kri_of("store"), "5s", "3600s")] {
+        assert_eq!(listener(&set, name)["filterChains"][0]["filters"][0]["typedConfig"]["idleTimeout"], idle);
+        assert_eq!(cluster(&set, name)["connectTimeout"], connect);
     }
 }
 
