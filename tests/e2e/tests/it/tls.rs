@@ -18,6 +18,9 @@ use crate::services::Services;
 async fn a_caller_without_inbounds_speaks_the_version_that_the_mesh_demands() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;
+    mesh.ask("GET", "/", "").await?;
+    let versions = mesh.client.admin("/stats?filter=cluster.kri.*ssl.versions").await?;
+    assert!(versions.contains("TLSv1.3") && !versions.contains("TLSv1.2"), "by default: {versions}");
     for range in [json!({"min": "TLS13", "max": "TLS13"}), json!({"min": "TLS13"}), json!({"max": "TLS12"})] {
         mesh.apply("MeshTLS", "versions", json!({"rules": [{"default": {"tlsVersion": range}}]})).await?;
         let answer = mesh.ask("POST", "/", "").await?;

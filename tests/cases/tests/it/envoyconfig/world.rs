@@ -43,7 +43,9 @@ impl World {
     /// A zone without policies but the permission for everyone of the mesh.
     pub(super) async fn new(fleet: &Fleet) -> Result<Self> {
         let world = Self { mesh: fleet.mesh, store: Arc::new(MemoryStore::new()) };
-        let mesh = json!({"type": "Mesh", "name": fleet.mesh, "skipCreatingInitialPolicies": ["*"]});
+        // The default resources that open outbounds stay.
+        let skipped = ["MeshTimeout", "MeshRetry", "MeshCircuitBreaker"];
+        let mesh = json!({"type": "Mesh", "name": fleet.mesh, "skipCreatingInitialPolicies": skipped});
         world.put(mesh).await?;
         for generator in model::defaults::hostname_generators(&world.settings().site) {
             let key = Key::global(registry::HOSTNAME_GENERATOR, generator.name);
