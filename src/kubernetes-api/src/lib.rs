@@ -18,4 +18,4 @@ pub use collection::{Collection, ObjectList, is_object_name};
 pub use connection::{ConnectError, connect};
 pub use kube::core::Status;
 pub use lenient::SmallObject;
-pub use watcher::{Sight, Watched, Watcher};
+pub use watcher::{WatchEvent, Watched, Watcher};

@@ -1,4 +1,7 @@
-//! A collection that is followed: a list first, then every change, for ever.
+//! Watches a collection: a list first, then every change.
+//!
+//! The watcher of kube-runtime is not used, because one object can stop it. Its list fails as a whole on bytes that are not
+//! UTF-8, and after an event that the API server cannot encode it resumes at that same event instead of listing again.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +9,7 @@ use futures::stream::BoxStream;
 use futures::{AsyncBufRead, AsyncBufReadExt, StreamExt};
 use http::Request;
 use http::header::ACCEPT_ENCODING;
-use kube::core::WatchEvent;
+use kube::core::WatchEvent as RawEvent;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::api::{ApiError, KubernetesApi};
@@ -30,19 +33,18 @@ pub trait Watched: DeserializeOwned + Clone + Send + 'static {
     }
 }
 
-/// What became known of a collection.
+/// A change of a watched collection.
 #[derive(Clone, Debug)]
-pub enum Sight<T> {
-    /// Everything that there is. What was known before and is not in it, is gone.
-    All(ObjectList<T>),
-    /// An object is new or has changed.
-    Changed(T),
-    /// An object is gone. This is its last state.
-    Gone(T),
+pub enum WatchEvent<T> {
+    /// All objects. Earlier objects that are not in the list were deleted.
+    Relisted(ObjectList<T>),
+    /// An object was created or updated.
+    Applied(T),
+    /// An object was deleted. This is its last state.
+    Deleted(T),
 }
 
-/// Follows a collection. Whatever happens to the API server, it goes on where it stopped, or tells everything again when
-/// the API server has forgotten that place.
+/// Watches a collection. After an error it resumes at the last resource version, or lists again if that has expired.
 pub struct Watcher<T> {
     api: KubernetesApi,
     collection: Collection,
@@ -61,7 +63,7 @@ enum Phase<T> {
     Following { version: String, events: Events<T>, began: Instant, is_quiet: bool },
 }
 
-type Events<T> = BoxStream<'static, Result<WatchEvent<Lenient<T>>, serde_json::Error>>;
+type Events<T> = BoxStream<'static, Result<RawEvent<Lenient<T>>, serde_json::Error>>;
 
 /// One event for each line. They end with the connection, also within a line.
 fn events<T: Watched>(body: impl AsyncBufRead + Unpin + Send + 'static) -> Events<T> {
@@ -73,14 +75,14 @@ fn events<T: Watched>(body: impl AsyncBufRead + Unpin + Send + 'static) -> Event
     futures::stream::unfold(Box::new(body) as Box<_>, next).boxed()
 }
 
-fn event<T: Watched>(line: &str) -> Result<WatchEvent<Lenient<T>>, serde_json::Error> {
+fn event<T: Watched>(line: &str) -> Result<RawEvent<Lenient<T>>, serde_json::Error> {
     let object = || Lenient::of(field(line, "object"), T::admits);
     Ok(match serde_json::from_str(line)? {
-        WatchEvent::Added(IgnoredAny) => WatchEvent::Added(object()),
-        WatchEvent::Modified(IgnoredAny) => WatchEvent::Modified(object()),
-        WatchEvent::Deleted(IgnoredAny) => WatchEvent::Deleted(object()),
-        WatchEvent::Bookmark(bookmark) => WatchEvent::Bookmark(bookmark),
-        WatchEvent::Error(status) => WatchEvent::Error(status),
+        RawEvent::Added(IgnoredAny) => RawEvent::Added(object()),
+        RawEvent::Modified(IgnoredAny) => RawEvent::Modified(object()),
+        RawEvent::Deleted(IgnoredAny) => RawEvent::Deleted(object()),
+        RawEvent::Bookmark(bookmark) => RawEvent::Bookmark(bookmark),
+        RawEvent::Error(status) => RawEvent::Error(status),
     })
 }
 
@@ -96,7 +98,7 @@ impl<T: Watched> Watcher<T> {
     }
 
     /// What becomes known next. Cancel-safe, but a request that was under way is begun again.
-    pub async fn next(&mut self) -> Sight<T> {
+    pub async fn next(&mut self) -> WatchEvent<T> {
         loop {
             let step = match &mut self.phase {
                 Phase::Unknown => self.list().await.map(Some),
@@ -107,18 +109,18 @@ impl<T: Watched> Watcher<T> {
                 Phase::Following { .. } => self.event().await,
             };
             match step {
-                Ok(Some(sight)) => return sight,
+                Ok(Some(event)) => return event,
                 Ok(None) => {}
                 Err(error) => self.recover(&error).await,
             }
         }
     }
 
-    async fn list(&mut self) -> Result<Sight<T>, ApiError> {
+    async fn list(&mut self) -> Result<WatchEvent<T>, ApiError> {
         let list = self.api.list_admitted(&self.collection, T::admits).await?;
         self.succeeded();
         self.phase = Phase::Known(list.metadata.resource_version.clone());
-        Ok(Sight::All(list))
+        Ok(WatchEvent::Relisted(list))
     }
 
     async fn follow(&mut self, version: String) -> Result<(), ApiError> {
@@ -132,7 +134,7 @@ impl<T: Watched> Watcher<T> {
     }
 
     /// The next event; `None` when it tells nothing, or when the watch has ended.
-    async fn event(&mut self) -> Result<Option<Sight<T>>, ApiError> {
+    async fn event(&mut self) -> Result<Option<WatchEvent<T>>, ApiError> {
         let Phase::Following { version, events, began, is_quiet } = &mut self.phase else { return Ok(None) };
         let event = match events.next().await {
             Some(Ok(event)) => event,
@@ -148,29 +150,29 @@ impl<T: Watched> Watcher<T> {
             }
         };
         *is_quiet = false;
-        let sight = match event {
-            WatchEvent::Added(Read(object)) | WatchEvent::Modified(Read(object)) => Sight::Changed(object),
-            WatchEvent::Deleted(Read(object)) => Sight::Gone(object),
+        let event = match event {
+            RawEvent::Added(Read(object)) | RawEvent::Modified(Read(object)) => WatchEvent::Applied(object),
+            RawEvent::Deleted(Read(object)) => WatchEvent::Deleted(object),
             // A list would not have it either.
-            WatchEvent::Added(Unreadable(stub))
-            | WatchEvent::Modified(Unreadable(stub))
-            | WatchEvent::Deleted(Unreadable(stub)) => {
+            RawEvent::Added(Unreadable(stub))
+            | RawEvent::Modified(Unreadable(stub))
+            | RawEvent::Deleted(Unreadable(stub)) => {
                 let Ok(object) = serde_json::from_value(stub) else { return Ok(None) };
-                Sight::Gone(object)
+                WatchEvent::Deleted(object)
             }
-            WatchEvent::Bookmark(bookmark) => {
+            RawEvent::Bookmark(bookmark) => {
                 *version = bookmark.metadata.resource_version;
                 self.succeeded();
                 return Ok(None);
             }
-            WatchEvent::Error(status) if status.code == 500 => return Err(self.start_over("the watch failed")),
-            WatchEvent::Error(status) => return Err(ApiError::Refused(status)),
+            RawEvent::Error(status) if status.code == 500 => return Err(self.start_over("the watch failed")),
+            RawEvent::Error(status) => return Err(ApiError::Refused(status)),
         };
-        if let Sight::Changed(object) | Sight::Gone(object) = &sight {
+        if let WatchEvent::Applied(object) | WatchEvent::Deleted(object) = &event {
             object.resource_version().clone_into(version);
         }
         self.succeeded();
-        Ok(Some(sight))
+        Ok(Some(event))
     }
 
     /// Goes on with a list, because the same watch would fail at the same event again.
@@ -243,7 +245,7 @@ mod tests {
         }
         let deep = format!(r#"{{"port": 1, "spec": {}{}}}"#, "[".repeat(9000), "]".repeat(9000));
         let event = event(&format!(r#"{{"type": "ADDED", "object": {deep}}}"#));
-        assert!(matches!(event, Ok(WatchEvent::Added(Lenient::Read(Object { port: 1, .. })))));
+        assert!(matches!(event, Ok(RawEvent::Added(Lenient::Read(Object { port: 1, .. })))));
     }
 
     #[test]
@@ -251,7 +253,7 @@ mod tests {
         let event = |object: &[u8]| [br#"{"type": "ADDED", "object": ""#, object, b"\"}\n"].concat();
         let body = futures::io::Cursor::new([event(b"\xff"), event(b"next"), b"{\"type".to_vec()].concat());
         let added = futures::executor::block_on_stream(events::<String>(body)).map(|event| match event {
-            Ok(WatchEvent::Added(object)) => object.read(),
+            Ok(RawEvent::Added(object)) => object.read(),
             _ => None,
         });
         assert_eq!(added.collect::<Vec<_>>(), [Some("?".to_owned()), Some("next".to_owned())]);
@@ -269,8 +271,8 @@ mod tests {
             });
             let api = KubernetesApi::new(kube::Client::new(server, "default"));
             let mut watcher = Watcher::<String>::after(api, Collection::new("/api/v1/pods"), "1".to_owned());
-            let sight = tokio::time::timeout(Duration::from_secs(30), watcher.next()).await.unwrap();
-            assert!(matches!(sight, Sight::All(list) if list.items == ["new"]));
+            let event = tokio::time::timeout(Duration::from_secs(30), watcher.next()).await.unwrap();
+            assert!(matches!(event, WatchEvent::Relisted(list) if list.items == ["new"]));
         }
     }
 }

@@ -38,8 +38,8 @@ async fn follow(api: &KubernetesApi) {
     let (mut backoff, mut retry_at) = (Backoff::default(), None);
     loop {
         tokio::select! {
-            Some(sight) = definitions.next() => drop(there.take(sight)),
-            Some(sight) = namespaces.next() => drop(spaces.take(sight)),
+            Some(event) = definitions.next() => drop(there.take(event)),
+            Some(event) = namespaces.next() => drop(spaces.take(event)),
             () = until(retry_at), if retry_at.is_some() => {}
         }
         if !there.is_listed() || !spaces.is_listed() {

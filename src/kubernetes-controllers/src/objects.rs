@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView};
 use kubernetes::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
-use kubernetes_api::{Collection, KubernetesApi, Sight, Watched, Watcher};
+use kubernetes_api::{Collection, KubernetesApi, WatchEvent, Watched, Watcher};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 
@@ -78,22 +78,22 @@ impl<T: HasMetadata> Watched for Arriving<T> {
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant, reason = "most news is of Pods")]
 pub(crate) enum ClusterNews {
-    Namespaces(Sight<Arriving<MetadataView>>),
-    Nodes(Sight<Arriving<NodeView>>),
-    Pods(Sight<Arriving<PodView>>),
-    Services(Sight<Arriving<ServiceView>>),
-    EndpointSlices(Sight<Arriving<EndpointSliceView>>),
+    Namespaces(WatchEvent<Arriving<MetadataView>>),
+    Nodes(WatchEvent<Arriving<NodeView>>),
+    Pods(WatchEvent<Arriving<PodView>>),
+    Services(WatchEvent<Arriving<ServiceView>>),
+    EndpointSlices(WatchEvent<Arriving<EndpointSliceView>>),
 }
 
 impl ClusterNews {
     /// Whether it tells everything that there is of a type.
     pub(crate) fn is_whole(&self) -> bool {
         match self {
-            Self::Namespaces(sight) => matches!(sight, Sight::All(_)),
-            Self::Nodes(sight) => matches!(sight, Sight::All(_)),
-            Self::Pods(sight) => matches!(sight, Sight::All(_)),
-            Self::Services(sight) => matches!(sight, Sight::All(_)),
-            Self::EndpointSlices(sight) => matches!(sight, Sight::All(_)),
+            Self::Namespaces(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::Nodes(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::Pods(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::Services(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::EndpointSlices(event) => matches!(event, WatchEvent::Relisted(_)),
         }
     }
 }
@@ -103,7 +103,7 @@ impl ClusterNews {
 pub(crate) fn watch<T: HasMetadata>(
     api: &KubernetesApi,
     collection: Collection,
-) -> BoxStream<'static, Sight<Arriving<T>>> {
+) -> BoxStream<'static, WatchEvent<Arriving<T>>> {
     let watcher = Watcher::new(api.clone(), collection);
     stream::unfold(watcher, |mut watcher| async { Some((watcher.next().await, watcher)) }).boxed()
 }
@@ -151,16 +151,16 @@ impl<T: HasMetadata> Known<T> {
     }
 
     /// Takes what a watch tells. After a list, all objects count as replaced.
-    pub(crate) fn take(&mut self, sight: Sight<Arriving<T>>) -> Vec<Replaced<T>> {
+    pub(crate) fn take(&mut self, event: WatchEvent<Arriving<T>>) -> Vec<Replaced<T>> {
         let id = |object: &T| (object.metadata().namespace.clone(), object.metadata().name.clone());
         let present = |Arriving(object)| (id(&object), Some(Arc::new(object)));
-        let news: BTreeMap<_, _> = match sight {
-            Sight::All(all) => {
+        let news: BTreeMap<_, _> = match event {
+            WatchEvent::Relisted(all) => {
                 self.is_listed = true;
                 self.objects.keys().map(|id| (id.clone(), None)).chain(all.items.into_iter().map(present)).collect()
             }
-            Sight::Changed(object) => [present(object)].into(),
-            Sight::Gone(Arriving(object)) => [(id(&object), None)].into(),
+            WatchEvent::Applied(object) => [present(object)].into(),
+            WatchEvent::Deleted(Arriving(object)) => [(id(&object), None)].into(),
         };
         let replace = |(id, after): (ObjectId, Option<Arc<T>>)| {
             let before = self.objects.remove(&id);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kubernetes::controllers::{CniPods, DataplaneSettings};
-use kubernetes_api::{Backoff, Collection, KubernetesApi, Sight, Watcher};
+use kubernetes_api::{Backoff, Collection, KubernetesApi, WatchEvent, Watcher};
 use kubernetes_store::KubernetesStore;
 use model::labels::WORKLOAD as WORKLOAD_LABEL;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
@@ -346,7 +346,7 @@ async fn follow<T: HasMetadata>(
     api: &KubernetesApi,
     path: &str,
     news: &mpsc::Sender<ClusterNews>,
-    of: fn(Sight<Arriving<T>>) -> ClusterNews,
+    of: fn(WatchEvent<Arriving<T>>) -> ClusterNews,
 ) {
     let mut watcher = Watcher::new(api.clone(), Collection::new(path));
     while news.send(of(watcher.next().await)).await.is_ok() {}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kubernetes::annotations::mesh_of;
 use kubernetes::controllers::CniPods;
 use kubernetes::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
-use kubernetes_api::Sight;
+use kubernetes_api::WatchEvent;
 
 use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
@@ -81,7 +81,7 @@ impl ClusterView {
     pub(crate) fn take(&mut self, news: ClusterNews, work: &mut BTreeSet<Work>) {
         let mut addresses = std::mem::take(&mut self.addresses);
         match news {
-            ClusterNews::Pods(sight) => {
+            ClusterNews::Pods(event) => {
                 let cni_pods = self.cni_pods.take();
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_pod(space, old, new, work);
@@ -90,18 +90,18 @@ impl ClusterView {
                         work::of_cni_pod(cni_pods, old, new, work);
                     }
                 };
-                self.take_objects(sight, |space| &mut space.pods, concerns, work);
+                self.take_objects(event, |space| &mut space.pods, concerns, work);
                 self.cni_pods = cni_pods;
             }
-            ClusterNews::Services(sight) => {
+            ClusterNews::Services(event) => {
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_service(space, old, new, work);
                     addresses.take_service(old, new);
                 };
-                self.take_objects(sight, |space| &mut space.services, concerns, work);
+                self.take_objects(event, |space| &mut space.services, concerns, work);
             }
-            ClusterNews::EndpointSlices(sight) => {
-                let is_list = matches!(sight, Sight::All(_));
+            ClusterNews::EndpointSlices(event) => {
+                let is_list = matches!(event, WatchEvent::Relisted(_));
                 let concerns =
                     |space: &mut NamespaceView, old: Option<&EndpointSliceView>, new: Option<&_>, work: &mut _| {
                         match new.or(old).filter(|_| is_list) {
@@ -109,17 +109,17 @@ impl ClusterView {
                             None => work::of_slice(space, old, new, work),
                         }
                     };
-                self.take_objects(sight, |space| &mut space.slices, concerns, work);
+                self.take_objects(event, |space| &mut space.slices, concerns, work);
             }
-            ClusterNews::Namespaces(sight) => self.take_namespaces(sight, work),
-            ClusterNews::Nodes(sight) => self.take_nodes(sight, work),
+            ClusterNews::Namespaces(event) => self.take_namespaces(event, work),
+            ClusterNews::Nodes(event) => self.take_nodes(event, work),
         }
         self.addresses = addresses;
     }
 
     fn take_objects<T: HasMetadata>(
         &mut self,
-        sight: Sight<Arriving<T>>,
+        event: WatchEvent<Arriving<T>>,
         list: fn(&mut NamespaceView) -> &mut Vec<T>,
         mut concerns: impl FnMut(&mut NamespaceView, Option<&T>, Option<&T>, &mut BTreeSet<Work>),
         work: &mut BTreeSet<Work>,
@@ -131,19 +131,19 @@ impl ClusterView {
             objects.extend(new.clone());
             concerns(space, old.as_ref(), new.as_ref(), work);
         };
-        match sight {
-            Sight::Changed(Arriving(object)) => {
+        match event {
+            WatchEvent::Applied(Arriving(object)) => {
                 let metadata = object.metadata().clone();
                 let space = self.namespaces.entry(metadata.namespace).or_default();
                 replace(space, &metadata.name, Some(object));
             }
-            Sight::Gone(Arriving(object)) => {
+            WatchEvent::Deleted(Arriving(object)) => {
                 let metadata = object.metadata();
                 let space = self.namespaces.entry(metadata.namespace.clone()).or_default();
                 replace(space, &metadata.name, None);
                 self.forget_if_empty(&metadata.namespace);
             }
-            Sight::All(all) => {
+            WatchEvent::Relisted(all) => {
                 let mut listed: BTreeMap<String, Vec<T>> = BTreeMap::new();
                 for Arriving(object) in all.items {
                     listed.entry(object.metadata().namespace.clone()).or_default().push(object);
@@ -161,12 +161,12 @@ impl ClusterView {
         }
     }
 
-    fn take_namespaces(&mut self, sight: Sight<Arriving<MetadataView>>, work: &mut BTreeSet<Work>) {
+    fn take_namespaces(&mut self, event: WatchEvent<Arriving<MetadataView>>, work: &mut BTreeSet<Work>) {
         let present = |Arriving(object): Arriving<MetadataView>| (object.metadata.name.clone(), Some(object.metadata));
-        let news: BTreeMap<_, _> = match sight {
-            Sight::Changed(object) => [present(object)].into(),
-            Sight::Gone(Arriving(object)) => [(object.metadata.name, None)].into(),
-            Sight::All(all) => {
+        let news: BTreeMap<_, _> = match event {
+            WatchEvent::Applied(object) => [present(object)].into(),
+            WatchEvent::Deleted(Arriving(object)) => [(object.metadata.name, None)].into(),
+            WatchEvent::Relisted(all) => {
                 let known = self.namespaces.keys().map(|name| (name.clone(), None));
                 known.chain(all.items.into_iter().map(present)).collect()
             }
@@ -194,11 +194,11 @@ impl ClusterView {
         Some((space, space.metadata.as_ref()?))
     }
 
-    fn take_nodes(&mut self, sight: Sight<Arriving<NodeView>>, work: &mut BTreeSet<Work>) {
-        let (gone, new) = match sight {
-            Sight::Changed(Arriving(node)) => (vec![node.metadata.name.clone()], vec![node]),
-            Sight::Gone(Arriving(node)) => (vec![node.metadata.name], Vec::new()),
-            Sight::All(all) => {
+    fn take_nodes(&mut self, event: WatchEvent<Arriving<NodeView>>, work: &mut BTreeSet<Work>) {
+        let (gone, new) = match event {
+            WatchEvent::Applied(Arriving(node)) => (vec![node.metadata.name.clone()], vec![node]),
+            WatchEvent::Deleted(Arriving(node)) => (vec![node.metadata.name], Vec::new()),
+            WatchEvent::Relisted(all) => {
                 let known = self.nodes.iter().map(|node| node.metadata.name.clone()).collect();
                 (known, all.items.into_iter().map(|Arriving(node)| node).collect())
             }
@@ -268,7 +268,7 @@ mod tests {
                 Arriving(EndpointSliceView { metadata, ..EndpointSliceView::default() })
             };
             let list = kubernetes_api::ObjectList { items: names.map(slice).collect(), metadata: Default::default() };
-            view.take(ClusterNews::EndpointSlices(Sight::All(list)), &mut work);
+            view.take(ClusterNews::EndpointSlices(WatchEvent::Relisted(list)), &mut work);
         }
         assert_eq!(view.namespaces["shop"].slices.len(), 2);
         assert_eq!(work, [Work::Search { namespace: "shop".into() }].into());
@@ -284,15 +284,18 @@ mod tests {
         };
         let shop = || Arriving(MetadataView { metadata: named("", "shop") });
         let pod = || Arriving(PodView { metadata: named("shop", "web"), ..PodView::default() });
-        view.take(ClusterNews::Pods(Sight::Changed(pod())), &mut work);
-        for sight in
-            [Sight::Changed(shop()), Sight::Gone(shop()), Sight::Changed(shop()), Sight::All(Default::default())]
-        {
+        view.take(ClusterNews::Pods(WatchEvent::Applied(pod())), &mut work);
+        for event in [
+            WatchEvent::Applied(shop()),
+            WatchEvent::Deleted(shop()),
+            WatchEvent::Applied(shop()),
+            WatchEvent::Relisted(Default::default()),
+        ] {
             work.clear();
-            view.take(ClusterNews::Namespaces(sight), &mut work);
+            view.take(ClusterNews::Namespaces(event), &mut work);
             assert_eq!(work, [Work::pod("shop", "web")].into());
         }
-        view.take(ClusterNews::Pods(Sight::Gone(pod())), &mut work);
+        view.take(ClusterNews::Pods(WatchEvent::Deleted(pod())), &mut work);
         assert!(view.namespaces.is_empty());
     }
 }

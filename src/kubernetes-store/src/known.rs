@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubernetes_api::{ObjectList, Sight};
+use kubernetes_api::{ObjectList, WatchEvent};
 use model::registry::{GLOBAL_SECRET, SECRET};
 use model::{Key, Kind, Resource};
 use store::{Observation, State};
@@ -33,7 +33,7 @@ pub(crate) struct KnownObjects {
     /// Objects that this process is writing.
     writing: BTreeSet<ObjectId>,
     /// What watches told of those in the meantime.
-    waiting: Vec<(Kind, Sight<StoredObject>)>,
+    waiting: Vec<(Kind, WatchEvent<StoredObject>)>,
     /// Those that a list did not have in the meantime, with the version of that list.
     unlisted: BTreeMap<ObjectId, u64>,
     progress: BTreeMap<Kind, Progress>,
@@ -61,23 +61,23 @@ impl KnownObjects {
     }
 
     /// Takes what a list or a watch tells, and gives what is new in it.
-    pub(crate) fn see(&mut self, state: &State, kind: Kind, sight: Sight<StoredObject>) -> Vec<Observation> {
-        match sight {
-            Sight::All(list) => self.see_all(state, kind, list),
-            Sight::Changed(object) => {
+    pub(crate) fn see(&mut self, state: &State, kind: Kind, event: WatchEvent<StoredObject>) -> Vec<Observation> {
+        match event {
+            WatchEvent::Relisted(list) => self.see_all(state, kind, list),
+            WatchEvent::Applied(object) => {
                 let id = self.id(kind, &object);
                 if self.writing.contains(&id) {
-                    self.waiting.push((kind, Sight::Changed(object)));
+                    self.waiting.push((kind, WatchEvent::Applied(object)));
                     return Vec::new();
                 }
                 let is_news = !self.deleted.contains_key(&object.metadata.uid)
                     && self.objects.get(&id).is_none_or(|known| known.version < version(&object));
                 if is_news { self.take(Some(state), id, object) } else { Vec::new() }
             }
-            Sight::Gone(object) => {
+            WatchEvent::Deleted(object) => {
                 let id = self.id(kind, &object);
                 if self.writing.contains(&id) {
-                    self.waiting.push((kind, Sight::Gone(object)));
+                    self.waiting.push((kind, WatchEvent::Deleted(object)));
                     return Vec::new();
                 }
                 self.deleted.remove(&object.metadata.uid);
@@ -100,7 +100,7 @@ impl KnownObjects {
         self.unlisted.extend(self.writing.iter().filter(|id| id.kind == kind).map(|id| (id.clone(), listed_at)));
         for object in list.items {
             self.unlisted.remove(&self.id(kind, &object));
-            news.extend(self.see(state, kind, Sight::Changed(object)));
+            news.extend(self.see(state, kind, WatchEvent::Applied(object)));
         }
         news
     }
@@ -116,7 +116,7 @@ impl KnownObjects {
 
     /// Gives what watches told of objects while they were written. [`KnownObjects::see`] keeps back again what concerns other
     /// transactions.
-    pub(crate) fn end_writing(&mut self, ids: &BTreeSet<ObjectId>) -> Vec<(Kind, Sight<StoredObject>)> {
+    pub(crate) fn end_writing(&mut self, ids: &BTreeSet<ObjectId>) -> Vec<(Kind, WatchEvent<StoredObject>)> {
         self.writing.retain(|id| !ids.contains(id));
         std::mem::take(&mut self.waiting)
     }
@@ -212,7 +212,7 @@ mod tests {
             let mut known = KnownObjects::new(Locations { system_namespace: "kuma-system".into() });
             known.begin_writing([id.clone()]);
             let list = from_value(json!({"metadata": {"resourceVersion": "5"}, "items": listed})).unwrap();
-            assert!(known.see(&State::new(), MESH, Sight::All(list)).is_empty());
+            assert!(known.see(&State::new(), MESH, WatchEvent::Relisted(list)).is_empty());
             known.answered(id.clone(), from_value(mesh(written_at)).unwrap());
             known.end_writing(&BTreeSet::new());
             assert!(known.forget_unlisted().is_empty(), "another transaction has ended");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubernetes_api::{ApiError, Collection, KubernetesApi, Sight, Watched, Watcher};
+use kubernetes_api::{ApiError, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -186,11 +186,11 @@ impl Candidate {
         loop {
             let duration = self.settings.lease_duration;
             match tokio::time::timeout_at(seen + duration, watcher.next()).await {
-                Ok(sight) => {
-                    current = match sight {
-                        Sight::All(list) => list.items.into_iter().next(),
-                        Sight::Changed(lease) => Some(lease),
-                        Sight::Gone(_) => None,
+                Ok(event) => {
+                    current = match event {
+                        WatchEvent::Relisted(list) => list.items.into_iter().next(),
+                        WatchEvent::Applied(lease) => Some(lease),
+                        WatchEvent::Deleted(_) => None,
                     };
                     seen = Instant::now();
                     if let Some(lease) = current.as_ref().filter(|lease| !lease.is_free_for(&self.settings.identity)) {

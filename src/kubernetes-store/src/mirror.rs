@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kubernetes_api::{ObjectList, Sight};
+use kubernetes_api::{ObjectList, WatchEvent};
 use model::{Key, Kind, Timestamp};
 use store::{ChangeBatch, Feed, Guard, GuardFailure, Observation, Op, Revision, State, Txn};
 use tokio::sync::Notify;
@@ -30,7 +30,7 @@ impl Mirror {
         let (mut known, empty) = (KnownObjects::new(locations.clone()), State::new());
         let mut resources = Vec::new();
         for (kind, list) in lists {
-            let list = Sight::All(list);
+            let list = WatchEvent::Relisted(list);
             known.progress(kind).takes_watched(&list);
             let seen = known.see(&empty, kind, list);
             resources.extend(seen.into_iter().filter_map(|observation| observation.resource));
@@ -47,10 +47,10 @@ impl Mirror {
     }
 
     /// Takes what the watcher of a kind tells.
-    pub(crate) fn see(&self, kind: Kind, sight: Sight<StoredObject>) {
+    pub(crate) fn see(&self, kind: Kind, event: WatchEvent<StoredObject>) {
         let mut known = self.known();
-        if known.progress(kind).takes_watched(&sight) {
-            self.publish_news(|state| known.see(state, kind, sight));
+        if known.progress(kind).takes_watched(&event) {
+            self.publish_news(|state| known.see(state, kind, event));
         }
     }
 
@@ -58,7 +58,7 @@ impl Mirror {
     pub(crate) fn catch_up(&self, kind: Kind, list: ObjectList<StoredObject>) {
         let mut known = self.known();
         if known.progress(kind).takes_list(&list.metadata.resource_version) {
-            self.publish_news(|state| known.see(state, kind, Sight::All(list)));
+            self.publish_news(|state| known.see(state, kind, WatchEvent::Relisted(list)));
         }
     }
 
@@ -181,8 +181,8 @@ impl Drop for Writing<'_> {
             return;
         }
         let mut known = self.mirror.known();
-        for (kind, sight) in known.end_writing(&self.objects) {
-            self.mirror.publish_news(|state| known.see(state, kind, sight));
+        for (kind, event) in known.end_writing(&self.objects) {
+            self.mirror.publish_news(|state| known.see(state, kind, event));
         }
         self.mirror.publish_news(|_| known.forget_unlisted());
         self.mirror.released.notify_waiters();
@@ -211,19 +211,19 @@ mod tests {
         };
         let (mirror, object) = (mirror(), |version| from_value(mesh(version)).unwrap());
         let count = || mirror.feed.snapshot().count(MESH);
-        mirror.see(MESH, Sight::Changed(object(1)));
-        mirror.see(MESH, Sight::Gone(object(3)));
+        mirror.see(MESH, WatchEvent::Applied(object(1)));
+        mirror.see(MESH, WatchEvent::Deleted(object(3)));
         mirror.catch_up(MESH, list(2, vec![mesh(1)]));
         assert_eq!(count(), 0, "the list is older than the watch");
         mirror.catch_up(MESH, list(5, vec![mesh(4)]));
         assert_eq!(count(), 1);
         mirror.catch_up(MESH, list(8, vec![]));
         mirror.catch_up(MESH, list(6, vec![mesh(4)]));
-        mirror.see(MESH, Sight::Changed(object(4)));
+        mirror.see(MESH, WatchEvent::Applied(object(4)));
         assert_eq!(count(), 0, "both are older than the last list");
-        mirror.see(MESH, Sight::All(list(2, vec![mesh(1)])));
+        mirror.see(MESH, WatchEvent::Relisted(list(2, vec![mesh(1)])));
         assert_eq!(count(), 1, "the cluster was restored");
-        mirror.see(MESH, Sight::Gone(object(3)));
+        mirror.see(MESH, WatchEvent::Deleted(object(3)));
         assert_eq!(count(), 0);
     }
 

@@ -1,7 +1,7 @@
 //! Keeps the objects of a kind from going back in time. They come from its watcher and from the lists of consistent reads, which
 //! overtake each other. Nothing is remembered of a deleted object, so an older list or event would bring it back.
 
-use kubernetes_api::Sight;
+use kubernetes_api::WatchEvent;
 
 use crate::object::StoredObject;
 
@@ -15,10 +15,10 @@ pub(crate) struct Progress {
 
 impl Progress {
     /// Whether a list or an event of the watcher has to be taken.
-    pub(crate) fn takes_watched(&mut self, sight: &Sight<StoredObject>) -> bool {
-        let (version, is_list) = match sight {
-            Sight::All(list) => (&list.metadata.resource_version, true),
-            Sight::Changed(object) | Sight::Gone(object) => (&object.metadata.resource_version, false),
+    pub(crate) fn takes_watched(&mut self, event: &WatchEvent<StoredObject>) -> bool {
+        let (version, is_list) = match event {
+            WatchEvent::Relisted(list) => (&list.metadata.resource_version, true),
+            WatchEvent::Applied(object) | WatchEvent::Deleted(object) => (&object.metadata.resource_version, false),
         };
         let Ok(version) = version.parse() else { return true };
         self.watched = version;

@@ -101,8 +101,8 @@ impl KubernetesStore {
 /// Follows the objects of a kind until the store is closed.
 async fn follow(inner: Arc<Inner>, kind: Kind, version: String) {
     let mut watcher = Watcher::after(inner.api.clone(), inner.locations.collection(kind), version);
-    while let Some(sight) = inner.stop.run_until_cancelled(watcher.next()).await {
-        inner.mirror.see(kind, sight);
+    while let Some(event) = inner.stop.run_until_cancelled(watcher.next()).await {
+        inner.mirror.see(kind, event);
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView, RouteTarget, owner_label};
 use kubernetes::objects::{MetadataView, ServiceView};
-use kubernetes_api::Sight;
+use kubernetes_api::WatchEvent;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use model::{Change, Resource};
 use store::Event;
@@ -28,10 +28,10 @@ type RouteQueue = FairQueue<Owner>;
 
 /// What a watch tells.
 pub(super) enum RouteNews {
-    Routes(Sight<Arriving<HttpRouteView>>),
-    Grants(Sight<Arriving<ReferenceGrantView>>),
-    Services(Sight<Arriving<ServiceView>>),
-    Namespaces(Sight<Arriving<MetadataView>>),
+    Routes(WatchEvent<Arriving<HttpRouteView>>),
+    Grants(WatchEvent<Arriving<ReferenceGrantView>>),
+    Services(WatchEvent<Arriving<ServiceView>>),
+    Namespaces(WatchEvent<Arriving<MetadataView>>),
     Stored(Event),
 }
 
@@ -57,11 +57,11 @@ impl Cluster {
     /// Takes a change, and adds the routes that it concerns to the queue.
     pub(super) fn take(&mut self, news: RouteNews, system_namespace: &str, queue: &mut RouteQueue) {
         match news {
-            RouteNews::Routes(sight) => {
-                self.routes.take(sight).into_iter().for_each(|route| self.take_route(&route, queue))
+            RouteNews::Routes(event) => {
+                self.routes.take(event).into_iter().for_each(|route| self.take_route(&route, queue))
             }
-            RouteNews::Grants(sight) => {
-                for Replaced { id: (namespace, _), .. } in self.grants.take(sight) {
+            RouteNews::Grants(event) => {
+                for Replaced { id: (namespace, _), .. } in self.grants.take(event) {
                     let references = self.references_from(&(namespace.clone(), String::new()));
                     let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
                     // The author of a route would put off the end of a grant with other work.
@@ -69,14 +69,14 @@ impl Cluster {
                     of_others.for_each(|route| queue.add(owner(route), Urgency::Urgent));
                 }
             }
-            RouteNews::Services(sight) => {
-                let changed = self.services.take(sight);
+            RouteNews::Services(event) => {
+                let changed = self.services.take(event);
                 for service in changed.iter().filter(|service| service.differs_in(RouteTarget::of_service)) {
                     queue.extend(self.referring_to(&service.id));
                 }
             }
-            RouteNews::Namespaces(sight) => {
-                let changed = self.namespaces.take(sight);
+            RouteNews::Namespaces(event) => {
+                let changed = self.namespaces.take(event);
                 for namespace in changed.iter().filter(|space| space.differs_in(|space| space.metadata.labels.clone()))
                 {
                     queue.extend(self.routes.in_namespace(&namespace.id.1).map(|(id, _)| owner(id)));
@@ -171,8 +171,8 @@ mod tests {
 
     use super::*;
 
-    fn changed<T: DeserializeOwned>(namespace: &str, name: &str, spec: &Value) -> Sight<Arriving<T>> {
-        Sight::Changed(Arriving(
+    fn changed<T: DeserializeOwned>(namespace: &str, name: &str, spec: &Value) -> WatchEvent<Arriving<T>> {
+        WatchEvent::Applied(Arriving(
             read(&json!({"metadata": {"namespace": namespace, "name": name}, "spec": spec})).unwrap(),
         ))
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use identity::RsaPrivateKey;
 use identity::token::KeyRing;
-use kubernetes_api::{Backoff, Collection, KubernetesApi, Sight, Watched, Watcher};
+use kubernetes_api::{Backoff, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
 use kubernetes_store::{KubernetesStore, while_leading};
 use model::defaults::mesh_policies;
 use model::kinds::mesh::Mesh;
@@ -58,9 +58,9 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Setting
     let mut watcher = Watcher::<MeshObject>::new(api.clone(), Collection::new(MESHES));
     loop {
         let meshes = match watcher.next().await {
-            Sight::All(list) => list.items,
-            Sight::Changed(mesh) => vec![mesh],
-            Sight::Gone(_) => continue,
+            WatchEvent::Relisted(list) => list.items,
+            WatchEvent::Applied(mesh) => vec![mesh],
+            WatchEvent::Deleted(_) => continue,
         };
         for mesh in meshes {
             let is_done = mesh.metadata.annotations.get(GENERATED).is_some_and(|value| value == "true");
