@@ -5,37 +5,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use limits::{Budget, Budgets, OpenCalls, ThreadPool};
-use model::Labels;
+use limits::{BlockingPool, OpenCalls, RequestQueue};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::{RecentWorkloads, TokenOwner};
 use crate::arbiters::Arbiters;
-use crate::dns_resolver::LookupShares;
 use crate::health::Watchers;
 use crate::identities::CertificateIssuer;
 use crate::insights::InsightRecorder;
 use crate::mesh::publisher::MeshPublisher;
 use crate::propagation::commit_latency::CommitLatency;
-use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
 /// A proxy has two streams, ADS and HDS. Those of its former connections may not have ended yet.
 const STREAMS_OF_PROXY_MAX: usize = 8;
-
-/// What a new stream or a change of health takes from the budget of a proxy. Both can change all other proxies.
-pub(crate) const CHANGE_COST: Duration = Duration::from_millis(500);
-
-/// What the endpoints of a changed Dataplane take from a budget. Its callers get its labels once for each inbound.
-pub(crate) fn endpoints_cost(labels: &Labels, inbounds: usize) -> Duration {
-    const ENDPOINT_LEN: usize = 128;
-    const BYTES_A_MILLISECOND: usize = 20;
-    let len = ENDPOINT_LEN + labels.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-    Duration::from_millis((inbounds * len / BYTES_A_MILLISECOND) as u64)
-}
 
 pub(crate) struct SharedContext {
     pub(crate) settings: ActorSettings,
@@ -48,10 +33,10 @@ pub(crate) struct SharedContext {
     pub(crate) watchers: Watchers,
     /// The streams of each token for each proxy. Those of a token with a name count before they are admitted.
     pub(crate) streams_by_token: OpenCalls,
-    /// Limits the work that each proxy causes, by `mesh/name`.
-    budgets: Budgets,
-    pub(crate) lookup_shares: LookupShares,
-    pub(crate) recent_workloads: RecentWorkloads,
+    /// TokenReviews, by client address.
+    pub(crate) token_reviews: RequestQueue,
+    /// DNS lookups, by the zone or token that named the host.
+    pub(crate) dns_lookups: RequestQueue,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
     /// Cancelled when insights receive no further changes.
@@ -60,9 +45,8 @@ pub(crate) struct SharedContext {
     pub(crate) all_written: CancellationToken,
     /// Notified when the propagation of a revision may have changed.
     pub(crate) moved: Arc<Notify>,
-    /// Two threads search the causes of NACKs, and one owner gets only one. When all proxies reject the same resource, the
-    /// control plane still has CPU time to send the fix.
-    pub(crate) nack_diagnoses: ThreadPool<TokenOwner>,
+    /// Searches for the causes of NACKs, by namespace or token.
+    pub(crate) nack_diagnoses: BlockingPool,
     /// Limits the first configurations of newly connected proxies to two per actor thread, so that a
     /// change never waits for many of them.
     pub(crate) first_configurations: Arc<Semaphore>,
@@ -89,14 +73,13 @@ impl SharedContext {
             certificate_issuer,
             watchers: Watchers::default(),
             streams_by_token: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
-            budgets: Budgets::default(),
-            lookup_shares: LookupShares::default(),
-            recent_workloads: RecentWorkloads::default(),
+            token_reviews: RequestQueue::new("token_reviews", 32, 5),
+            dns_lookups: RequestQueue::new("dns_lookups", 128, 16),
             draining: CancellationToken::new(),
             last_write: CancellationToken::new(),
             all_written: CancellationToken::new(),
             moved: Arc::default(),
-            nack_diagnoses: ThreadPool::new("nack-diagnosis", 2),
+            nack_diagnoses: BlockingPool::new("nack_diagnoses"),
             first_configurations,
             token_secrets: watch::Sender::new(0),
             differences: AtomicU64::new(0),
@@ -115,15 +98,6 @@ impl SharedContext {
     /// The same for a name that may be of no mesh: publishers are never dropped.
     pub(crate) fn existing_publisher(&self, mesh: &str) -> Option<Arc<MeshPublisher>> {
         self.publishers.lock().unwrap_or_else(PoisonError::into_inner).get(mesh).cloned()
-    }
-
-    /// The budget of a proxy that has authenticated.
-    pub(crate) fn budget(&self, id: &ProxyId) -> Budget {
-        self.budget_of(&format!("{}/{}", id.mesh, id.name))
-    }
-
-    pub(crate) fn budget_of(&self, name: &str) -> Budget {
-        if self.settings.keeps_budgets { self.budgets.of(name) } else { Budget::default() }
     }
 
     pub(crate) fn publishers(&self) -> Vec<Arc<MeshPublisher>> {
@@ -165,17 +139,5 @@ impl SharedContext {
 impl std::fmt::Debug for SharedContext {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SharedContext").finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn labels_cost_once_for_each_inbound() {
-        let labels = |len| Labels::from([("a".to_owned(), "x".repeat(len))]);
-        assert!(endpoints_cost(&labels(300), 4) < CHANGE_COST);
-        assert_eq!(endpoints_cost(&labels(2000), 10).as_secs(), 1, "20 KB");
     }
 }

@@ -35,8 +35,6 @@ pub struct ActorSettings {
     pub hardens_listeners: bool,
     /// `policies.maxPortsPerNamespace`: how many ports of one namespace the proxies of others get without `reachableBackends`.
     pub ports_of_namespace_max: Option<NonZeroUsize>,
-    /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
-    pub keeps_budgets: bool,
     pub authentication: Authentication,
     /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
     /// its identity, and its roles.
@@ -89,7 +87,6 @@ impl Default for ActorSettings {
             resolves_backends_anywhere: false,
             hardens_listeners: true,
             ports_of_namespace_max: None,
-            keeps_budgets: true,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
             trust_inline_dataplanes: false,

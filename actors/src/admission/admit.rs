@@ -24,7 +24,7 @@ use super::register;
 use super::service_account::ReviewedAccount;
 use super::stream_token::StreamToken;
 use crate::ads::request::WireRequest;
-use crate::context::{CHANGE_COST, SharedContext};
+use crate::context::SharedContext;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
 /// Kubernetes tells when an object was made in whole seconds.
@@ -89,15 +89,12 @@ pub(crate) async fn admit(
     let raw = raw.ok_or(AdmissionError::NoMetadata)?;
     // The state holds former versions of all resources while the stream waits.
     drop(state);
-    let slot = async {
-        if let Some(inline) = &inline {
-            register::prepare(shared, inline, &grants).await?;
-        }
-        take_slot(shared, id, token).await
-    };
+    if let Some(inline) = &inline {
+        register::precheck(shared, inline, &grants)?;
+    }
     let mut slot = tokio::select! {
         biased;
-        slot = slot => slot?,
+        slot = ConnectionSlot::take(shared, id) => slot.ok_or(AdmissionError::Duplicate)?,
         () = closed => return Err(AdmissionError::Closed),
     };
     // The proxy may have waited for the slot. What its token grants by now counts.
@@ -116,19 +113,6 @@ pub(crate) async fn admit(
     };
     let token = StreamToken { id: slot.id.clone(), token: credential };
     Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, dataplane, token })
-}
-
-async fn take_slot(
-    shared: &Arc<SharedContext>,
-    id: ProxyId,
-    token: &HeaderToken,
-) -> Result<ConnectionSlot, AdmissionError> {
-    let slot = ConnectionSlot::take(shared, id).await.ok_or(AdmissionError::Duplicate)?;
-    // A token with a name was charged before its request was read.
-    if token.proxy().is_none() {
-        shared.budget(&slot.id).spend(CHANGE_COST).await;
-    }
-    Ok(slot)
 }
 
 /// The account of a Pod. A token counts only if the cluster has accepted it since the Dataplane was made: a former Pod of

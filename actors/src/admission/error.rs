@@ -107,14 +107,6 @@ pub enum RegistrationError {
     /// Others changed the Dataplane at the same time, on every attempt.
     #[error("attempt to concurently register deleted DPP resource, needs retry")]
     Contended,
-    /// The proxy has used up its budget for new ports and endpoints.
-    #[error("the proxy has changed its ports or labels too often, try again later")]
-    Throttled,
-    /// The proxy changes its workload again and again.
-    #[error(
-        "the proxy had {0} other workloads in the last hour: use one of them, or a token that is bound to the workload"
-    )]
-    Workloads(usize),
     /// It is not a valid Dataplane.
     #[error("{0}")]
     Invalid(String),

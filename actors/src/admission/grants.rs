@@ -19,7 +19,7 @@ use store::State;
 
 use super::error::AdmissionError;
 use super::service_account::ReviewedAccount;
-use super::stream_token::{TokenHash, TokenOwner};
+use super::stream_token::TokenHash;
 use crate::identities::mesh_ca;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
@@ -119,10 +119,10 @@ impl Grants {
     }
 
     /// Who has this credential.
-    pub(crate) fn owner(&self, token: TokenHash) -> TokenOwner {
+    pub(crate) fn owner(&self, token: TokenHash) -> String {
         match &self.proof {
-            Proof::Account(account, _) => TokenOwner::Namespace(account.namespace.clone()),
-            Proof::Token(_) | Proof::Unneeded => TokenOwner::Holder(token),
+            Proof::Account(account, _) => account.namespace.clone(),
+            Proof::Token(_) | Proof::Unneeded => format!("{token:?}"),
         }
     }
 
@@ -160,11 +160,6 @@ impl Grants {
     /// Whether the credential is a token without a name.
     pub(crate) fn is_for_any_name(&self) -> bool {
         self.claims().is_some_and(|claims| claims.name.is_empty())
-    }
-
-    /// Whether the token is for one proxy, which may choose its workload.
-    pub(super) fn binds_only_name(&self) -> bool {
-        self.claims().is_some_and(|claims| !claims.name.is_empty() && claims.workload.is_empty())
     }
 
     /// The labels of a Dataplane that are not granted. A MeshIdentity that is written later may use them.

@@ -15,25 +15,10 @@ use crate::context::SharedContext;
 /// Maximum number of meshes whose keys are tried for a token without a mesh.
 const MESHES_TRIED: usize = 8;
 
-/// A stream that counts for the token of a proxy, until this is dropped.
-#[derive(Debug)]
-pub(crate) struct CountedStream {
-    /// As `mesh/name`. All tokens of a proxy share its budget.
-    proxy: String,
-    _call: OpenCall,
-}
-
-impl CountedStream {
-    /// Counts a stream of a verified token. Each token counts by itself: the streams of a revoked one stay open while their
-    /// responses are not read, and must not keep its successor out.
-    pub(crate) fn open(streams: &OpenCalls, proxy: String, token_id: &str) -> Result<Self, AdmissionError> {
-        let call = streams.open(&format!("{proxy} {token_id}")).ok_or(AdmissionError::Duplicate)?;
-        Ok(Self { proxy, _call: call })
-    }
-
-    pub(crate) fn proxy(&self) -> &str {
-        &self.proxy
-    }
+/// Counts a stream of the proxy `mesh/name` until the result is dropped. Each token has its own count, so that a stolen one
+/// cannot lock out its replacement.
+pub(crate) fn count_stream(streams: &OpenCalls, proxy: &str, token_id: &str) -> Result<OpenCall, AdmissionError> {
+    streams.open(&format!("{proxy} {token_id}")).ok_or(AdmissionError::Duplicate)
 }
 
 /// The token in the headers of a stream.
@@ -42,7 +27,7 @@ pub(crate) enum HeaderToken {
     /// A valid token of some Dataplane, or proxies need none.
     Valid {
         /// Counts the stream, see [`require_token_of_mesh`].
-        call: Option<CountedStream>,
+        _call: Option<OpenCall>,
     },
     /// A token of this service account.
     Account(ReviewedAccount),
@@ -61,15 +46,10 @@ impl HeaderToken {
             return account.map(Self::Account).map_err(|why| AdmissionError::Authentication(why.to_string()));
         }
         match mesh_of(shared, token) {
-            Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { call }),
-            None if matches!(shared.settings.authentication, Authentication::None) => Ok(Self::Valid { call: None }),
+            Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { _call: call }),
+            None if matches!(shared.settings.authentication, Authentication::None) => Ok(Self::Valid { _call: None }),
             None => Ok(Self::Invalid),
         }
-    }
-
-    /// The proxy that the token is bound to, as `mesh/name`.
-    pub(crate) fn proxy(&self) -> Option<&str> {
-        if let Self::Valid { call } = self { call.as_ref().map(CountedStream::proxy) } else { None }
     }
 
     pub(super) fn account(&self) -> Option<&ReviewedAccount> {
@@ -93,7 +73,7 @@ fn mesh_of(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
 pub(crate) fn require_token(
     shared: &SharedContext,
     token: &PresentedToken,
-) -> Result<Option<CountedStream>, AdmissionError> {
+) -> Result<Option<OpenCall>, AdmissionError> {
     let mesh = mesh_of(shared, token).or_else(|| claimed_mesh(&token.text));
     require_token_of_mesh(shared, token, &mesh.unwrap_or_default())
 }
@@ -105,7 +85,7 @@ pub(super) fn require_token_of_mesh(
     shared: &SharedContext,
     token: &PresentedToken,
     mesh: &str,
-) -> Result<Option<CountedStream>, AdmissionError> {
+) -> Result<Option<OpenCall>, AdmissionError> {
     let settings = &shared.settings;
     if let Authentication::ServiceAccount(_) = settings.authentication {
         return Err(AdmissionError::Authentication("a dataplane token is required".to_owned()));
@@ -114,19 +94,5 @@ pub(super) fn require_token_of_mesh(
     let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
     let named = claims.filter(|claims| !claims.name.is_empty());
     let proxy = named.map(|claims| format!("{mesh}/{}", claims.name));
-    proxy.map(|proxy| CountedStream::open(&shared.streams_by_token, proxy, &token.id())).transpose()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tokens_of_a_proxy_share_its_budget_but_not_its_streams() {
-        let streams = OpenCalls::at_most(1);
-        let open = |token| CountedStream::open(&streams, "default/web".to_owned(), token).ok();
-        let tokens = ["old", "new"].map(|token| HeaderToken::Valid { call: open(token) });
-        assert_eq!(tokens.each_ref().map(HeaderToken::proxy), [Some("default/web"); 2]);
-        assert!(open("old").is_none());
-    }
+    proxy.map(|proxy| count_stream(&shared.streams_by_token, &proxy, &token.id())).transpose()
 }

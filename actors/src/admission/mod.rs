@@ -9,7 +9,6 @@ mod header_token;
 mod inline_dataplane;
 mod own_dataplane;
 mod presented_token;
-mod recent_workloads;
 mod register;
 mod service_account;
 mod stream_token;
@@ -20,12 +19,11 @@ pub use authenticate::Authentication;
 pub(crate) use connection_slot::ConnectionSlot;
 pub use error::{AdmissionError, RegistrationError};
 pub(crate) use grants::{Claimant, Grants};
-pub(crate) use header_token::{CountedStream, HeaderToken, require_token};
+pub(crate) use header_token::{HeaderToken, count_stream, require_token};
 pub(crate) use own_dataplane::{OwnDataplane, is_same_but_for_health};
 pub(crate) use presented_token::PresentedToken;
-pub(crate) use recent_workloads::RecentWorkloads;
 pub use service_account::{ReviewError, ReviewedAccount, TokenReviewer};
-pub(crate) use stream_token::{StreamToken, TokenHash, TokenOwner};
+pub(crate) use stream_token::{StreamToken, TokenHash};
 pub(crate) use token_secrets::follow as follow_token_secrets;
 
 #[cfg(test)]

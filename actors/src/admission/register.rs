@@ -2,15 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-use limits::Budget;
-use model::kinds::dataplane::{Dataplane, Registration, registering_token};
+use model::kinds::dataplane::{Registration, registering_token};
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::labels::{NAMESPACE, WORKLOAD};
+use model::labels::NAMESPACE;
 use model::names::DISPLAY_NAME_LEN_MAX;
 use model::registry::MESH;
-use model::{Key, Labels, Resource, Spec};
+use model::{Key, Resource, Spec};
 use store::{CommitError, GuardFailure, Put, State, StatusChange, Txn};
 use tracing::{info, warn};
 
@@ -20,8 +18,7 @@ use super::grants::{Claimant, Grants};
 use super::inline_dataplane::InlineDataplane;
 use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health};
 use super::presented_token::PresentedToken;
-use super::recent_workloads::WORKLOADS_MAX;
-use crate::context::{SharedContext, endpoints_cost};
+use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.
@@ -57,8 +54,7 @@ pub(crate) async fn register(
         let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
-        let token_id = credential.id();
-        let registration = Registration { claimed_labels, token_id: token_id.clone() };
+        let registration = Registration { claimed_labels, token_id: credential.id() };
         let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
         let has_no_status = replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
@@ -69,16 +65,12 @@ pub(crate) async fn register(
                 return Ok(registered(state.revision()));
             }
         }
-        // Another stream of the proxy may have changed the Dataplane, or used the budget, while this one waited for its slot.
-        let cost = cost_of_change(inline, &labels, state.get(&key).map(Arc::as_ref));
-        check_rates(shared, inline, labels.get(WORKLOAD).filter(|_| grants.binds_only_name()), token_id, cost)?;
         let txn = Txn::new().require_as_in(&state, key.clone());
         let txn = if takes_over { txn.delete(key.clone()) } else { txn };
         let owner = Some(mesh.clone());
         let put = Put { key: key.clone(), labels: labels.clone(), spec: spec.clone(), status, owner, times: None };
         match shared.store.commit(credential.guard(txn.put_with(put), &state)).await {
             Ok(committed) => {
-                ports_budget(shared, &inline.id).charge(cost);
                 shared.publisher(&inline.id.mesh).registrations.count();
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");
                 return Ok(registered(committed.revision));
@@ -107,23 +99,6 @@ fn check_name_at_global(
         return Err(RegistrationError::Invalid(format!(
             "name: must be no more than {DISPLAY_NAME_LEN_MAX} characters"
         )));
-    }
-    Ok(())
-}
-
-/// Refuses a proxy that has changed its ports too often, or the workload that it has `chosen`.
-fn check_rates(
-    shared: &SharedContext,
-    inline: &InlineDataplane,
-    chosen: Option<&String>,
-    token_id: String,
-    cost: Duration,
-) -> Result<(), RegistrationError> {
-    if !cost.is_zero() && ports_budget(shared, &inline.id).is_used_up() {
-        return Err(RegistrationError::Throttled);
-    }
-    if chosen.is_some_and(|workload| !shared.recent_workloads.claim(&inline.id, token_id, workload)) {
-        return Err(RegistrationError::Workloads(WORKLOADS_MAX));
     }
     Ok(())
 }
@@ -158,50 +133,17 @@ fn status_change(stored: Option<&Resource>, registration: Registration) -> Resul
     Spec::of(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
 }
 
-/// Refuses a proxy that may not replace the stored Dataplane, and waits for the budget of one that may. This comes before it takes
-/// the connection slot of that name, so that it neither keeps another proxy out nor spends that one's budgets.
-pub(crate) async fn prepare(
+/// Refuses a proxy that may not replace the stored Dataplane, before it can take the connection slot of that name.
+pub(crate) fn precheck(
     shared: &SharedContext,
     inline: &InlineDataplane,
     grants: &Grants,
-) -> Result<(), AdmissionError> {
-    let cost = {
-        let state = shared.store.snapshot();
-        let labels = inline.stored_labels(&shared.settings);
-        let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
-        check_name_at_global(&inline.id, grants, &grants.claimed_labels(&state, &shared.settings, claimant))?;
-        let stored = state.get(&inline.id.dataplane()).map(Arc::as_ref);
-        if let Some(stored) = stored {
-            check_replacement(shared, &state, inline, grants, stored)?;
-        }
-        cost_of_change(inline, &labels, stored)
-    };
-    if !cost.is_zero() {
-        ports_budget(shared, &inline.id).available().await;
-    }
-    Ok(())
-}
-
-/// New ports and endpoints go to all other proxies. They have a budget of their own, so that a proxy with many ports gets its first
-/// configuration at once.
-fn ports_budget(shared: &SharedContext, id: &ProxyId) -> Budget {
-    shared.budget_of(&format!("ports of {id}"))
-}
-
-fn cost_of_change(inline: &InlineDataplane, labels: &Labels, stored: Option<&Resource>) -> Duration {
-    const PORT_COST: Duration = Duration::from_millis(250);
-    let ports = |spec: &Spec| -> BTreeSet<_> {
-        let inbounds = spec.get::<Dataplane>().map_or(&[][..], Dataplane::inbounds).iter();
-        // The order decides which of two ports with the same name counts.
-        inbounds.map(|inbound| (inbound.port, inbound.name.clone(), inbound.protocol.clone())).enumerate().collect()
-    };
-    if stored.is_some_and(|stored| stored.spec == inline.spec && stored.meta.labels == *labels) {
-        return Duration::ZERO;
-    }
-    // With other labels the ports can belong to another service, or have another identity. Callers then change all their clusters.
-    let stored = stored.filter(|stored| stored.meta.labels == *labels);
-    let (new, old) = (ports(&inline.spec), stored.map(|stored| ports(&stored.spec)).unwrap_or_default());
-    new.difference(&old).map(|_| PORT_COST).sum::<Duration>() + endpoints_cost(labels, new.len())
+) -> Result<(), RegistrationError> {
+    let state = shared.store.snapshot();
+    let labels = inline.stored_labels(&shared.settings);
+    let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
+    check_name_at_global(&inline.id, grants, &grants.claimed_labels(&state, &shared.settings, claimant))?;
+    state.get(&inline.id.dataplane()).map_or(Ok(()), |stored| check_replacement(shared, &state, inline, grants, stored))
 }
 
 /// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or it has become that of another proxy.

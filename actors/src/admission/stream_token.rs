@@ -38,15 +38,6 @@ pub(crate) struct StreamToken {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TokenHash([u8; blake3::OUT_LEN]);
 
-/// Who runs a proxy. One owner can run many.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum TokenOwner {
-    /// Each Pod has its own token.
-    Namespace(String),
-    /// Whoever has this token.
-    Holder(TokenHash),
-}
-
 impl StreamToken {
     pub(crate) fn hash(&self) -> TokenHash {
         TokenHash(blake3::hash(self.token.text.as_bytes()).into())

@@ -105,7 +105,7 @@ impl World {
     /// Admits the proxy, which waits for its slot until `meanwhile` has happened. Returns why it is refused.
     async fn refusal_after(&self, inline: Option<&str>, meanwhile: impl Future<Output = ()>) -> Option<String> {
         let first = first_request(inline);
-        let token = HeaderToken::Valid { call: None };
+        let token = HeaderToken::Valid { _call: None };
         let former = ConnectionSlot::take(&self.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
         let mut admission = pin!(admit(&self.shared, self.token(), &first, &token, std::future::pending()));
         assert!(poll!(&mut admission).is_pending(), "it waits for the slot");
@@ -262,7 +262,7 @@ async fn a_closed_stream_does_not_wait_for_its_slot() {
     let test = async {
         let world = World::new().await;
         let _former = ConnectionSlot::take(&world.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
-        let (first, token) = (first_request(Some(&document(&json!([])))), HeaderToken::Valid { call: None });
+        let (first, token) = (first_request(Some(&document(&json!([])))), HeaderToken::Valid { _call: None });
         let refused = admit(&world.shared, world.token(), &first, &token, async {}).await;
         assert!(matches!(refused, Err(super::AdmissionError::Closed)), "{refused:?}");
     };
@@ -279,32 +279,9 @@ async fn a_proxy_does_not_wait_for_the_slot_of_a_dataplane_that_it_may_not_repla
         let txn = Txn::new().put_owned(key, labels, of_other.spec.clone(), Key::global(MESH, "default"));
         world.shared.store.commit(txn).await.unwrap();
         let _slot = ConnectionSlot::take(&world.shared, of_other.id).await.unwrap();
-        let (first, token) = (first_request(Some(&inline)), HeaderToken::Valid { call: None });
+        let (first, token) = (first_request(Some(&inline)), HeaderToken::Valid { _call: None });
         let refused = admit(&world.shared, world.token(), &first, &token, async {}).await;
         assert!(matches!(refused, Err(AdmissionError::Registration(RegistrationError::Override))), "{refused:?}");
-    };
-    LocalSet::new().run_until(test).await;
-}
-
-#[tokio::test]
-async fn ports_are_charged_as_they_are_new_when_they_are_written() {
-    let test = async {
-        let few = document(&json!([]));
-        let mut many: serde_json::Value = serde_json::from_str(&few).unwrap();
-        many["networking"]["inbound"] = (1000..1030).map(|port| json!({"port": port})).collect();
-        let mut with_another_label = many.clone();
-        with_another_label["labels"] = json!({"any": "label"});
-        for former in [few, with_another_label.to_string()] {
-            let world = World::new().await;
-            let register = async || {
-                world.put_dataplane(&many.to_string()).await;
-                world.refusal_after(Some(&many.to_string()), world.put_dataplane(&former)).await
-            };
-            assert_eq!([register().await, register().await], [None, None]);
-            // The bucket holds 60 ports, and gains some while the test runs.
-            let refused = register().await.or(register().await);
-            assert!(refused.as_ref().is_some_and(|why| why.contains("too often")), "{refused:?}");
-        }
     };
     LocalSet::new().run_until(test).await;
 }

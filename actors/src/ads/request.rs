@@ -6,7 +6,7 @@ use envoy_types::pb::google::protobuf::{Struct, Value, value::Kind};
 use prost::Message;
 use wire::{BadMessage, decode_within};
 use xds::bootstrap::MetadataError;
-use xds::session::{DeltaRequest, NAME_OVERHEAD, Nonce};
+use xds::session::{DeltaRequest, Nonce};
 use xds::{ContentHash, ResourceType};
 
 /// Maximum size of node metadata, in bytes: the longest inline Dataplane and 64 KiB more. It is stored in the insight.
@@ -15,8 +15,6 @@ const METADATA_LEN_MAX: usize = 320 << 10;
 const METADATA_PARSED_MAX: usize = 512 << 10;
 /// Decoding stops after so many reads, because more fields than that do not fit into this memory.
 const METADATA_READS_MAX: usize = METADATA_PARSED_MAX / 8;
-/// About the memory for one of its bytes while a stream waits: it is parsed, and kept in several forms.
-pub(crate) const METADATA_FACTOR: usize = 16;
 
 /// The fields of `DeltaDiscoveryRequest` that are used. Others are skipped: in a list of messages, such as the extensions
 /// of a node, two bytes become hundreds when they are decoded.
@@ -65,14 +63,6 @@ struct WireStatus {
 }
 
 impl WireRequest {
-    /// About its memory while it waits, in bytes.
-    pub(crate) fn decoded_len(&self) -> usize {
-        let names = self.resource_names_subscribe.len() + self.resource_names_unsubscribe.len();
-        let metadata = self.node.as_ref().and_then(|node| node.metadata.as_ref()).map_or(0, Vec::len);
-        let strings = names + 2 * self.initial_resource_versions.len();
-        self.encoded_len() + strings * NAME_OVERHEAD + (metadata * METADATA_FACTOR).min(3 * METADATA_PARSED_MAX)
-    }
-
     /// The metadata of its node as JSON.
     ///
     /// # Errors
@@ -101,7 +91,7 @@ impl WireNode {
         })?;
         let metadata = json_object(&decoded);
         let text = serde_json::to_vec(&metadata).map_err(|error| invalid(error.to_string()))?;
-        if limits::parsed_json_len(&text) > METADATA_PARSED_MAX {
+        if model::parsed_json_len(&text) > METADATA_PARSED_MAX {
             return Err(too_many());
         }
         Ok(Some(metadata))
@@ -200,11 +190,5 @@ mod tests {
                 WireRequest { node: Some(WireNode { id: String::new(), metadata }), ..WireRequest::default() };
             assert_eq!(request.metadata().is_ok(), is_taken);
         }
-    }
-
-    #[test]
-    fn empty_names_count_with_their_memory() {
-        let request = WireRequest::decode([42, 0].repeat(1000).as_slice()).unwrap();
-        assert!(request.decoded_len() > 1000 * size_of::<WireVersion>());
     }
 }

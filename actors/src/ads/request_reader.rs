@@ -36,6 +36,11 @@ impl RequestReader {
         })
     }
 
+    /// The remaining requests.
+    pub(crate) fn into_stream(self) -> impl futures::Stream<Item = Result<WireRequest, Status>> {
+        futures::stream::unfold(self, async |mut reader| Some((reader.next().await.transpose()?, reader)))
+    }
+
     async fn read_request(&mut self) -> Result<Option<WireRequest>, Status> {
         if !self.has_more().await? {
             return Ok(None);

@@ -2,26 +2,20 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::Bytes;
 use futures::stream::{Once, StreamExt, once};
 use hyper::body::{Body, Frame};
-use limits::Reservation;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::Status;
 use xds::session::DeltaResponse;
 
 use super::encode::encode;
-use crate::admission::HeaderToken;
 use crate::when_woken::WhenWoken;
-
-/// The token of a stream, when it is checked. The stream counts for it until all responses are sent. Otherwise a proxy could end
-/// stream after stream, and leave their responses unread.
-pub(crate) type CountedToken = Arc<OnceLock<HeaderToken>>;
 
 /// The status with a short message. It can quote a long request, and is kept until the proxy reads it.
 pub(crate) fn short_status(status: Status) -> Status {
@@ -32,8 +26,8 @@ pub(crate) fn short_status(status: Status) -> Status {
 /// A message on the stream.
 #[derive(Debug)]
 pub(crate) enum Outgoing {
-    /// A response, when it was queued, and what counts its memory until it is sent.
-    Response(DeltaResponse, Instant, Option<Reservation>),
+    /// A response, and when it was queued.
+    Response(DeltaResponse, Instant),
     /// The end of the stream, with the reason.
     End(Status),
 }
@@ -47,11 +41,9 @@ pub(crate) struct OutgoingBody {
     control_plane: Arc<str>,
     /// What remains of the current response.
     pieces: VecDeque<Bytes>,
-    reservation: Option<Reservation>,
     /// Cancelled when this side closes the connection.
     closing: WhenWoken<Once<WaitForCancellationFutureOwned>>,
     ended: bool,
-    counted: CountedToken,
 }
 
 impl OutgoingBody {
@@ -62,20 +54,7 @@ impl OutgoingBody {
         closing: CancellationToken,
     ) -> Self {
         let closing = WhenWoken::new(once(closing.cancelled_owned()));
-        Self {
-            responses,
-            control_plane,
-            pieces: VecDeque::new(),
-            reservation: None,
-            closing,
-            ended: false,
-            counted: CountedToken::default(),
-        }
-    }
-
-    /// Where the token of the stream is to be put.
-    pub(crate) fn counted(&self) -> CountedToken {
-        Arc::clone(&self.counted)
+        Self { responses, control_plane, pieces: VecDeque::new(), closing, ended: false }
     }
 
     fn end(&mut self, status: &Status) -> Frame<Bytes> {
@@ -95,12 +74,7 @@ impl Body for OutgoingBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         loop {
-            if let Some(data) = self.pieces.pop_front() {
-                let counted = self.pieces.is_empty().then(|| (self.counted(), self.reservation.take()));
-                let piece = match counted {
-                    Some(counted) => limits::counted_until_sent(data, counted),
-                    None => data,
-                };
+            if let Some(piece) = self.pieces.pop_front() {
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }
             if self.ended {
@@ -112,12 +86,12 @@ impl Body for OutgoingBody {
             }
             match self.responses.poll_recv(cx).map(|message| message.map(|boxed| *boxed)) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(Outgoing::Response(response, since, reservation))) => {
+                Poll::Ready(Some(Outgoing::Response(response, since))) => {
                     let pieces = encode(&response, &self.control_plane);
                     let len: usize = pieces.iter().map(Bytes::len).sum();
                     crate::metrics::RESPONSES_SENT_BYTES.increment(response.ty, len as u64);
                     crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
-                    (self.pieces, self.reservation) = (pieces, reservation);
+                    self.pieces = pieces;
                 }
                 Poll::Ready(Some(Outgoing::End(status))) => return Poll::Ready(Some(Ok(self.end(&status)))),
                 // The actor ended without a status, so the proxy must reconnect.
@@ -135,21 +109,6 @@ mod tests {
     use futures::future::poll_fn;
 
     use super::*;
-
-    #[tokio::test]
-    async fn a_stream_counts_for_its_token_until_its_responses_are_sent() {
-        let streams = limits::OpenCalls::at_most(1);
-        let open = || crate::admission::CountedStream::open(&streams, "default/web".to_owned(), "token").ok();
-        let mut body = OutgoingBody::new(mpsc::channel(1).1, "cp".into(), CancellationToken::new());
-        body.counted().set(HeaderToken::Valid { call: open() }).unwrap();
-        body.pieces.push_back(Bytes::from_static(b"response"));
-        assert!(open().is_none());
-        let unsent = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
-        drop(body);
-        assert!(open().is_none());
-        drop(unsent);
-        assert!(open().is_some());
-    }
 
     #[test]
     fn a_status_quotes_little_of_a_long_request() {

@@ -2,7 +2,6 @@
 //! their deadlines.
 
 mod commit;
-mod turns;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +18,6 @@ use store::{CommitError, Event, KindFilter, Leadership, Revision, State, Store, 
 use tokio_util::sync::CancellationToken;
 
 use self::commit::RefusedResources;
-use self::turns::Written;
 use super::index::Index;
 use super::pass::Pass;
 use super::reconcile::{ReconcileState, reconcile_all};
@@ -180,7 +178,6 @@ impl Leader {
                 deadline = known.into_iter().chain(next).min();
                 match outcome {
                     PassOutcome::Done => due = PassReason::No,
-                    PassOutcome::Unfinished => {}
                     // The state changed during the pass; the watch reports the change.
                     PassOutcome::Conflict => {
                         if watch.next().await.is_none() {
@@ -268,8 +265,7 @@ impl Leader {
         let (store, state) = (&*self.store, self.store.snapshot());
         let committed = self.refused.commit_pass(txn, &state, now, store.atomicity(), |part| store.commit(part)).await;
         match committed {
-            Ok(Written::All) => PassOutcome::Done,
-            Ok(Written::Some) => PassOutcome::Unfinished,
+            Ok(()) => PassOutcome::Done,
             Err(CommitError::Guard(failure)) => {
                 tracing::debug!(%failure, "resources changed during a pass of the controllers, retrying");
                 PassOutcome::Conflict
@@ -289,8 +285,6 @@ impl Leader {
 
 enum PassOutcome {
     Done,
-    /// Some changes were left for the next pass.
-    Unfinished,
     /// A guard failed: the state had changed.
     Conflict,
     /// The store is temporarily unavailable.

@@ -5,14 +5,13 @@ mod busy_addresses;
 mod certificates;
 mod draining;
 mod rejections;
-mod start;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use futures::stream::{StreamExt, once};
-use limits::Budget;
+use limits::rate_limited;
 use model::Timestamp;
 use store::Revision;
 use tokio::sync::mpsc;
@@ -20,7 +19,7 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
 use tracing::{debug, error, info};
 use xds::proxy_config::DrainLimit;
-use xds::session::{DeltaRequest, RequestKind};
+use xds::session::RequestKind;
 use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, PolicyFault, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
 
@@ -31,7 +30,6 @@ use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
 use super::self_check;
-use super::slow_owners::Turn;
 use crate::admission::{Admitted, ConnectionSlot, Grants, OwnDataplane, StreamToken, TokenHash, check_node};
 use crate::ads::StreamCounts;
 use crate::ads::request::{WireRequest, delta_request};
@@ -47,10 +45,6 @@ use crate::when_woken::WhenWoken;
 /// are ready much sooner. Health checks and DNS can take many seconds.
 const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What a request that is no ACK takes from the budget of the proxy, beside the time for it. It can have everything sent
-/// again.
-const REQUEST_COST: Duration = Duration::from_millis(5);
-
 /// The newest view that affects this proxy.
 struct Offered(Option<Arc<PublishedView>>);
 
@@ -62,8 +56,6 @@ pub(crate) struct DataplaneActor {
     session: Session,
     /// Ends the session's wait for clusters that warm.
     warming_timer: Option<SpawnHandle>,
-    /// Ends the wait of changes for a proxy that starts.
-    start_timer: Option<SpawnHandle>,
     /// `None` if the memory of the proxy is unknown, or has no limits.
     drain_limit: Option<Box<DrainLimit>>,
     drain_timer: Option<SpawnHandle>,
@@ -93,15 +85,9 @@ pub(crate) struct DataplaneActor {
     own_dataplane: OwnDataplane,
     /// The last Dataplane of a view that was found to be that of the proxy.
     checked_dataplane: Option<Arc<DataplaneEntry>>,
-    /// When it is used up, the requests of the proxy wait.
-    budget: Budget,
-    /// Whether its next configuration waits for the turn of its owner.
-    offers_later: bool,
     /// For each queue, whether the causes of a rejection are being searched.
     is_diagnosing: [bool; Queue::ALL.len()],
-    /// Whether names may have come or gone since their memory was counted.
-    has_uncounted_names: bool,
-    counted: StreamCounts,
+    _counted: StreamCounts,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
 }
@@ -120,8 +106,7 @@ impl DataplaneActor {
         shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
             // First, so that a token that was revoked just now gets nothing.
             ctx.add_stream(WhenWoken::new(once(ended(Arc::clone(&actor_shared), admitted.token.clone()))));
-            let budget = actor_shared.budget(&admitted.slot.id);
-            let requests = counted.memory.clone().throttled(requests, budget.clone());
+            let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));
             ctx.add_stream(WhenWoken::new(once(futures::future::ready(Ok(first))).chain(requests)));
             ctx.add_stream(WhenWoken::new(WatchStream::new(admitted.slot.offers.clone()).map(Offered)));
             metrics::gauge!(crate::metrics::STREAMS_ACTIVE).increment(1.0);
@@ -133,7 +118,6 @@ impl DataplaneActor {
                 shared: actor_shared,
                 session: Session::new(),
                 warming_timer: None,
-                start_timer: None,
                 drain_limit: memory.map(|bytes| Box::new(DrainLimit::new(bytes))),
                 drain_timer: None,
                 address_retries: AddressRetries::default(),
@@ -155,11 +139,8 @@ impl DataplaneActor {
                 grants: admitted.grants,
                 own_dataplane: admitted.dataplane,
                 checked_dataplane: None,
-                budget,
-                offers_later: false,
                 is_diagnosing: Default::default(),
-                has_uncounted_names: false,
-                counted,
+                _counted: counted,
                 slot: admitted.slot,
             }
         });
@@ -248,8 +229,8 @@ impl DataplaneActor {
             if let Some(limit) = &mut self.drain_limit {
                 limit.sent(&response, tokio::time::Instant::now().into_std());
             }
-            let (ty, reservation) = (response.ty, self.counted.memory.reserve_for(&response));
-            match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now(), reservation))) {
+            let ty = response.ty;
+            match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now()))) {
                 Ok(()) => {
                     self.log.sent(ty, Timestamp::now());
                     crate::metrics::RESPONSES_SENT.increment(ty, 1);
@@ -308,10 +289,6 @@ impl DataplaneActor {
             Ok(heard) => heard,
             Err(reason) => return self.end(Status::resource_exhausted(reason.to_string()), ctx),
         };
-        self.count_names(&request);
-        if !matches!(heard, RequestKind::Ack) {
-            self.budget.charge(REQUEST_COST);
-        }
         self.log.heard(request.ty, heard, Timestamp::now());
         let requests = match heard {
             RequestKind::Ack => &crate::metrics::ACKS,
@@ -322,9 +299,6 @@ impl DataplaneActor {
         if request.ty == ResourceType::Secret {
             self.note_secrets(&request.subscribe, ctx);
         }
-        if request.ty == ResourceType::Listener {
-            self.end_wait_for_start(ctx);
-        }
         // A NACK adds to the list; an ACK of a fixed resource removes from it.
         if matches!(heard, RequestKind::Nack | RequestKind::Ack) {
             self.diagnose_rejections(ctx);
@@ -333,38 +307,10 @@ impl DataplaneActor {
         self.retry_excluded(ctx);
     }
 
-    /// Counts the memory of names when a request has some, and again when all responses to it are answered.
-    fn count_names(&mut self, request: &DeltaRequest) {
-        let has_names = request.subscribe.len() + request.unsubscribe.len() + request.initial_versions.len() > 0;
-        if has_names || self.has_uncounted_names && !self.session.is_busy() {
-            self.has_uncounted_names = has_names;
-            self.counted.memory.set_names(self.session.memory_of_names());
-        }
-    }
-
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {
-        if self.waits_for_start(ctx) || self.offers_later {
-            return;
-        }
-        let owner = self.grants.owner(self.token_hash);
-        if let Some(turn) = Turn::now(&owner) {
-            return turn.run(|| self.offer_now(ctx));
-        }
-        self.offers_later = true;
-        ctx.spawn(Turn::wait(owner).into_actor(self).map(|turn, actor, ctx| {
-            actor.offers_later = false;
-            turn.run(|| actor.offer_now(ctx));
-        }));
-    }
-
-    fn offer_now(&mut self, ctx: &mut Context<Self>) {
-        let (is_first, started) = (self.offered.is_none(), tokio::time::Instant::now());
+        let started = tokio::time::Instant::now();
         self.generate();
         self.offer_after_draining(started, ctx);
-        // Other configurations are caused by others.
-        if is_first {
-            self.budget.charge_work(started);
-        }
         // The new configuration may have dropped a rejected resource.
         self.diagnose_rejections(ctx);
         self.pump(ctx);
@@ -387,7 +333,6 @@ impl Drop for DataplaneActor {
         if std::thread::panicking() {
             metrics::counter!(crate::metrics::PANICS, "actor" => "dataplane").increment(1);
         }
-        self.shared.runtime.spawn(self.counted.memory.close_unless_sent(Arc::downgrade(&self.counted.token)));
         debug!(proxy = %self.slot.id, stream = self.slot.stream, "disconnected");
     }
 }
@@ -395,12 +340,7 @@ impl Drop for DataplaneActor {
 impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
     fn handle(&mut self, request: Result<WireRequest, Status>, ctx: &mut Self::Context) {
         match request {
-            Ok(request) => {
-                self.counted.memory.decoded();
-                let started = tokio::time::Instant::now();
-                self.receive(request, ctx);
-                self.budget.charge_work(started);
-            }
+            Ok(request) => self.receive(request, ctx),
             Err(status) => self.end(status, ctx),
         }
     }

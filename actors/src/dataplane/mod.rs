@@ -6,7 +6,6 @@ mod nack_diagnosis;
 mod nacks;
 mod propagation_timer;
 mod self_check;
-mod slow_owners;
 
 pub(crate) use actor::DataplaneActor;
 pub(crate) use exchange_log::ExchangeLog;

@@ -3,15 +3,11 @@
 
 use std::sync::Arc;
 
-use limits::Budget;
+use limits::BlockingPool;
 use model::Key;
-use tokio::time::Instant;
 use xds::nack_cause::{RejectedName, causes, causes_of_address, former_causes, older_cause};
 use xds::session::Rejection;
 use xds::{ExcludedPolicies, MeshView, ProxyInputs};
-
-use crate::admission::TokenOwner;
-use crate::context::SharedContext;
 
 /// The inputs of a search.
 pub(super) struct NackDiagnosis {
@@ -33,16 +29,9 @@ pub(super) struct Diagnosed {
 }
 
 impl NackDiagnosis {
-    /// Waits for a thread and searches, which is charged to `budget`. `None` after a panic.
-    pub(super) async fn run(self, shared: &SharedContext, owner: &TokenOwner, budget: Budget) -> Option<Diagnosed> {
-        // The search goes on if the proxy disconnects, so it pays by itself.
-        let search = move || {
-            let started = Instant::now();
-            let found = self.search();
-            budget.charge_work(started);
-            found
-        };
-        shared.nack_diagnoses.turn(owner).await.run(search).await.ok()
+    /// Waits for a thread and searches. `None` after a panic.
+    pub(super) async fn run(self, pool: BlockingPool, owner: String) -> Option<Diagnosed> {
+        pool.wait_and_run(&owner, move || self.search()).await.ok()
     }
 
     fn search(mut self) -> Diagnosed {

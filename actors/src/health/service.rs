@@ -1,18 +1,18 @@
 //! The HDS gRPC service.
 
 use std::convert::Infallible;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use envoy_types::pb::envoy::service::health::v3::{ClusterEndpointsHealth, HealthCheckSpecifier};
+use futures::StreamExt;
 use futures::future::{BoxFuture, ready};
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use limits::{Client, counted_body};
+use limits::{Client, rate_limited};
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
-use prost::Message as _;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -26,26 +26,20 @@ use xds::health::{after_report, has_probes, specifier};
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
 use super::watchers::Watcher;
-use crate::admission::{CountedStream, PresentedToken, admit_reporter, is_same_but_for_health, require_token};
-use crate::ads::request::METADATA_FACTOR;
+use crate::admission::{PresentedToken, admit_reporter, count_stream, is_same_but_for_health, require_token};
 use crate::ads::response_body::short_status;
-use crate::ads::{STREAM_BYTES, identify, unauthenticated};
+use crate::ads::unauthenticated;
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
 /// The longest message, in bytes: a report on the ports of one Dataplane.
 const MESSAGE_LEN_MAX: usize = 256 * 1024;
-/// What a stream, and each of its messages, takes from the budget of the proxy.
-const MESSAGE_COST: Duration = Duration::from_millis(20);
 /// How long a stream waits for its Dataplane. The proxy may still be registering it over ADS.
 const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const STREAM: &str = "/envoy.service.health.v3.HealthDiscoveryService/StreamHealthCheck";
 
 type Out = mpsc::Sender<Result<HealthCheckSpecifier, Status>>;
-
-/// What counts a stream once it is admitted. The body of the response holds it until all is sent.
-type CountedCall = Arc<OnceLock<CountedStream>>;
 
 /// The health discovery service, as a gRPC service.
 #[derive(Clone)]
@@ -80,14 +74,10 @@ where
         if request.uri().path() != STREAM {
             return Box::pin(ready(Ok(Status::unimplemented("health checks are streamed").into_http())));
         }
-        let (service, counted) = (self.clone(), CountedCall::default());
-        let of_body = Arc::clone(&counted);
-        let open = tower::service_fn(move |request| ready(Ok(service.open(request, Arc::clone(&counted)))));
+        let service = self.clone();
+        let open = tower::service_fn(move |request| ready(Ok(service.open(request))));
         let mut grpc = Grpc::new(BoundedCodec::default()).max_decoding_message_size(MESSAGE_LEN_MAX);
-        Box::pin(async move {
-            let response = grpc.streaming(open, request).await;
-            Ok(response.map(|body| Body::new(counted_body(body, of_body))))
-        })
+        Box::pin(async move { Ok(grpc.streaming(open, request).await) })
     }
 }
 
@@ -99,7 +89,6 @@ impl HealthService {
     fn open(
         &self,
         request: Request<Streaming<HealthMessage>>,
-        counted: CountedCall,
     ) -> Response<ReceiverStream<Result<HealthCheckSpecifier, Status>>> {
         let headers = request.metadata().clone().into_headers();
         let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
@@ -108,7 +97,7 @@ impl HealthService {
         let shared = Arc::clone(&self.shared);
         self.shared.spawn(async move {
             let draining = shared.draining.clone();
-            let served = draining.run_until_cancelled(serve(&shared, &client, headers, requests, &out, &counted)).await;
+            let served = draining.run_until_cancelled(serve(&shared, &client, headers, requests, &out)).await;
             let end = served.unwrap_or_else(|| Err(Status::unavailable("the control plane is shutting down")));
             if let Err(status) = end {
                 // The proxy may have closed the stream already.
@@ -125,30 +114,16 @@ async fn serve(
     headers: HeaderMap,
     mut requests: Streaming<HealthMessage>,
     out: &Out,
-    counted: &CountedCall,
 ) -> Result<(), Status> {
-    // Nothing that a stranger sends is decoded.
+    // Nothing that an anonymous client sends is decoded.
     let token = PresentedToken::of(&headers, Timestamp::now())?;
     drop(headers);
     let call = require_token(shared, &token)?;
-    let name = identify(client, call.as_ref().map(CountedStream::proxy));
-    let budget = shared.budget_of(&name);
-    // Only the streams of a token with a name are limited otherwise. Thousands of proxies can share another token.
-    let read = async {
-        budget.available().await;
-        budget.measure(introduction(&mut requests)).await
-    };
-    let first = if call.is_some() {
-        budget.spend(MESSAGE_COST).await;
-        client.in_time(read).await
-    } else {
-        client.first_message(read).await
-    };
-    let Some((id, metadata, len)) = first.map_err(unauthenticated)?? else {
+    let _authenticated = client.authenticated_stream();
+    let first = client.with_timeout(introduction(&mut requests)).await;
+    let Some((id, metadata)) = first.map_err(unauthenticated)?? else {
         return Ok(());
     };
-    // One token can open many streams that wait for their Dataplanes.
-    let reservation = client.reserve(STREAM_BYTES + METADATA_FACTOR * len);
     let watcher = Watcher::new(shared, id.dataplane());
     let exists = async {
         while shared.store.snapshot().get(&id.dataplane()).is_none() {
@@ -159,7 +134,6 @@ async fn serve(
         waited = tokio::time::timeout(DATAPLANE_TIMEOUT, exists) => waited,
         () = out.closed() => return Ok(()),
     };
-    drop(reservation);
     waited.map_err(|_| {
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
@@ -168,15 +142,12 @@ async fn serve(
     // Before it takes anything from that proxy.
     reporter.check_now(shared)?;
     // The streams of a token with a name are counted already.
-    let count = || CountedStream::open(&shared.streams_by_token, format!("{}/{}", id.mesh, id.name), &token.id());
-    let call = call.map_or_else(count, Ok)?;
-    counted.get_or_init(|| call);
-    let budget = shared.budget(&id);
-    let _authenticated = client.authenticated_stream(budget.clone());
+    let count = || count_stream(&shared.streams_by_token, &format!("{}/{}", id.mesh, id.name), &token.id());
+    let _call = call.map_or_else(count, Ok)?;
     metrics::gauge!("hds_streams_active").increment(1.0);
     let _active = Active;
     tokio::select! {
-        end = budget.measure(exchange(shared, &reporter, &metadata, &watcher, requests, out)) => end,
+        end = exchange(shared, &reporter, &metadata, &watcher, requests, out) => end,
         error = stream_token.end(shared) => Err(error.into()),
     }
 }
@@ -187,15 +158,14 @@ async fn exchange(
     reporter: &Reporter<'_>,
     metadata: &ProxyMetadata,
     watcher: &Watcher,
-    mut requests: Streaming<HealthMessage>,
+    requests: Streaming<HealthMessage>,
     out: &Out,
 ) -> Result<(), Status> {
     let (id, mut sent) = (reporter.id, None);
     // Whether the Dataplane took requests after the last report.
     let mut was_serving = false;
-    let budget = shared.budget(id);
+    let mut requests = rate_limited(requests, format!("proxy {id}"));
     loop {
-        budget.spend(MESSAGE_COST).await;
         // The state is not kept while the stream waits: it holds former versions of all resources.
         let stored = {
             let state = shared.store.snapshot();
@@ -227,8 +197,8 @@ async fn exchange(
         }
         tokio::select! {
             () = watcher.changed() => {}
-            message = requests.message() => {
-                let Some(HealthMessage { request, report }) = message? else { return Ok(()) };
+            message = requests.next() => {
+                let Some(HealthMessage { request, report }) = message.transpose()? else { return Ok(()) };
                 let node = request.and_then(|request| request.node).filter(|node| !node.id.is_empty());
                 if node.is_some_and(|node| ProxyId::parse(&node.id).as_ref() != Ok(id)) {
                     return Err(Status::unknown(format!("stream was not authenticated for ID {id}")));
@@ -272,10 +242,8 @@ impl Drop for Active {
     }
 }
 
-/// Reads the first message: the proxy's id, its metadata, and the length of both in bytes.
-async fn introduction(
-    requests: &mut Streaming<HealthMessage>,
-) -> Result<Option<(ProxyId, ProxyMetadata, usize)>, Status> {
+/// Reads the first message: the proxy's id and metadata.
+async fn introduction(requests: &mut Streaming<HealthMessage>) -> Result<Option<(ProxyId, ProxyMetadata)>, Status> {
     let Some(first) = requests.message().await? else { return Ok(None) };
     let HealthRequest { node } =
         first.request.ok_or_else(|| Status::unknown("HDS request must have a valid Proxy Id"))?;
@@ -283,5 +251,5 @@ async fn introduction(
     let id = ProxyId::parse(&node.id)
         .map_err(|error| Status::unknown(format!("HDS request must have a valid Proxy Id: {error}")))?;
     let metadata = node.json().and_then(|raw| ProxyMetadata::parse(&raw.map_or(Value::Null, Value::Object)));
-    Ok(Some((id, metadata.map_err(|error| Status::invalid_argument(error.to_string()))?, node.encoded_len())))
+    Ok(Some((id, metadata.map_err(|error| Status::invalid_argument(error.to_string()))?)))
 }

@@ -5,7 +5,7 @@ use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
 use crate::admission::{AdmissionError, Grants, PresentedToken};
-use crate::context::{CHANGE_COST, SharedContext, endpoints_cost};
+use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.
@@ -84,7 +84,6 @@ pub(super) async fn update(
             return tracing::warn!(proxy = %id, %error, "the report of a proxy does not count");
         }
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
-        shared.budget(id).charge(CHANGE_COST.max(endpoints_cost(&stored.meta.labels, changed.inbounds().len())));
         let written = match Spec::of(changed) {
             Ok(spec) => shared.store.commit(reporter.token.guard(write(stored, spec), &state)).await,
             Err(error) => return tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),

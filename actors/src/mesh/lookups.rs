@@ -56,7 +56,7 @@ impl PendingLookups {
 
 /// Of several addresses the first in text order is used, as in Kuma.
 async fn look_up(shared: Arc<SharedContext>, host: HostName, results: mpsc::Sender<Found>) {
-    let Ok(permit) = shared.lookup_shares.acquire(&host.origin).await else { return };
+    let permit = shared.dns_lookups.wait(&format!("{:?}", host.origin)).await;
     let lookup = shared.settings.names.look_up(&host.name);
     // The resolver cannot be cancelled. So a lookup keeps its permit even if it is given up.
     let lookup = tokio::spawn(async move {

@@ -329,19 +329,6 @@ async fn a_proxy_does_not_hide_from_the_global_control_plane_by_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_proxy_leaves_few_services_behind() {
-    let (world, issue) = world_with_tokens(settings()).await;
-    let (unbound, bound) = (issue(claims(|_| ())), issue(claims(|c| c.workload = "d".into())));
-    let document = |workload| dataplane_document("web", &[("kuma.io/workload", workload)]);
-    for workload in ["a", "b", "c", "a"] {
-        assert_eq!(refusal(&world, &unbound, &document(workload)).await, None);
-    }
-    assert!(refusal(&world, &unbound, &document("d")).await.unwrap().contains("3 other workloads"));
-    assert_eq!(refusal(&world, &bound, &document("d")).await, None);
-    assert_eq!(refusal(&world, &issue(claims(|_| ())), &document("e")).await, None, "a new token");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn one_setting_brings_back_kumas_trust_in_proxies() {
     let (world, issue) = world_with_tokens(ActorSettings { trust_inline_dataplanes: true, ..settings() }).await;
     let token = issue(claims(|_| ()));
@@ -452,16 +439,4 @@ pub(crate) async fn revoke(world: &World, token: &str) {
     let key = Key::global(model::registry::GLOBAL_SECRET, "dataplane-token-revocations-default");
     let spec = key.kind.codec.admit(list).unwrap();
     world.store.commit(Txn::new().put(key, Labels::new(), spec)).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_does_not_replace_many_ports_again_and_again() {
-    let (world, issue) = world_with_tokens(settings()).await;
-    let (token, started) = (issue(claims(|_| ())), std::time::Instant::now());
-    for first in [1000, 2000, 3000, 4000] {
-        let mut document: Value = serde_json::from_str(&dataplane_document("web", &[])).unwrap();
-        document["networking"]["inbound"] = (first..first + 23).map(|port| json!({"port": port})).collect();
-        assert_eq!(refusal(&world, &token, &document.to_string()).await, None);
-    }
-    assert!(started.elapsed() >= Duration::from_secs(2), "after 60 ports there are four a second");
 }

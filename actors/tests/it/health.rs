@@ -228,18 +228,16 @@ async fn a_stranger_does_not_wait_for_a_dataplane() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn flapping_health_is_slowed_down_and_not_lost() {
+async fn flapping_health_is_not_lost() {
     let world = World::new().await;
     world.put(DATAPLANE, "web", spec(json!({"port": 8080, "state": "NotReady", "serviceProbe": {"tcp": {}}}))).await;
     let mut proxy = Reporter::open(&world, "default.web", "").await;
     proxy.asked().await;
-    let started = std::time::Instant::now();
     for status in [HealthStatus::Healthy, HealthStatus::Unhealthy].into_iter().cycle().take(33) {
         proxy.report(status).await;
     }
     drop(proxy.requests);
     assert_eq!(proxy.specifiers.message().await.unwrap(), None);
-    assert!(started.elapsed().as_secs() >= 1, "after 30 changes there are two a second");
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
 }
 

@@ -6,8 +6,6 @@ use actors::ActorSettings;
 use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
 use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::registry::MESH_HEALTH_CHECK;
-use serde_json::json;
 use store::Store;
 use tonic::Code;
 use xds::ResourceType;
@@ -16,25 +14,6 @@ use crate::world::{INSIGHT, Proxy, World, settings};
 
 fn has(name: &'static str) -> impl Fn(&std::collections::BTreeMap<String, String>) -> bool {
     move |clusters| clusters.keys().any(|cluster| cluster.contains(name))
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn with_health_checks_a_proxy_that_starts_gets_new_clusters_only_with_its_listeners() {
-    let world = World::new().await;
-    let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"tcp": {}}}]);
-    world.put(MESH_HEALTH_CHECK, "all", json!({"to": to})).await;
-    world.dataplane("web").await;
-    let mut starting = world.proxy("web").await;
-    starting.ask(ResourceType::Cluster, &[]).await;
-    starting.next_clusters().await;
-    let mut running = world.settled_proxy("other").await.accept_all();
-    for name in ["first", "second"] {
-        world.service(name, 80).await;
-        running.until(has(name)).await;
-    }
-    starting.ask(ResourceType::Listener, &[]).await;
-    starting.next_clusters().await;
-    assert!(has("first")(&starting.clusters) && has("second")(&starting.clusters), "{:?}", starting.clusters);
 }
 
 #[tokio::test(flavor = "multi_thread")]

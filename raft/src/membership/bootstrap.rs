@@ -25,7 +25,7 @@ use crate::membership::join::JoinClient;
 use crate::rpc::client::{self, CallError};
 use crate::rpc::message::{Frame, Presence, Reply, Request};
 use crate::rpc::replica_stream::{ReplicaStream, handshakes, peer};
-use crate::rpc::server::{STRANGER_CALLS_MAX, grpc_server};
+use crate::rpc::server::{ANONYMOUS_CALLS_MAX, grpc_server};
 use crate::security::trust::Pki;
 use crate::settings::{Peers, RaftSettings};
 
@@ -225,7 +225,7 @@ impl Service<http::Request<tonic::body::Body>> for Waiting {
         Box::pin(async move {
             let (client, certificates) = peer(request.extensions());
             if certificates.is_none() {
-                client.limit_requests(STRANGER_CALLS_MAX);
+                client.limit_requests(ANONYMOUS_CALLS_MAX);
                 return Ok(Status::permission_denied("not a replica").into_http());
             }
             client.authenticated();

@@ -7,8 +7,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use limits::{Client, ClientSocket, LimitedStream};
+use limits::{Client, LimitedStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::codegen::http;
@@ -17,7 +18,7 @@ use tonic::transport::server::{Connected, TlsConnectInfo};
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct ReplicaStream(pub(crate) LimitedStream<ClientSocket>);
+pub(crate) struct ReplicaStream(pub(crate) LimitedStream<TcpStream>);
 
 /// The connections whose TLS handshake succeeds in time. Each handshake has its own task.
 pub(crate) fn handshakes(

@@ -187,7 +187,7 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
                 client.authenticated();
                 return Ok(service.answer(request, MESSAGE_BYTES_MAX).await);
             }
-            client.limit_requests(STRANGER_CALLS_MAX);
+            client.limit_requests(ANONYMOUS_CALLS_MAX);
             let answer = service.answer(request, client.message_bytes());
             let answer = client.first_message(answer).await;
             let answer = answer.unwrap_or_else(|why| Status::resource_exhausted(why.to_string()).into_http());
@@ -206,7 +206,7 @@ const JOIN_BYTES_MAX: usize = 4096;
 /// Open calls on one connection. A follower has one for each write that it forwards.
 pub(super) const STREAMS_MAX: u32 = 1024;
 /// All calls on a connection without a certificate. A replica that joins needs one.
-pub(crate) const STRANGER_CALLS_MAX: usize = 32;
+pub(crate) const ANONYMOUS_CALLS_MAX: usize = 32;
 
 struct CallMethod(ReplicaService);
 struct InstallMethod(ReplicaService);

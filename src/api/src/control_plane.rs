@@ -10,7 +10,6 @@ use std::sync::Arc;
 use model::Key;
 use serde::{Deserialize, Serialize};
 use store::Revision;
-use tokio::sync::OwnedSemaphorePermit;
 use xds::MeshView;
 
 /// The part of the control plane that serves proxies.
@@ -190,34 +189,8 @@ pub enum EnvoyAdminError {
     Zone(String),
 }
 
-/// A response of Envoy's admin API. While it exists, it counts against the memory limit for such responses.
-#[derive(Debug)]
-pub struct AdminBody {
-    content: Vec<u8>,
-    counted: Vec<OwnedSemaphorePermit>,
-}
-
-impl AdminBody {
-    /// A response, and the permits that count its memory.
-    pub fn new(content: Vec<u8>, counted: Vec<OwnedSemaphorePermit>) -> Self {
-        Self { content, counted }
-    }
-
-    /// The same response with another content.
-    #[must_use]
-    pub fn with_content(self, content: Vec<u8>) -> Self {
-        Self { content, counted: self.counted }
-    }
-}
-
-impl AsRef<[u8]> for AdminBody {
-    fn as_ref(&self) -> &[u8] {
-        &self.content
-    }
-}
-
 /// The pending response to an [`AdminRequest`].
-pub type AdminAnswer = Pin<Box<dyn Future<Output = Result<AdminBody, EnvoyAdminError>> + Send>>;
+pub type AdminAnswer = Pin<Box<dyn Future<Output = Result<Vec<u8>, EnvoyAdminError>> + Send>>;
 
 /// Access to Envoy's admin API in a zone.
 pub trait EnvoyAdmin: Send + Sync + 'static {

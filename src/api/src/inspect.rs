@@ -1,7 +1,6 @@
 //! The inspect endpoints: what is computed about proxies, policies and services.
 
 pub(crate) mod config;
-pub(crate) mod config_thread;
 mod dataplane_view;
 pub(crate) mod faults;
 mod hostnames;

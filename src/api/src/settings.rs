@@ -13,6 +13,7 @@ use xds::view::Mode;
 
 use crate::control_plane::{EnvoyAdmin, RunningControlPlane};
 use crate::replicas::replica_admin::Group;
+use crate::request::queues::Queues;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]
@@ -137,6 +138,7 @@ pub struct ApiState {
     pub zones: Option<Arc<dyn ZoneConnections>>,
     /// The Raft group that keeps the store; `None` for other stores.
     pub group: Option<Arc<dyn Group>>,
+    pub(crate) queues: Queues,
 }
 
 impl ApiState {
@@ -149,6 +151,15 @@ impl ApiState {
             }
         };
         let view_settings = Arc::new(view_settings);
-        Self { store, settings, view_settings, running: None, envoy_admin: None, zones: None, group: None }
+        Self {
+            store,
+            settings,
+            view_settings,
+            running: None,
+            envoy_admin: None,
+            zones: None,
+            group: None,
+            queues: Queues::default(),
+        }
     }
 }

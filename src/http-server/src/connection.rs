@@ -1,4 +1,4 @@
-//! One connection: its TLS handshake, and the answers to its requests.
+//! One connection: its TLS handshake, and its requests.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -14,22 +14,23 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::GracefulConnection;
 use hyper_util::service::TowerToHyperService;
-use limits::{Client, ClientSocket, LimitedStream};
+use limits::{Client, LimitedStream};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tower::ServiceExt;
 
 use crate::connection_drain::ConnectionDrain;
-use crate::counted_stream::CountedStream;
 use crate::handshake_log::HandshakeLog;
 use crate::settings::{Http2Settings, HttpServerSettings, HttpVersions};
 use crate::timed_stream::{Busy, TimedStream};
-use crate::unread::count_head;
 
 /// Maximum size of the request line and headers in HTTP/1.1. A connection can keep two buffers of this size.
 const HEADERS_LEN_MAX: usize = 32 * 1024;
+/// The memory that the decoded headers of an HTTP/2 request can use. On the wire each can be one byte.
+const HTTP2_REQUEST_BYTES: usize = 48 * 1024;
 
 /// The connection that a request came from, in the extensions of the request.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +56,7 @@ pub(crate) struct Shared {
 }
 
 /// Serves a new connection until it ends.
-pub(crate) async fn serve(stream: LimitedStream<ClientSocket>, peer: SocketAddr, shared: Shared) {
+pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, shared: Shared) {
     if let Err(error) = stream.tcp().set_nodelay(true) {
         tracing::debug!(%peer, %error, "could not set TCP_NODELAY");
     }
@@ -72,7 +73,7 @@ pub(crate) async fn serve(stream: LimitedStream<ClientSocket>, peer: SocketAddr,
         }
         Ok(Err(error)) => shared.handshakes.failed(shared.settings.name, peer, &error),
         Err(_) => {
-            client.late();
+            client.count_timeout();
             tracing::debug!(server = shared.settings.name, %peer, "TLS handshake took too long");
         }
     }
@@ -107,8 +108,6 @@ where
             http2.timer(TokioTimer::new()).keep_alive_interval(Some(ping_interval)).keep_alive_timeout(pong_timeout);
             http2.initial_stream_window_size(windows.0).initial_connection_window_size(windows.1);
             http2.max_concurrent_streams(streams_max);
-            let counted = settings.gate.limits().authentication_timeout.map(|_| requests.client.clone());
-            let stream = CountedStream::new(stream, counted, streams_max);
             let service = tower::service_fn(move |request| requests.clone().answer(request));
             let service = TowerToHyperService::new(service);
             let served = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
@@ -152,11 +151,8 @@ struct Requests {
 impl Requests {
     /// Answers a request, and adds its connection to the extensions.
     async fn answer(self, mut request: Request<Incoming>) -> Result<Response, Infallible> {
-        let _head = count_head(&self.client, &request);
         if request.version() == Version::HTTP_2 {
-            self.client.count_request();
-        } else {
-            self.client.request_turn().await;
+            self.client.count_received(HTTP2_REQUEST_BYTES);
         }
         let extensions = request.extensions_mut();
         extensions.insert(self.connection);

@@ -28,7 +28,7 @@ impl ConnectionDrain {
         self.has_stream.load(Ordering::Relaxed) && !self.token.is_cancelled()
     }
 
-    /// Tells that the connection has a long-lived stream. The stream must end when the returned token is cancelled.
+    /// Records that the connection has a long-lived stream. The stream must end when the returned token is cancelled.
     pub fn begin_stream(&self) -> CancellationToken {
         self.has_stream.store(true, Ordering::Relaxed);
         self.token.clone()

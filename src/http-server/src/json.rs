@@ -1,10 +1,10 @@
-//! JSON answers. Those of axum need a feature of serde_json that is not safe for untrusted input.
+//! JSON responses. `axum::Json` needs a feature of serde_json that is not safe for untrusted input.
 
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
 
-/// An answer of the type `application/json`.
+/// A response of the type `application/json`.
 #[derive(Debug)]
 pub struct Json(pub Value);
 

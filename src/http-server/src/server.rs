@@ -122,7 +122,7 @@ mod tests {
             versions: HttpVersions::Http1(timeouts),
             drain_timeout,
             connections: OpenConnections::default(),
-            gate: Gate::new("test", GateLimits { unauthenticated: 1, ..GateLimits::default() }),
+            gate: Gate::new("test", GateLimits { anonymous: 1, ..GateLimits::default() }),
         };
         HttpServer::bind(([127, 0, 0, 1], 0).into(), settings).await.unwrap()
     }
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_gives_way_while_its_request_waits() {
+    async fn a_connection_is_evicted_while_its_request_waits() {
         let bound = bound(Duration::ZERO).await;
         let address = bound.address().unwrap();
         let entered = Arc::new(Notify::new());

@@ -1,4 +1,4 @@
-//! What a server may be told.
+//! The settings of a server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +18,13 @@ pub struct HttpServerSettings {
     pub tls: Option<Arc<ServerConfig>>,
     /// Timeout of the TLS handshake.
     pub tls_timeout: Duration,
-    /// What clients may speak.
+    /// The accepted HTTP versions.
     pub versions: HttpVersions,
     /// How long open requests may take during shutdown.
     pub drain_timeout: Duration,
     /// The list of its open connections.
     pub connections: OpenConnections,
-    /// Limits for clients that have not authenticated.
+    /// Limits for anonymous clients.
     pub gate: Gate,
 }
 
@@ -50,6 +50,6 @@ pub struct Http2Settings {
     pub windows: (u32, u32),
     /// Maximum number of open streams of a connection.
     pub streams_max: u32,
-    /// Those of the kernel.
+    /// The size of the kernel's receive buffers.
     pub receive_buffers: limits::ReceiveBuffers,
 }

@@ -8,7 +8,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use limits::check_chain_length;
+use crate::certificate_chain::check_chain_length;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use limits::check_chain_length;
+use crate::certificate_chain::check_chain_length;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
@@ -164,7 +164,11 @@ mod tests {
             let servers =
                 of_servers.iter().map(|verifier| verifier.verify_server_cert(&own, &chain, &name, &[], now).err());
             for error in clients.chain(servers) {
-                assert_eq!(error.as_ref().is_some_and(limits::ChainTooLong::is_cause_of), is_long, "{error:?}");
+                assert_eq!(
+                    error.as_ref().is_some_and(crate::certificate_chain::ChainTooLong::is_cause_of),
+                    is_long,
+                    "{error:?}"
+                );
             }
         }
     }

@@ -4,6 +4,7 @@
 //! Keys, secrets and the time are passed in. This crate reads no store and no clock.
 
 pub mod access;
+pub mod certificate_chain;
 pub mod client_tls;
 pub mod client_verifier;
 mod der;

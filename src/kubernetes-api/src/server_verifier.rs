@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use identity::certificate_chain::check_chain_length;
 use kube::Config;
-use limits::check_chain_length;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -82,7 +82,7 @@ impl ServerCertVerifier for ServerVerifier {
 
 #[cfg(test)]
 mod tests {
-    use limits::ChainTooLong;
+    use identity::certificate_chain::ChainTooLong;
     use rcgen::{Certificate, generate_simple_self_signed};
 
     use super::*;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes::objects::{PodView, ServiceView};
+use limits::Priority;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus};
 use model::labels::IS_HEADLESS_SERVICE;
@@ -11,7 +12,6 @@ use model::registry::DATAPLANE;
 use model::{Key, Resource};
 
 use crate::plan::is_generated;
-use crate::queue::{OfNamespace, Urgency};
 use crate::work::{Work, source_of};
 
 /// A Pod or Service is named by its [`Work`].
@@ -152,19 +152,19 @@ impl Addresses {
         self.by_source.get(source).into_iter().flatten().filter(|(_, address)| !self.holds(source, address))
     }
 
-    /// How urgent the work for a Pod or Service is.
-    pub(crate) fn urgency(&self, source: &Work) -> Urgency {
+    /// The priority of the work for a Pod or Service: high if it has a stale address, critical if another namespace uses that.
+    pub(crate) fn priority(&self, source: &Work) -> Priority {
         // The MeshServices of a Pod have a listener only as long as it has a Dataplane.
         let has_dataplane = || self.by_source.get(source).into_iter().flatten().any(|(key, _)| key.kind == DATAPLANE);
         if matches!(source, Work::Pod { .. }) && !has_dataplane() {
-            return Urgency::Usual;
+            return Priority::Normal;
         }
         let of_address = |(_, address): &(Key, String)| {
             let mut holders = self.by_address.get(address).into_iter().flat_map(|users| &users.holders);
             let is_of_others = holders.any(|holder| holder.namespace() != source.namespace());
-            if is_of_others { Urgency::Critical } else { Urgency::Urgent }
+            if is_of_others { Priority::Critical } else { Priority::High }
         };
-        self.outdated(source).map(of_address).min().unwrap_or(Urgency::Usual)
+        self.outdated(source).map(of_address).min().unwrap_or(Priority::Normal)
     }
 }
 
@@ -230,13 +230,16 @@ mod tests {
         let [own, other] = ["evil", "shop"].map(|namespace| service(namespace, "10.0.0.1"));
         let resource = mesh_service("10.0.0.1", false);
         addresses.take_service(None, Some(&own));
-        assert_eq!((addresses.take_stored(None, Some(&resource)), addresses.urgency(&work)), (None, Urgency::Usual));
+        assert_eq!((addresses.take_stored(None, Some(&resource)), addresses.priority(&work)), (None, Priority::Normal));
         addresses.take_service(Some(&own), None);
-        assert_eq!((addresses.take_reassigned().len(), addresses.urgency(&work)), (0, Urgency::Urgent));
+        assert_eq!((addresses.take_reassigned().len(), addresses.priority(&work)), (0, Priority::High));
         addresses.take_service(None, Some(&other));
-        assert_eq!((addresses.take_reassigned(), addresses.urgency(&work)), ([work.clone()].into(), Urgency::Critical));
+        assert_eq!(
+            (addresses.take_reassigned(), addresses.priority(&work)),
+            ([work.clone()].into(), Priority::Critical)
+        );
         addresses.take_stored(Some(&resource), None);
-        assert_eq!(addresses.urgency(&work), Urgency::Usual);
+        assert_eq!(addresses.priority(&work), Priority::Normal);
         addresses.take_service(Some(&other), None);
         assert!(addresses.by_address.is_empty() && addresses.by_source.is_empty());
     }
@@ -275,7 +278,7 @@ mod tests {
                     (is_lost, None),
                     "{status}"
                 );
-                assert_eq!(addresses.urgency(&work) == Urgency::Critical, is_lost, "{status}");
+                assert_eq!(addresses.priority(&work) == Priority::Critical, is_lost, "{status}");
                 assert!(addresses.take_pod(Some(&other), None).contains(&work) && addresses.lost_by(&stale).is_none());
             }
         }
@@ -301,8 +304,8 @@ mod tests {
         addresses.take_pod(None, Some(&pod("shop", &["10.0.0.2", "fd00::1"])));
         addresses.take_pod(Some(&former), Some(&new));
         assert_eq!(addresses.outdated(&work).map(|(key, _)| key).collect::<Vec<_>>(), [&headless.key]);
-        assert_eq!(addresses.urgency(&work), Urgency::Critical);
+        assert_eq!(addresses.priority(&work), Priority::Critical);
         addresses.take_stored(Some(&dataplane), None);
-        assert_eq!(addresses.urgency(&work), Urgency::Usual);
+        assert_eq!(addresses.priority(&work), Priority::Normal);
     }
 }

@@ -2,26 +2,24 @@
 
 mod cluster;
 mod inputs;
-mod statuses;
 
 use std::collections::BTreeSet;
 
-use futures::{FutureExt, StreamExt, stream};
+use futures::{StreamExt, stream};
 use kubernetes::objects::ObjectMeta;
 use kubernetes_api::{ApiError, Backoff, Collection, KubernetesApi};
 use kubernetes_store::KubernetesStore;
+use limits::FairQueue;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use serde_json::{Value, json};
 use store::{KindFilter, Leadership, Store};
 use tokio::time::Instant;
 
 use crate::objects::watch;
-use crate::queue::FairQueue;
 use crate::runner::{KubernetesControllerSettings, until};
 use crate::write::{WriteFault, write};
 use cluster::{Cluster, Owner, RouteNews};
 use inputs::{RoutePlan, plan};
-use statuses::{StatusWrite, StatusWrites};
 
 /// So many changes are taken at most between two conversions.
 const NEWS_MAX: usize = 256;
@@ -70,15 +68,9 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
     let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
     let (mut cluster, mut queue) = (Cluster::default(), FairQueue::default());
     let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), Backoff::default(), None);
-    let mut statuses = StatusWrites::default();
     loop {
-        let mut outcome = None;
         let ready = tokio::select! {
             biased;
-            (owner, written) = statuses.next() => {
-                outcome = Some((owner, written.map_err(WriteFault::from)));
-                None
-            }
             ready = news.next() => ready,
             () = std::future::ready(()), if cluster.is_known() && !queue.is_empty() => None,
             () = until(retry_at) => None,
@@ -90,21 +82,20 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Kuberne
         if retry_at.take_if(|at| *at <= Instant::now()).is_some() {
             queue.extend(std::mem::take(&mut failed));
         }
-        if let Some(owner) = (outcome.is_none() && cluster.is_known()).then(|| queue.pop()).flatten() {
-            let kept = keep(api, store, settings, &cluster, &owner).await;
-            outcome = Some((owner.clone(), kept.map(|status| statuses.set(owner, status))));
-        }
-        if let Some((owner, Err(fault))) = outcome {
+        if cluster.is_known()
+            && let Some(owner) = queue.pop()
+            && let Err(fault) = keep(api, store, settings, &cluster, &owner).await
+        {
             tracing::warn!(route = owner.0, %fault, "could not keep the resources of an HTTPRoute, will retry");
             failed.insert(owner);
             retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
-        } else if failed.is_empty() && queue.is_empty() && statuses.is_idle() {
+        } else if failed.is_empty() && queue.is_empty() {
             backoff.succeeded();
         }
     }
 }
 
-/// Writes the MeshHTTPRoutes of a route, and returns the write of its status. One that cannot be written keeps no other back: its
+/// Writes the MeshHTTPRoutes of a route, and then its status. One that cannot be written keeps no other back: its
 /// author could hold on to a backend whose ReferenceGrant is gone.
 async fn keep(
     api: &KubernetesApi,
@@ -112,7 +103,7 @@ async fn keep(
     settings: &KubernetesControllerSettings,
     cluster: &Cluster,
     owner: &Owner,
-) -> Result<Option<StatusWrite>, WriteFault> {
+) -> Result<(), WriteFault> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
     let (inputs, owner, state, settings) =
         (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());
@@ -123,11 +114,11 @@ async fn keep(
         written = written.and(write(api, change).await.map(drop));
     }
     written?;
-    let api = api.clone();
-    Ok(status.map(|(route, parents)| {
+    if let Some((route, parents)) = status {
         let ObjectMeta { namespace, name, .. } = &route.metadata;
         let path = format!("{API}/namespaces/{namespace}/httproutes/{name}/status");
         let patch = json!({"status": {"parents": parents}});
-        async move { api.merge::<serde::de::IgnoredAny>(&path, &patch).await.map(drop) }.boxed()
-    }))
+        api.merge::<serde::de::IgnoredAny>(&path, &patch).await?;
+    }
+    Ok(())
 }

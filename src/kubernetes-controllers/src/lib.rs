@@ -9,7 +9,6 @@ mod gateway_api;
 mod network_definitions;
 mod objects;
 mod plan;
-mod queue;
 mod runner;
 mod task;
 mod view;

@@ -70,7 +70,7 @@ impl<T: HasMetadata> Watched for Arriving<T> {
     }
 
     fn admits(json: &str) -> bool {
-        !T::HAS_UNTYPED_PARTS || limits::parsed_json_len(json.as_bytes()) <= PARSED_LEN_MAX
+        !T::HAS_UNTYPED_PARTS || model::parsed_json_len(json.as_bytes()) <= PARSED_LEN_MAX
     }
 }
 

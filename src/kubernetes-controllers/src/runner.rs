@@ -10,6 +10,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use kubernetes::controllers::{CniPods, DataplaneSettings};
 use kubernetes_api::{Backoff, Collection, KubernetesApi, WatchEvent, Watcher};
 use kubernetes_store::KubernetesStore;
+use limits::{FairQueue, Priority};
 use model::labels::WORKLOAD as WORKLOAD_LABEL;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Change as StoredChange, Kind, Resource};
@@ -21,7 +22,6 @@ use tokio::time::Instant;
 use crate::actions::Sidecars;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::plan::{Plan, Planner, is_generated};
-use crate::queue::{FairQueue, OfNamespace, Pauses, Urgency};
 use crate::task::{Outcome, Task, TaskContext};
 use crate::view::ClusterView;
 use crate::work::{Work, source_of};
@@ -64,11 +64,11 @@ pub async fn run(
 ) {
     let lead = |_| {
         let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-        let (work, queue, pauses, running, unfinished, later, faults) = Default::default();
+        let (work, queue, running, unfinished, later, faults) = Default::default();
         let context =
             TaskContext { api: api.clone(), sidecars: Arc::clone(&sidecars), instance: settings.instance.clone() };
         let (store, settings) = (&store, &settings);
-        Runner { context, store, settings, view, work, queue, pauses, running, unfinished, later, faults }.run()
+        Runner { context, store, settings, view, work, queue, running, unfinished, later, faults }.run()
     };
     let routes = |now| gateway_api::run(&api, &store, &settings, now);
     let definitions = |_| network_definitions::run(&api, settings.has_cni_plugin);
@@ -90,7 +90,6 @@ struct Runner<'a> {
     /// To be done, and not yet in the queue: it is new, or being done once more.
     work: BTreeSet<Work>,
     queue: FairQueue<Work>,
-    pauses: Pauses,
     /// A task does a part of it now.
     running: Running,
     /// Its next part is in the queue.
@@ -107,21 +106,17 @@ struct Running(BTreeMap<Work, RunningTask>);
 
 struct RunningTask {
     /// How urgent the work was when the task began.
-    urgency: Urgency,
+    priority: Priority,
     progress: Progress,
     abort: AbortHandle,
 }
 
 impl Running {
     /// Whether a task may begin. A namespace can make its tasks slow, so they keep back only its own, and no more urgent ones.
-    fn has_room(&self, concurrency: usize, namespace: &str, urgency: Urgency) -> bool {
-        let is_ahead = |(work, task): (&Work, &RunningTask)| work.namespace() == namespace && task.urgency <= urgency;
+    fn has_room(&self, concurrency: usize, namespace: &str, priority: Priority) -> bool {
+        let is_ahead = |(work, task): (&Work, &RunningTask)| work.namespace() == namespace && task.priority <= priority;
         self.0.len() < concurrency || self.0.len() < OVERFLOW * concurrency && !self.0.iter().any(is_ahead)
     }
-}
-
-fn may_begin<'a>(running: &'a Running, pauses: &'a Pauses, concurrency: usize) -> impl Fn(&str, Urgency) -> bool + 'a {
-    move |namespace, urgency| pauses.allow(namespace, urgency) && running.has_room(concurrency, namespace, urgency)
 }
 
 /// Work that has begun.
@@ -144,9 +139,10 @@ impl Runner<'_> {
         let mut known = HashSet::new();
         let mut changes = Vec::new();
         loop {
-            let due = self.later.values().map(|(at, _)| *at).chain(self.pauses.next_end()).min();
+            let due = self.later.values().map(|(at, _)| *at).min();
             let concurrency = self.settings.concurrency;
-            let has_next = self.queue.has_next(may_begin(&self.running, &self.pauses, concurrency));
+            let has_next =
+                self.queue.has_next(|namespace, priority| self.running.has_room(concurrency, namespace, priority));
             tokio::select! {
                 () = &mut watches => return,
                 _ = news.recv_many(&mut changes, NEWS_MAX) => {
@@ -167,16 +163,15 @@ impl Runner<'_> {
                 self.enqueue();
             }
             // One plan at a time. It can take long, and the changes that arrive meanwhile may be those of other namespaces.
-            let Some((work, urgency)) = self.queue.pop_where(may_begin(&self.running, &self.pauses, concurrency))
+            let Some((work, priority)) =
+                self.queue.pop_where(|namespace, priority| self.running.has_room(concurrency, namespace, priority))
             else {
                 continue;
             };
-            let began = Instant::now();
             let begun = without_blocking_others(|| self.begin(&work));
-            self.pauses.count(work.namespace(), began);
             if let Some((task, progress)) = begun {
                 let (task, abort) = abortable(self.context.clone().perform(task));
-                self.running.0.insert(work.clone(), RunningTask { urgency, progress, abort });
+                self.running.0.insert(work.clone(), RunningTask { priority, progress, abort });
                 // Aborted work is planned again.
                 tasks.push(async move { (work, task.await.unwrap_or(Outcome::Done)) });
             }
@@ -189,17 +184,17 @@ impl Runner<'_> {
         for work in self.work.extract_if(.., |work| !self.running.0.contains_key(work)) {
             // Its objects have changed, so it is planned again.
             self.unfinished.remove(&work);
-            self.queue.add(work.clone(), addresses.urgency(&work));
+            self.queue.add(work.clone(), addresses.priority(&work));
         }
         // What is left has a task, which may wait for a sidecar that does not answer.
         for (work, task) in self.work.iter().filter_map(|work| self.running.0.get_key_value(work)) {
-            if addresses.urgency(work) < task.urgency {
+            if addresses.priority(work) < task.priority {
                 task.abort.abort();
             }
         }
         for work in addresses.take_reassigned() {
             if self.queue.contains(&work) {
-                self.queue.add(work.clone(), addresses.urgency(&work));
+                self.queue.add(work.clone(), addresses.priority(&work));
             }
         }
     }
@@ -246,7 +241,7 @@ impl Runner<'_> {
         // If its objects have changed meanwhile, it is planned again.
         if !progress.rest.is_empty() && !self.work.contains(&work) {
             self.unfinished.insert(work.clone(), progress);
-            return self.queue.add(work.clone(), self.view.addresses.urgency(&work));
+            return self.queue.add(work.clone(), self.view.addresses.priority(&work));
         }
         match progress.outcome {
             Outcome::Done => drop(self.later.remove(&work)),
@@ -362,14 +357,14 @@ mod tests {
             let progress = Progress { rest: Plan::default(), outcome: Outcome::Done };
             (
                 Work::pod("evil", name),
-                RunningTask { urgency: Urgency::Usual, progress, abort: AbortHandle::new_pair().0 },
+                RunningTask { priority: Priority::Normal, progress, abort: AbortHandle::new_pair().0 },
             )
         };
         let (running, mut queue) = (Running(["a", "b"].map(slow).into()), FairQueue::default());
         queue.extend([Work::pod("evil", "c"), Work::pod("shop", "web")]);
-        queue.add(Work::service("evil", "gone"), Urgency::Urgent);
+        queue.add(Work::service("evil", "gone"), Priority::High);
         let begun =
-            std::iter::from_fn(|| queue.pop_where(|namespace, urgency| running.has_room(2, namespace, urgency)));
+            std::iter::from_fn(|| queue.pop_where(|namespace, priority| running.has_room(2, namespace, priority)));
         assert_eq!(
             begun.map(|(work, _)| work).collect::<Vec<_>>(),
             [Work::service("evil", "gone"), Work::pod("shop", "web")]

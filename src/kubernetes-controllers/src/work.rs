@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use kubernetes::annotations::{GATEWAY, ZONE_PROXY_TYPE};
 use kubernetes::controllers::CniPods;
 use kubernetes::objects::{EndpointSliceView, PodView, ServiceView};
+use limits::QueueItem;
 use model::Resource;
 use model::labels::SERVICE_NAME;
 use model::registry::{DATAPLANE, WORKLOAD};
 
-use crate::queue::OfNamespace;
 use crate::view::NamespaceView;
 
 /// So many changes of each kind wait for their search. Beyond that, everything in the namespace is looked at.
@@ -43,8 +43,14 @@ impl Work {
     }
 }
 
-impl OfNamespace for Work {
-    fn namespace(&self) -> &str {
+impl QueueItem for Work {
+    fn queue_key(&self) -> &str {
+        self.namespace()
+    }
+}
+
+impl Work {
+    pub(crate) fn namespace(&self) -> &str {
         match self {
             Self::Pod { namespace, .. }
             | Self::Service { namespace, .. }

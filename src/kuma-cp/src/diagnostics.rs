@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get};
 use axum::{Router, middleware};
 use http_server::Json;
-use limits::ParsingRoom;
+use limits::BlockingPool;
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::{Value, json};
 
@@ -20,8 +20,6 @@ use crate::readiness::Readiness;
 
 /// Maximum size of a request body, in bytes.
 const BODY_LEN_MAX: usize = 4096;
-
-static SCRAPES: ParsingRoom = ParsingRoom::new();
 
 /// The components whose state the server shows.
 #[derive(Clone)]
@@ -40,7 +38,10 @@ pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
     Router::new()
         .route("/healthy", get(async || StatusCode::OK))
         .route("/ready", get(ready))
-        .route("/metrics", get(scrape).layer(middleware::from_fn_with_state(&SCRAPES, http_server::for_strangers)))
+        .route(
+            "/metrics",
+            get(scrape).layer(middleware::from_fn_with_state(BlockingPool::new("metrics"), http_server::run_in_pool)),
+        )
         .merge(guarded)
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"))
         .layer(DefaultBodyLimit::max(BODY_LEN_MAX))

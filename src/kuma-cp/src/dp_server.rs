@@ -14,7 +14,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, post};
-use limits::{Client, ParsingRoom};
+use limits::{BlockingPool, Client};
 
 pub(crate) use bootstrap::BootstrapService;
 pub(crate) use server_name::ServerNames;
@@ -22,12 +22,10 @@ pub(crate) use server_name::ServerNames;
 /// A method that no proxy uses. Its service would decode the request and keep it, before any token is checked.
 const FETCH_HEALTH_CHECK: &str = "/envoy.service.health.v3.HealthDiscoveryService/FetchHealthCheck";
 
-static BOOTSTRAPS: ParsingRoom = ParsingRoom::new();
-
 /// The routes: bootstrap, and those of connected proxies.
 pub(crate) fn router(bootstrap: Arc<BootstrapService>, proxies: Router) -> Router {
     let answer = any(bootstrap::answer)
-        .layer(middleware::from_fn_with_state(&BOOTSTRAPS, http_server::for_strangers))
+        .layer(middleware::from_fn_with_state(BlockingPool::new("bootstrap"), http_server::run_in_pool))
         .layer(middleware::from_fn(read_limited));
     Router::new()
         .route("/bootstrap", answer)
@@ -52,7 +50,7 @@ async fn read_limited(request: Request, next: Next) -> Response {
         match http_server::read_body(body, limit).await {
             Ok(body) => next.run(Request::from_parts(parts, Body::from(body))).await,
             Err(error) => {
-                if matches!(error, http_server::BodyFault::TooLong(_)) {
+                if matches!(error, http_server::ReadBodyError::TooLong(_)) {
                     client.count_too_long();
                 }
                 let text = format!("the request could not be read (at most {limit} bytes are): {error}\n");

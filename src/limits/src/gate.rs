@@ -1,7 +1,7 @@
-//! Admits connections to a server, and limits clients that have not authenticated.
+//! Admits connections to a server, and limits anonymous clients.
 
 mod client;
-mod waiting;
+mod eviction;
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,42 +9,37 @@ use std::time::Duration;
 
 use metrics::{Counter, Gauge, counter, gauge};
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
-pub use self::client::{AuthenticatedStream, Client, Requester};
-use self::waiting::{Source, Waiting};
+pub use self::client::{AuthenticatedStream, Client};
+pub use self::eviction::Reservation;
+use self::eviction::{Capacity, EvictionList, Source};
 use crate::log_limit::LogLimit;
-use crate::memory::{MemoryPool, fitted, fitted_connections};
+use crate::process::process_memory_mib;
 use crate::stream::LimitedStream;
-use crate::turn::{HeavySenders, TurnQueue};
 
-/// So many bytes of unread answers are kept for the strangers of a server.
-const STRANGER_BYTES: usize = 64 << 20;
-
-/// A displaced connection keeps its memory until its task has run. While there are so many, new connections wait.
+/// An evicted connection keeps its memory until its task has run. Accepting pauses while this many are closing.
 pub(crate) const CLOSING_MAX: usize = 64;
-/// Each waits at most so long, so that connections that do not close cannot stop a server.
+/// The longest such pause.
 pub(crate) const CLOSING_WAIT: Duration = Duration::from_millis(20);
 
-/// The limits of a server for clients that have not authenticated.
+/// The limits of a server for anonymous clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GateLimits {
     /// Maximum number of open connections, including authenticated clients.
     pub connections: usize,
-    /// Maximum number of connections that have not authenticated.
-    pub unauthenticated: usize,
+    /// Maximum number of anonymous connections.
+    pub anonymous: usize,
     /// The same for one client address.
-    pub unauthenticated_by_address: usize,
+    pub anonymous_by_address: usize,
     /// Timeout for authentication, from the start of the connection; `None` if clients need not authenticate.
     pub authentication_timeout: Option<Duration>,
     /// How many messages of such clients are read at the same time.
     pub messages: usize,
     /// Maximum size of such a message, in bytes.
     pub message_bytes: usize,
-    /// Bytes of unread answers and unfinished first requests, for all clients with a valid token together.
-    pub user_bytes: usize,
-    /// How long strangers wait for each byte that one of them has sent; addresses that have sent much wait apart from others.
-    /// `None` where they may use all CPU time that is left.
-    pub stranger_byte_time: Option<Duration>,
+    /// Maximum total size of the large requests and unread responses of anonymous clients, in bytes.
+    pub buffered_bytes: usize,
     /// Whether an IPv6 network with a 64-bit prefix counts as one address. In a cluster, Pods and API servers can share one.
     pub groups_ipv6: bool,
 }
@@ -54,35 +49,39 @@ impl Default for GateLimits {
     fn default() -> Self {
         Self {
             connections: usize::MAX,
-            unauthenticated: 4096,
-            unauthenticated_by_address: usize::MAX,
+            anonymous: 4096,
+            anonymous_by_address: usize::MAX,
             authentication_timeout: Some(Duration::from_secs(30)),
             messages: 1024,
             message_bytes: 256 * 1024,
-            user_bytes: 64 << 20,
-            stranger_byte_time: None,
+            buffered_bytes: 64 << 20,
             groups_ipv6: true,
         }
     }
 }
 
 impl GateLimits {
-    /// The same with no more unauthenticated connections than fit into the memory of this process, but with room for `least`.
+    /// Lowers the limits in a process with little memory: one anonymous connection per 2 MiB, and 1/16 of the memory for buffers.
     #[must_use]
-    pub fn fitted(self, least: usize) -> Self {
-        Self { unauthenticated: fitted_connections(self.unauthenticated, least, crate::process_memory()), ..self }
+    pub fn scaled_to_memory(self, connections_min: usize) -> Self {
+        let mib = process_memory_mib();
+        Self {
+            anonymous: self.anonymous.min((mib / 2).max(connections_min)),
+            buffered_bytes: self.buffered_bytes.min((mib / 16).max(16).saturating_mul(1 << 20)),
+            ..self
+        }
     }
 }
 
-/// Why a client that has not authenticated is disconnected.
+/// Why the first message of a client was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unauthenticated {
+pub enum FirstMessageError {
     /// It took too long.
     #[error("no message that authenticates the client came in {0:?}")]
-    Late(Duration),
+    Timeout(Duration),
     /// There are too many such connections, and newer ones have priority.
-    #[error("too many clients that have not authenticated send messages, try again later")]
-    Displaced,
+    #[error("too many anonymous clients send messages, try again later")]
+    Evicted,
 }
 
 /// Admits connections to one server. Clones share it.
@@ -94,30 +93,19 @@ struct Inner {
     server: &'static str,
     limits: GateLimits,
     connections: Mutex<Connections>,
-    /// Tells that fewer than [`CLOSING_MAX`] connections are closing.
+    /// Notified when fewer than [`CLOSING_MAX`] connections are closing.
     few_are_closing: Notify,
-    messages: Mutex<Waiting>,
-    strangers: Tier,
-    /// Apart from strangers, who can have many addresses.
-    users: Tier,
-    /// Only if strangers share a rate.
-    heavy_senders: Option<HeavySenders>,
+    messages: Capacity,
+    buffers: Capacity,
     metrics: Metrics,
     warnings: LogLimit,
 }
 
-/// What clients of one kind share.
-#[derive(Debug)]
-struct Tier {
-    turns: TurnQueue,
-    memory: MemoryPool,
-}
-
 #[derive(Debug, Default)]
 struct Connections {
-    unauthenticated: Waiting,
+    anonymous: EvictionList,
     authenticated: usize,
-    /// Those that were displaced, and still exist.
+    /// Evicted connections that are not closed yet.
     closing: usize,
 }
 
@@ -127,27 +115,21 @@ pub(crate) enum Closed {
     /// Authenticated clients use all connections.
     Full,
     /// A newer connection took its place.
-    Displaced,
+    Evicted,
     /// It did not authenticate in time.
-    Late,
+    Timeout,
 }
 
+#[derive(Debug)]
 struct Metrics {
     accepted: Counter,
     full: Counter,
-    displaced: Counter,
-    late: Counter,
-    messages_displaced: Counter,
-    messages_late: Counter,
+    evicted: Counter,
+    timeout: Counter,
+    messages_timeout: Counter,
     messages_too_long: Counter,
     authenticated: Gauge,
-    unauthenticated: Gauge,
-}
-
-impl std::fmt::Debug for Metrics {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Metrics").finish_non_exhaustive()
-    }
+    anonymous: Gauge,
 }
 
 impl Metrics {
@@ -159,49 +141,35 @@ impl Metrics {
         Self {
             accepted: counter!("connections_accepted_total", "server" => server),
             full: closed("full"),
-            displaced: closed("displaced"),
-            late: closed("late"),
-            messages_displaced: refused("displaced"),
-            messages_late: refused("late"),
+            evicted: closed("evicted"),
+            timeout: closed("timeout"),
+            messages_timeout: refused("timeout"),
             messages_too_long: refused("too_long"),
             authenticated: open("authenticated"),
-            unauthenticated: open("unauthenticated"),
+            anonymous: open("anonymous"),
         }
     }
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Gate {
     /// `server` is the label of its metrics.
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
-        let (connections, messages) = (Mutex::default(), Mutex::default());
-        let (metrics, warnings) = (Metrics::of(server), LogLimit::once_a_minute());
-        let memory = crate::process_memory();
-        let tier = |len, byte_time| Tier {
-            turns: TurnQueue::new(byte_time),
-            memory: MemoryPool::new(fitted(len, memory), metrics.displaced.clone()),
-        };
-        let (strangers, users) = (tier(STRANGER_BYTES, limits.stranger_byte_time), tier(limits.user_bytes, None));
-        let heavy_senders = limits.stranger_byte_time.map(HeavySenders::new);
+        let metrics = Metrics::of(server);
+        let messages_evicted = counter!("messages_refused_total", "server" => server, "reason" => "evicted");
         Self(Arc::new(Inner {
             server,
             limits,
-            connections,
+            connections: Mutex::default(),
             few_are_closing: Notify::new(),
-            messages,
-            strangers,
-            users,
-            heavy_senders,
+            messages: Capacity::new(limits.messages, messages_evicted),
+            buffers: Capacity::new(limits.buffered_bytes, metrics.evicted.clone()),
             metrics,
-            warnings,
+            warnings: LogLimit::once_a_minute(),
         }))
-    }
-
-    pub fn limits(&self) -> &GateLimits {
-        &self.0.limits
     }
 
     pub(crate) fn server(&self) -> &'static str {
@@ -215,34 +183,35 @@ impl Gate {
         }
     }
 
-    /// Admits a stream that has no buffers in the kernel, as in tests. Sockets come from a [`crate::LimitedListener`].
+    /// Admits a stream that is not a socket, for tests. Sockets come from a [`crate::LimitedListener`].
     pub fn admit<S>(&self, stream: S, peer: IpAddr) -> Option<LimitedStream<S>> {
         let client = self.client(peer)?;
-        Some(LimitedStream::new(stream, client))
+        Some(LimitedStream::new(stream, client, |_| {}))
     }
 
     /// Admits a new connection. Returns `None` if authenticated clients use all connections. Otherwise, if
-    /// there are too many connections that have not authenticated, the oldest of them is closed.
+    /// there are too many anonymous connections, the oldest of them is closed.
     pub(crate) fn client(&self, peer: IpAddr) -> Option<Client> {
         let Inner { limits, metrics, .. } = &*self.0;
         let source = if limits.groups_ipv6 { Source::from(peer) } else { Source(peer.to_canonical()) };
         let mut connections = lock(&self.0.connections);
-        let (of_source, count) = (connections.unauthenticated.count_of(source), connections.unauthenticated.count());
-        let is_full = count >= limits.unauthenticated || count + connections.authenticated >= limits.connections;
-        if of_source >= limits.unauthenticated_by_address {
-            connections.unauthenticated.end_oldest_of(source);
-            self.closed(Closed::Displaced, &connections);
-        } else if is_full && connections.unauthenticated.end_oldest() {
-            self.closed(Closed::Displaced, &connections);
+        let (of_source, count) = (connections.anonymous.total_of(source), connections.anonymous.total());
+        let is_full = count >= limits.anonymous || count + connections.authenticated >= limits.connections;
+        if of_source >= limits.anonymous_by_address {
+            connections.anonymous.evict_from(source);
+            self.closed(Closed::Evicted, &connections);
+        } else if is_full && connections.anonymous.evict() {
+            self.closed(Closed::Evicted, &connections);
         } else if is_full {
             self.closed(Closed::Full, &connections);
             return None;
         }
-        connections.closing += count - connections.unauthenticated.count();
-        let (ticket, end) = connections.unauthenticated.enter(source);
+        connections.closing += count - connections.anonymous.total();
+        let close = CancellationToken::new();
+        let ticket = connections.anonymous.add(source, 1, close.clone());
         metrics.accepted.increment(1);
-        self.show(&connections);
-        Some(Client::new(self.clone(), source, ticket, end))
+        self.update_gauges(&connections);
+        Some(Client::new(self.clone(), source, ticket, close))
     }
 
     fn closed(&self, why: Closed, connections: &Connections) {
@@ -251,31 +220,24 @@ impl Gate {
         if !self.0.warnings.allows() {
             return;
         }
-        let (authenticated, unauthenticated) = (connections.authenticated, connections.unauthenticated.count());
-        let (limit, limit_of_all) = (limits.unauthenticated, limits.connections);
-        tracing::warn!(
-            server,
-            authenticated,
-            unauthenticated,
-            limit,
-            limit_of_all,
-            "more connections than the limits allow"
-        );
+        let (authenticated, anonymous) = (connections.authenticated, connections.anonymous.total());
+        let (limit, total_limit) = (limits.anonymous, limits.connections);
+        tracing::warn!(server, authenticated, anonymous, limit, total_limit, "more connections than the limits allow");
     }
 
     pub(crate) fn count(&self, why: Closed) {
         let metrics = &self.0.metrics;
         match why {
             Closed::Full => metrics.full.increment(1),
-            Closed::Displaced => metrics.displaced.increment(1),
-            Closed::Late => metrics.late.increment(1),
+            Closed::Evicted => metrics.evicted.increment(1),
+            Closed::Timeout => metrics.timeout.increment(1),
         }
     }
 
-    fn show(&self, connections: &Connections) {
+    fn update_gauges(&self, connections: &Connections) {
         // The number is small enough to be exact as a double.
         self.0.metrics.authenticated.set(connections.authenticated as f64);
-        self.0.metrics.unauthenticated.set(connections.unauthenticated.count() as f64);
+        self.0.metrics.anonymous.set(connections.anonymous.total() as f64);
     }
 }
 

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_is_told_a_short_reason() {
+    fn a_long_reason_is_truncated() {
         assert_eq!((short_reason(&"short").as_str(), short_reason(&"€".repeat(1000)).len()), ("short", 510));
     }
 }

@@ -18,7 +18,7 @@ pub struct OpenCall {
 }
 
 impl OpenCalls {
-    /// So many calls each caller may have open.
+    /// Allows `calls_max` open calls per caller.
     pub fn at_most(calls_max: usize) -> Self {
         Self { calls_max, by_caller: Arc::default() }
     }
@@ -36,13 +36,6 @@ impl OpenCalls {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
         self.by_caller.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl OpenCall {
-    /// Whose call it is.
-    pub fn caller(&self) -> &str {
-        &self.caller
     }
 }
 

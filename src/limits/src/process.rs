@@ -1,10 +1,11 @@
-//! The open files and the memory that this process may have.
+//! The limits of this process: open files and memory.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Where control groups say how much memory there is: version 1 in two layouts, then version 2.
+/// The memory limit of a cgroup: version 1 in two layouts, then version 2.
 const MEMORY_LIMIT_PATHS: [&str; 3] = [
     "/sys/fs/cgroup/memory.limit_in_bytes",
     "/sys/fs/cgroup/memory/memory.limit_in_bytes",
@@ -22,6 +23,12 @@ pub fn process_memory() -> Option<u64> {
     let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let of_groups = limit_paths(&groups).filter_map(|path| std::fs::read_to_string(path).ok()?.trim().parse().ok());
     of_groups.chain(container_memory()).chain(machine_memory()).min()
+}
+
+/// [`process_memory`] in MiB; `usize::MAX` if it is unknown.
+pub(crate) fn process_memory_mib() -> usize {
+    static MEMORY: LazyLock<Option<u64>> = LazyLock::new(process_memory);
+    MEMORY.and_then(|bytes| usize::try_from(bytes >> 20).ok()).unwrap_or(usize::MAX)
 }
 
 /// The files with the limits of these control groups and of those above them. A service of systemd is not at the top, as a container is.

@@ -1,59 +1,30 @@
-//! A connection that is closed if its client does not authenticate in time, or if a newer connection takes its
-//! place.
+//! A connection that fails when it is evicted, or when its client does not authenticate in time.
 
 mod listener;
-mod socket;
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use futures::future::{BoxFuture, Fuse, FusedFuture, FutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 pub use self::listener::{LimitedListener, ReceiveBuffers};
-pub use self::socket::ClientSocket;
 use crate::gate::Client;
-use crate::turn::{NextTurn, TURN_BYTES};
 
-/// When a connection is closed.
-enum End {
-    /// When this future ends, unless the client has authenticated by then.
-    When(Pin<Box<dyn Future<Output = ()> + Send>>),
-    /// The connection is closed.
-    Now,
-    /// The client has authenticated.
-    Never,
-}
+/// An anonymous connection yields to other tasks after this many bytes. They can be thousands of HTTP/2 frames.
+const YIELD_BYTES: usize = 4096;
 
-/// Whether a connection may read.
-enum Turn {
-    /// It has its turn, in which it has read so many bytes.
-    Reading(usize),
-    /// Its turn has ended after so many bytes, because it had nothing to read. Its next byte shows that it needs another.
-    Idle(usize),
-    /// It waits. That byte is kept until then.
-    Waiting(NextTurn, Option<u8>),
-}
-
-/// A client counts in its gate until this is dropped.
-#[derive(Debug)]
-struct Admission(Client);
-
-impl Drop for Admission {
-    fn drop(&mut self) {
-        self.0.leave();
-    }
-}
-
-/// A connection with limits until its client has authenticated. They take effect when it is read or written, so a server
+/// A connection with limits while its client is anonymous. They take effect when it is read or written, so a server
 /// that may do neither for a while also waits for [`Client::closed`].
 pub struct LimitedStream<S> {
     inner: S,
-    admission: Arc<Admission>,
-    end: End,
-    turn: Turn,
+    client: Client,
+    closed: Fuse<BoxFuture<'static, ()>>,
+    bytes_since_yield: usize,
+    /// Discards unsent data when the gate has closed the connection.
+    reset: fn(&S),
 }
 
 impl<S> std::fmt::Debug for LimitedStream<S> {
@@ -62,82 +33,60 @@ impl<S> std::fmt::Debug for LimitedStream<S> {
     }
 }
 
-impl LimitedStream<ClientSocket> {
-    fn of_socket(stream: TcpStream, client: Client) -> Self {
-        let admission = Arc::new(Admission(client));
-        Self::admitted(ClientSocket::new(stream, Arc::clone(&admission)), admission)
-    }
-
-    /// For its addresses and options.
+impl LimitedStream<TcpStream> {
+    /// The socket, for its addresses and options.
     pub fn tcp(&self) -> &TcpStream {
-        self.inner.tcp()
+        &self.inner
     }
 }
 
 impl<S> LimitedStream<S> {
-    pub(crate) fn new(inner: S, client: Client) -> Self {
-        Self::admitted(inner, Arc::new(Admission(client)))
+    pub(crate) fn new(inner: S, client: Client, reset: fn(&S)) -> Self {
+        Self { inner, closed: client.clone().closed().boxed().fuse(), client, bytes_since_yield: 0, reset }
     }
 
-    fn admitted(inner: S, admission: Arc<Admission>) -> Self {
-        let end = End::When(Box::pin(admission.0.clone().closed()));
-        Self { inner, admission, end, turn: Turn::Idle(0) }
-    }
-
+    /// The client of this connection.
     pub fn client(&self) -> &Client {
-        &self.admission.0
+        &self.client
     }
 
-    fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
-        if let End::When(end) = &mut self.end {
-            if self.admission.0.is_authenticated() {
-                self.end = End::Never;
-            } else if end.as_mut().poll(cx).is_ready() {
-                self.end = if self.admission.0.is_authenticated() { End::Never } else { End::Now };
-            }
+    fn is_closed(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.client.is_authenticated() {
+            // The timer must not fire later, between two streams.
+            self.closed = Fuse::terminated();
+            return false;
         }
-        matches!(self.end, End::Now)
+        if self.closed.is_terminated() { self.client.is_closed() } else { self.closed.poll_unpin(cx).is_ready() }
+    }
+}
+
+impl<S> Drop for LimitedStream<S> {
+    fn drop(&mut self) {
+        if self.client.is_closed() {
+            (self.reset)(&self.inner);
+        }
+        self.client.release();
     }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.has_ended(cx) {
+        if self.is_closed(cx) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        let Self { inner, admission, turn, .. } = &mut *self;
-        let Admission(client) = &**admission;
-        while buf.remaining() > 0 {
-            match turn {
-                Turn::Idle(len) if client.is_queued() => {
-                    let mut byte = [0];
-                    let mut first = ReadBuf::new(&mut byte);
-                    ready!(Pin::new(&mut *inner).poll_read(cx, &mut first))?;
-                    let Some(byte) = first.filled().first() else { break };
-                    *turn = Turn::Waiting(client.read_turn(*len), Some(*byte));
-                }
-                Turn::Idle(len) => *turn = Turn::Reading(*len),
-                Turn::Reading(len @ TURN_BYTES..) => *turn = Turn::Waiting(client.read_turn(*len), None),
-                Turn::Waiting(next, first) => {
-                    ready!(next.as_mut().poll(cx));
-                    let first = first.take();
-                    *turn = Turn::Reading(0);
-                    if let Some(byte) = first {
-                        buf.put_slice(&[byte]);
-                        break;
-                    }
-                }
-                Turn::Reading(len) => {
-                    let before = buf.filled().len();
-                    let read = Pin::new(inner).poll_read(cx, buf);
-                    *len += buf.filled().len() - before;
-                    client.count_read(buf.filled().len() - before);
-                    if read.is_pending() && client.is_queued() {
-                        *turn = Turn::Idle(*len);
-                    }
-                    return read;
-                }
+        if self.bytes_since_yield >= YIELD_BYTES {
+            // Uses up the task's budget. Returning `Pending` once is not enough: TLS and HTTP/2 would poll again at once.
+            self.bytes_since_yield = 0;
+            for _ in 0..u8::MAX {
+                ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
             }
+        }
+        let before = buf.filled().len();
+        ready!(Pin::new(&mut self.inner).poll_read(cx, buf))?;
+        if !self.client.is_authenticated() {
+            let len = buf.filled().len() - before;
+            self.bytes_since_yield += len;
+            self.client.count_received(len);
         }
         Poll::Ready(Ok(()))
     }
@@ -145,8 +94,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for LimitedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        // While a client does not read its answer, nothing else may look whether it has to leave.
-        if self.has_ended(cx) {
+        // The server may not read while a write is blocked.
+        if self.is_closed(cx) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         Pin::new(&mut self.inner).poll_write(cx, buf)
@@ -165,7 +114,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for LimitedStream<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if self.has_ended(cx) {
+        if self.is_closed(cx) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         Pin::new(&mut self.inner).poll_write_vectored(cx, bufs)
@@ -188,8 +137,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    fn gate(unauthenticated: usize) -> Gate {
-        Gate::new("test", GateLimits { unauthenticated, ..GateLimits::default() })
+    fn gate(anonymous: usize) -> Gate {
+        Gate::new("test", GateLimits { anonymous, ..GateLimits::default() })
     }
 
     #[tokio::test(start_paused = true)]
@@ -211,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_has_authenticated_may_be_silent_and_gives_way_to_nobody() {
+    async fn an_authenticated_client_may_be_idle_and_is_not_evicted() {
         let gate = gate(1);
         let (server, mut client) = duplex(1);
         let mut server = gate.admit(server, [10, 0, 0, 1].into()).unwrap();
@@ -224,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_oldest_silent_client_makes_room() {
+    async fn the_oldest_silent_client_is_evicted() {
         let gate = gate(1);
         let (first, _first) = duplex(1);
         let (second, mut client) = duplex(1);
@@ -238,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_does_not_read_its_answer_makes_room() {
+    async fn a_client_that_does_not_read_its_answer_is_evicted() {
         let gate = gate(1);
         let (first, _first) = duplex(1);
         let mut first = gate.admit(first, [10, 0, 0, 1].into()).unwrap();
@@ -247,19 +196,15 @@ mod tests {
         assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn who_leaves_long_answers_unread_is_cut_off() {
-        let gate = gate(100);
-        let answer = vec![0; 10 << 20];
-        let (mut servers, mut clients) = (Vec::new(), Vec::new());
-        for _ in 0..20 {
-            let (server, client) = duplex(1);
-            let mut server = gate.admit(server, [10, 0, 0, 1].into()).unwrap();
-            let kept = server.client().keep(answer.clone().into());
-            servers.push(tokio::spawn(async move { server.write_all(&kept).await }));
-            clients.push(client);
+    #[tokio::test]
+    async fn an_anonymous_flood_lets_other_tasks_run_and_is_cut_off() {
+        let gate = Gate::new("test", GateLimits { buffered_bytes: 1 << 20, ..GateLimits::default() });
+        let mut flood = gate.admit(tokio::io::repeat(0), [10, 0, 0, 1].into()).unwrap();
+        let (other_task, mut reads) = (tokio::spawn(async {}), 0);
+        while flood.read_exact(&mut [0; YIELD_BYTES]).await.is_ok() {
+            reads += 1;
+            assert_eq!(other_task.is_finished(), reads > 1);
         }
-        tokio::time::sleep(TIMEOUT / 2).await;
-        assert_eq!(servers.iter().filter(|server| !server.is_finished()).count(), 6);
+        assert_eq!(reads, 257);
     }
 }

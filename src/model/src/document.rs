@@ -9,6 +9,7 @@ use crate::meta::Labels;
 use crate::resource::Spec;
 use crate::schema::{self, Schema, SchemaFaults};
 
+pub(crate) mod json_size;
 mod render;
 
 pub use render::{render, render_kubernetes, render_overview};

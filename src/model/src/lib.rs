@@ -29,6 +29,7 @@ pub mod yaml;
 
 pub use codec::{Codec, DecodeError, Document};
 pub use descriptor::{Descriptor, Form, KdsFlags, Kind, Scope};
+pub use document::json_size::parsed_json_len;
 pub use identifiers::kri::Kri;
 pub use identifiers::{address, kri, names, sni, spiffe};
 pub use jiff::Timestamp;

@@ -18,7 +18,7 @@ const LABEL_BYTES: usize = 128;
 /// About the memory that a stored resource needs, in bytes. It can be a hundred times its text.
 pub fn memory_of(labels: &Labels, spec: &Spec, status: Option<&Spec>) -> usize {
     let labels: usize = labels.iter().map(|(label, value)| LABEL_BYTES + label.len() + value.len()).sum();
-    let as_text_and_parsed = |spec: &Spec| spec.json().len() + limits::parsed_json_len(spec.json().as_bytes());
+    let as_text_and_parsed = |spec: &Spec| spec.json().len() + model::parsed_json_len(spec.json().as_bytes());
     RESOURCE_BYTES + labels + as_text_and_parsed(spec) + status.map_or(0, as_text_and_parsed)
 }
 

@@ -4,61 +4,74 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use axum::body::Bytes;
 use axum::extract::Request;
-use axum::http::{StatusCode, header};
-use axum::middleware::from_fn_with_state;
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use http_server::Json;
+use http_server::{Json, ReadBodyError, count_response, pool_error_response};
 use kubernetes::admission::{self, AdmissionRequest, Refusal};
-use limits::{Client, LogLimit, ParsingRoom, short_reason};
+use limits::{BlockingPool, Client, LogLimit, PoolError, RequestQueue, short_reason};
 use serde_json::Value;
 
-use crate::body;
+use crate::body::{self, BodyError};
 use crate::webhook::{Webhook, Webhooks};
 
 /// How long an answer may take. The API server waits for ten seconds, and then tells less than this server could.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-static REVIEWS: ParsingRoom = ParsingRoom::with_spare_place();
-/// Large reviews, and the YAML in a MeshProxyPatch, can take long to check. Others do not wait for them.
-static LARGE_REVIEWS: ParsingRoom = ParsingRoom::with_spare_place();
 static REFUSALS: LogLimit = LogLimit::for_refusals();
+
+/// A review that needs more memory than this when it is parsed is large.
+const SMALL_BYTES_MAX: usize = 512 << 10;
+
+/// Where reviews wait, by client address. A running review keeps its parsed objects while it reads from the API server.
+#[derive(Clone)]
+struct Queues {
+    small: RequestQueue,
+    large: RequestQueue,
+    pool: BlockingPool,
+}
 
 /// The paths of some webhooks.
 pub fn router(webhooks: &Arc<Webhooks>, served: &[Webhook]) -> Router {
+    let queues = Queues {
+        small: RequestQueue::new("admission", 96, 32),
+        large: RequestQueue::new("admission_large", 3, 2),
+        pool: BlockingPool::new("admission_threads"),
+    };
     let mut router = Router::new();
     for webhook in served.iter().copied() {
-        let webhooks = Arc::clone(webhooks);
-        let answer = move |request: Request| receive(webhooks, webhook, request);
+        let (webhooks, queues) = (Arc::clone(webhooks), queues.clone());
+        let answer = move |request: Request| receive(webhooks, queues, webhook, request);
         router = router.route(webhook.path(), post(answer));
     }
-    router.layer(from_fn_with_state(&REVIEWS, http_server::for_strangers))
+    router
 }
 
-async fn receive(webhooks: Arc<Webhooks>, webhook: Webhook, request: Request) -> Response {
+async fn receive(webhooks: Arc<Webhooks>, queues: Queues, webhook: Webhook, request: Request) -> Response {
     let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
-    let (body, reserved) = match read(&client, request).await {
+    let (body, parsed_len) = match body::read(&client, request.into_body()).await {
         Ok(read) => read,
-        Err((status, reason)) => return refuse(webhook, status, reason),
+        Err(error) => return refuse(webhook, status_of(&error), error.to_string()),
     };
-    let len = body.len();
-    let room = move |kind: &str| if body::is_slow(len, kind) { &LARGE_REVIEWS } else { &REVIEWS };
-    let answered = async move {
-        let _reserved = reserved;
-        let request = match room("").run_for(&client, move || parse(&body)).await? {
-            Ok(request) => request,
-            Err(reason) => return Ok(refuse(webhook, StatusCode::BAD_REQUEST, reason)),
-        };
-        let room = room(&request.kind.kind);
-        room.run_future_for(&client, async move { answer(&webhooks, webhook, &request).await }).await
+    let (queue, key) =
+        (if parsed_len <= SMALL_BYTES_MAX { queues.small } else { queues.large }, client.address().to_string());
+    let permit = match queue.acquire(&key).await {
+        Ok(permit) => permit,
+        Err(full) => return pool_error_response(&full.into()),
     };
-    // It runs to its end, also if the client disconnects: the API server goes on working on its questions.
-    match tokio::spawn(answered).await {
-        Ok(Ok(response)) => response,
-        // The panic was printed.
-        Ok(Err(_)) | Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    let review = async move {
+        let _permit = permit;
+        match parse(&body) {
+            Ok(request) => answer(&webhooks, webhook, &request).await,
+            Err(reason) => refuse(webhook, StatusCode::BAD_REQUEST, reason),
+        }
+    };
+    // It continues if the client disconnects, because the API server still processes its reads.
+    let reviewed = tokio::spawn(async move { queues.pool.run_future(&key, review).await });
+    match reviewed.await.map_err(PoolError::from).flatten() {
+        Ok(response) => count_response(&client, response).await,
+        Err(error) => pool_error_response(&error),
     }
 }
 
@@ -100,18 +113,12 @@ fn log(webhook: Webhook, request: &AdmissionRequest, refusal: &Refusal) {
     }
 }
 
-/// Reads the body of a request, and reserves its memory.
-async fn read(client: &Client, request: Request) -> Result<(Bytes, body::Reserved), (StatusCode, String)> {
-    let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    body::read(client, length, request.into_body()).await.map_err(|error| {
-        let status = match error {
-            body::BodyError::TooLong | body::BodyError::TooManyValues => StatusCode::PAYLOAD_TOO_LARGE,
-            body::BodyError::Late => StatusCode::REQUEST_TIMEOUT,
-            body::BodyError::Busy => StatusCode::TOO_MANY_REQUESTS,
-            body::BodyError::Broken => StatusCode::BAD_REQUEST,
-        };
-        (status, error.to_string())
-    })
+fn status_of(error: &BodyError) -> StatusCode {
+    match error {
+        BodyError::Read(ReadBodyError::TooLong(_)) | BodyError::TooManyValues => StatusCode::PAYLOAD_TOO_LARGE,
+        BodyError::Read(ReadBodyError::Broken(_)) => StatusCode::BAD_REQUEST,
+        BodyError::Timeout => StatusCode::REQUEST_TIMEOUT,
+    }
 }
 
 fn parse(body: &[u8]) -> Result<AdmissionRequest, String> {

@@ -16,21 +16,19 @@ use tokio_util::sync::CancellationToken;
 /// limit, the requests of one user would displace those of all others.
 const LIMITS: GateLimits = GateLimits {
     connections: 2048,
-    unauthenticated: 2048,
-    unauthenticated_by_address: 1024,
+    anonymous: 2048,
+    anonymous_by_address: 1024,
     authentication_timeout: None,
     messages: 512,
     message_bytes: 256 << 10,
-    // No client has a token.
-    user_bytes: 0,
-    stranger_byte_time: None,
+    buffered_bytes: 64 << 20,
     groups_ipv6: false,
 };
 /// So many connections remain with little memory.
 const CONNECTIONS_MIN: usize = 768;
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Only HTTP/1.1 is served, which API servers prefer for webhooks. With HTTP/2 a stranger could keep megabytes of read buffers
+/// Only HTTP/1.1 is served, which API servers prefer for webhooks. With HTTP/2 an anonymous client could keep megabytes of read buffers
 /// on each connection. API servers close idle connections after 90 seconds.
 const TIMEOUTS: ClientTimeouts = ClientTimeouts {
     headers: Some(Duration::from_secs(120)),
@@ -124,7 +122,7 @@ async fn listen(
         versions: HttpVersions::Http1(TIMEOUTS),
         drain_timeout: DRAIN_TIMEOUT,
         connections: OpenConnections::default(),
-        gate: Gate::new(label, LIMITS.fitted(CONNECTIONS_MIN)),
+        gate: Gate::new(label, LIMITS.scaled_to_memory(CONNECTIONS_MIN)),
     };
     HttpServer::bind(address, settings).await.map_err(|source| BindError::Port { address, name, source })
 }

@@ -42,9 +42,6 @@ const NAMES_LEN_MAX: usize = 1 << 17;
 /// Maximum size of these names together, in bytes.
 const NAME_BYTES_MAX: usize = 8 << 20;
 
-/// About the memory for a name in a list or a set, beside its text, in bytes.
-pub const NAME_OVERHEAD: usize = 64;
-
 /// How many resources of a type are kept for the last good versions of rejected ones. Then all are removed: others can cause a
 /// rejection, and make new clusters without end.
 const WITHHELD_REMOVALS_MAX: usize = 256;
@@ -217,17 +214,6 @@ impl Session {
     /// and listeners and answered the first response of each.
     pub fn answered(&self) -> Option<u64> {
         self.type_states.iter().map(TypeState::answered).min().filter(|revision| *revision > 0)
-    }
-
-    /// Whether the proxy has subscribed to listeners. An Envoy that starts does so when all its clusters are ready.
-    pub fn has_asked_for_listeners(&self) -> bool {
-        self.type_states[Listener as usize].is_opened()
-    }
-
-    /// About the bytes of all names that are kept for the proxy. It can invent them. They grow only with requests that have names, and
-    /// with the configuration.
-    pub fn memory_of_names(&self) -> usize {
-        self.type_states.iter().map(TypeState::memory_of_names).sum()
     }
 
     /// Whether the proxy still has to answer a response.

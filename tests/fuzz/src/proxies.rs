@@ -35,7 +35,6 @@ static CONTROL_PLANE: LazyLock<(Runtime, ControlPlane)> = LazyLock::new(|| {
         authentication: Authentication::None,
         deregistration_delay: Duration::ZERO,
         arbiters: Some(1),
-        keeps_budgets: false,
         ..ActorSettings::default()
     };
     let control_plane = runtime.block_on(async {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use actors::Arbiters;
-use limits::{Budgets, Client, OpenCall, OpenCalls};
+use limits::{Client, OpenCall, OpenCalls};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -32,7 +32,6 @@ pub(crate) struct GlobalContext {
     draining: CancellationToken,
     refusals: Refusals,
     calls: OpenCalls,
-    budgets: Budgets,
     /// Streams on which zones of Kuma send their resources.
     senders: OpenCalls,
 }
@@ -58,30 +57,17 @@ impl GlobalContext {
             draining,
             refusals: Refusals::default(),
             calls: OpenCalls::at_most(CALLS_MAX),
-            budgets: Budgets::default(),
             senders: OpenCalls::at_most(1),
         })
     }
 
     /// Finds out who makes a call, before any message of it is read, and adds the [`ZoneCredential`] to it.
     pub(crate) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
-        let admitted =
-            self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls, &self.budgets);
+        let admitted = self.settings.authentication.admit(call.metadata(), &self.store.snapshot(), &self.calls);
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
-        let stream = call
-            .extensions()
-            .get::<Client>()
-            .map(|client| Arc::new(client.authenticated_stream(credential.budget.clone())));
+        let stream = call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream()));
         call.extensions_mut().insert(ZoneCredential { _stream: stream, ..credential });
         Ok(call)
-    }
-
-    /// Gives the call that holds the place of a zone a budget of its own. Otherwise others with its token could slow it down until it
-    /// breaks, and take its place.
-    pub(super) fn of_link(&self, credential: ZoneCredential, client: &Client) -> ZoneCredential {
-        let budget = self.budgets.of(&format!("link of {}", credential.call.caller()));
-        let stream = Arc::new(client.authenticated_stream(budget.clone()));
-        ZoneCredential { budget, _stream: Some(stream), ..credential }
     }
 
     /// Writes that a connection has ended, in a task of its own.

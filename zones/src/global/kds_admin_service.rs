@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
 use jiff::Timestamp;
 use model::kinds::zone_insight::{HealthCheck, ZoneInsight};
 use tokio::sync::mpsc;
@@ -63,7 +63,7 @@ impl AdminService {
         let context = Arc::clone(&self.context);
         tokio::spawn(async move {
             tokio::select! {
-                () = ask::<Q, R>(questions, request.into_inner(), &requests) => {}
+                () = ask::<Q, R>(questions, credential.rate_limited(request.into_inner()), &requests) => {}
                 // The zone may have gone, or not read.
                 why = context.end(&credential) => drop(requests.try_send(Err(why))),
             }
@@ -75,7 +75,7 @@ impl AdminService {
 /// Asks a zone until its stream ends.
 async fn ask<Q: AdminRequest, R: AdminResponse>(
     mut questions: mpsc::Receiver<AskedQuestion>,
-    mut responses: Streaming<R>,
+    mut responses: impl Stream<Item = Result<R, Status>> + Unpin,
     requests: &mpsc::Sender<Result<Q, Status>>,
 ) {
     let mut open = Questions::default();
@@ -146,7 +146,6 @@ impl GlobalKdsService for AdminService {
         request: Request<ZoneHealthCheckRequest>,
     ) -> Result<Response<ZoneHealthCheckResponse>, Status> {
         let credential = self.admit(&request)?;
-        credential.throttle().await;
         let zone = credential.zone;
         let time = Some(Timestamp::now().into());
         let change = |insight: &mut ZoneInsight| {

@@ -65,8 +65,8 @@ fn has_feature(headers: &MetadataMap, feature: &str) -> bool {
 /// How a stream ends, as the zone is told; `None` when it ended the stream itself.
 fn status(end: &StreamEnd) -> Option<Status> {
     match end {
-        // A message of the zone is too long.
-        StreamEnd::Broken(why) if why.code() == Code::OutOfRange => {
+        // A message of the zone is too long, before or after decompression.
+        StreamEnd::Broken(why) if matches!(why.code(), Code::OutOfRange | Code::ResourceExhausted) => {
             Some(Status::out_of_range(format!("{}, see multizone.global.kds.maxMsgSize", why.message())))
         }
         StreamEnd::Closed | StreamEnd::Broken(_) => None,
@@ -91,7 +91,7 @@ impl KdsSyncService for SyncService {
         let credential = zone_of_kuma(&self.context, &request)?;
         let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
         let mut requests = request.into_inner();
-        let first = client.in_time(requests.message()).await;
+        let first = client.with_timeout(requests.message()).await;
         let first = first.map_err(|why| Status::deadline_exceeded(why.to_string()))??;
         let first = first.ok_or_else(|| Status::invalid_argument("expected a request"))?;
         check_introduction(first.encoded_len())?;
@@ -99,11 +99,9 @@ impl KdsSyncService for SyncService {
         let peer = self.peer(&credential.zone, &about.features);
         let zone = KdsZone::connect(&self.context, &credential, about).await?;
         // After the connection was written: a replica that has that is up to date.
-        let started = tokio::time::Instant::now();
         let (state, len_max) = (self.context.store.snapshot(), self.context.settings.message_len_max);
         let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), state, len_max);
-        credential.budget.charge_long_work(started);
-        let requests = stream::iter([Ok(first)]).chain(requests);
+        let requests = stream::iter([Ok(first)]).chain(credential.rate_limited(requests));
         let (responses, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         tokio::spawn(send_resources(Arc::clone(&self.context), credential, zone, publisher, requests, responses));
         Ok(Response::new(ReceiverStream::new(receiver).boxed()))
@@ -152,7 +150,6 @@ pub(super) async fn note_stream(
     credential: &ZoneCredential,
     field: StreamField,
 ) -> Result<OpenEntry, Status> {
-    credential.throttle().await;
     let place = stream_place(&context.settings.instance_id, Some(Timestamp::now().into()));
     let (zone, own) = (credential.zone.as_str(), place.clone());
     let open = move |insight: &mut ZoneInsight| field(insight.kds_streams.get_or_insert_default()).clone_from(&place);
@@ -186,7 +183,7 @@ async fn send_resources(
         biased;
         why = context.end(&credential) => Some(why),
         why = zone.keep(notes) => Some(why),
-        end = kds::publish(&*context.store, publisher, &credential.budget, requests, send, note) => status(&end),
+        end = kds::publish(&*context.store, publisher, requests, send, note) => status(&end),
     };
     zone.disconnect();
     if let Some(status) = end {
@@ -203,8 +200,7 @@ async fn take_resources(
     requests: mpsc::Sender<Result<DeltaDiscoveryRequest, Status>>,
 ) {
     let zone = credential.zone.as_str();
-    let inbox =
-        Inbox::of_zone(Arc::clone(&context.store), zone, context.settings.zone_size_max, &credential.budget).await;
+    let inbox = Inbox::of_zone(Arc::clone(&context.store), zone, context.settings.zone_size_max);
     let subscriber = Subscriber::new(zone, Direction::ToGlobal);
     let own = NodeMetadata::own(&context.settings.instance_id, &context.settings.version, "");
     let send = |request| kds::send(&requests, Ok(request));
@@ -218,7 +214,7 @@ async fn take_resources(
     let why = tokio::select! {
         biased;
         why = context.end(&credential) => Some(why),
-        end = kds::subscribe(inbox, subscriber, &own, responses, send, note) => status(&end),
+        end = kds::subscribe(inbox, subscriber, &own, credential.rate_limited(responses), send, note) => status(&end),
     };
     if let Some(status) = why {
         tracing::warn!(zone, error = status.message(), "the stream with resources of a zone ends");

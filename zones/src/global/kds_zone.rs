@@ -36,7 +36,6 @@ impl KdsZone {
         about: NodeMetadata,
     ) -> Result<Self, Status> {
         let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
-        credential.throttle().await;
         credential.confirm(&*context.store).await?;
         context.refuse_second(zone, insight::of_connection).await?;
         let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use jiff::Timestamp;
-use limits::{Client, OpenCalls};
+use limits::Client;
 use model::kinds::zone_insight::KumaCpVersion;
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
@@ -23,17 +23,13 @@ use crate::link::{Caller, Inbox, Outbox, Position, Receiver, store_id};
 
 /// The longest message. One has about 256 KiB, or one resource, and a store takes no resource that is as long.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
-/// So many calls with one token are opened at a time. Each can hold such a message.
-const HELLOS_MAX: usize = 4;
 
 pub(super) fn service(context: Arc<GlobalContext>) -> ZoneLinkServer<impl ZoneLink> {
-    ZoneLinkServer::new(LinkService { context, hellos: OpenCalls::at_most(HELLOS_MAX) })
-        .max_decoding_message_size(MESSAGE_LEN_MAX)
+    ZoneLinkServer::new(LinkService { context }).max_decoding_message_size(MESSAGE_LEN_MAX)
 }
 
 struct LinkService {
     context: Arc<GlobalContext>,
-    hellos: OpenCalls,
 }
 
 #[tonic::async_trait]
@@ -49,15 +45,12 @@ impl ZoneLink for LinkService {
         let credential = caller(&request)?;
         let zone = credential.zone.clone();
         let mut messages = request.into_inner();
-        let too_many = || Status::resource_exhausted("too many calls with this token are being opened");
-        let _waiting = self.hellos.open(credential.call.caller()).ok_or_else(too_many)?;
-        let first = client.in_time(messages.message()).await;
+        let first = client.with_timeout(messages.message()).await;
         let first = first.map_err(|why| Status::deadline_exceeded(why.to_string()))??;
         let Some(ZoneMessage { message: Some(zone_message::Message::Hello(hello)) }) = first else {
             return Err(Status::invalid_argument("expected a hello as the first message"));
         };
         check_introduction(hello.encoded_len())?;
-        credential.throttle().await;
         credential.confirm(&*context.store).await?;
         // Another replica of the zone may connect before the earlier connection has ended.
         if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
@@ -65,7 +58,6 @@ impl ZoneLink for LinkService {
         }
         let (slot, questions) =
             context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
-        let credential = context.of_link(credential, &client);
         slot.status.send_modify(|status| status.version = limits::short_reason(&hello.version));
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
@@ -111,7 +103,7 @@ impl LinkService {
         let entry =
             insight::connected(store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
         let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
-        let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max, &credential.budget).await;
+        let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_size_max);
         let caller = Caller::new(&of_zone.store, credential.token.as_deref());
         inbox.begin_with(caller).await.map_err(|error| error.to_string())?;
         let received = inbox.resumes_at().filter(|position| position.store == of_zone.store);
@@ -122,8 +114,7 @@ impl LinkService {
             received: received.map(Into::into),
         };
         let zone_has = of_zone.received.map(Position::from);
-        let outbox = || Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has);
-        let outbox = credential.budget.run(outbox).await.charged_to(credential.budget.clone());
+        let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has);
         entry.keep();
         Ok(Opened { hello, inbox, outbox, subscription })
     }

@@ -26,5 +26,5 @@ pub use settings::GlobalSettings;
 #[cfg(test)]
 pub(crate) use {
     context::GlobalContext,
-    services::{all_services, caller, kds_services},
+    services::{all_services, kds_services},
 };

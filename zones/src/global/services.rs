@@ -9,7 +9,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::service::{Interceptor, Routes};
 use tonic::{Request, Status};
 
-use super::admission::{CountedAnswers, Unpacking, ZoneCredential};
+use super::admission::{UntilRevoked, ZoneCredential};
 use super::connected_zones::ConnectedZones;
 use super::context::GlobalContext;
 use super::insight::GlobalInstances;
@@ -35,21 +35,17 @@ pub(crate) fn all_services(context: &Arc<GlobalContext>) -> Routes {
 
 /// Those for zones of Kuma.
 pub(crate) fn kds_services(context: &Arc<GlobalContext>) -> Routes {
-    let message_len_max = context.settings.message_len_max;
-    Routes::new(admitted(context, Unpacking::new(kds_sync_service::service(Arc::clone(context)), message_len_max)))
-        .add_service(admitted(
-            context,
-            Unpacking::new(kds_admin_service::service(Arc::clone(context)), message_len_max),
-        ))
+    Routes::new(admitted(context, kds_sync_service::service(Arc::clone(context))))
+        .add_service(admitted(context, kds_admin_service::service(Arc::clone(context))))
 }
 
 /// A service that only admitted zones reach.
 fn admitted<S>(
     context: &Arc<GlobalContext>,
     service: S,
-) -> InterceptedService<CountedAnswers<S>, impl Interceptor + Clone + use<S>> {
+) -> InterceptedService<UntilRevoked<S>, impl Interceptor + Clone + use<S>> {
     let context = Arc::clone(context);
-    InterceptedService::new(CountedAnswers(service, Arc::clone(&context)), move |call| context.admit(call))
+    InterceptedService::new(UntilRevoked(service, Arc::clone(&context)), move |call| context.admit(call))
 }
 
 /// The zone that makes a call to such a service.

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use actix::prelude::*;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use jiff::Timestamp;
-use limits::Budget;
 use model::registry;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -14,7 +13,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Status, Streaming};
 use wire::zone_link::{Changes, Received, ZoneMessage, ZoneReport, zone_message};
 
-use super::admission::{MESSAGE_BYTES, ZoneCredential};
+use super::admission::ZoneCredential;
 use super::connected_zones::{AskedQuestion, ZoneSlot};
 use super::context::GlobalContext;
 use super::insight;
@@ -78,7 +77,7 @@ impl ZoneActor {
         let OpenedLink { slot, credential, inbox, outbox, subscription, outgoing, changes, questions, messages } = link;
         let own_context = Arc::clone(&context);
         context.arbiters.spawn(move |ctx: &mut Context<Self>| {
-            ctx.add_stream(paced(messages, credential.budget.clone()));
+            ctx.add_stream(credential.rate_limited(messages));
             ctx.add_stream(ReceiverStream::new(questions));
             let (ended, actor, call) = (CancellationToken::new(), ctx.address(), credential.clone());
             let end =
@@ -222,17 +221,6 @@ async fn until_ended(
     }
 }
 
-/// Lets other tasks run before each message, and charges it. An actor would take all that are there without a break.
-fn paced<T>(messages: impl Stream<Item = T>, budget: Budget) -> impl Stream<Item = T> {
-    messages.then(move |message| {
-        let budget = budget.clone();
-        async move {
-            budget.charge_bytes(MESSAGE_BYTES);
-            budget.run(|| message).await
-        }
-    })
-}
-
 /// Sends the changes of the store to the zone.
 async fn ship(mut outbox: Outbox, changes: mpsc::Sender<Changes>, actor: Addr<ZoneActor>) {
     let mut types = BTreeSet::new();
@@ -325,13 +313,6 @@ impl Handler<Shipped> for ZoneActor {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn other_zones_are_served_between_the_messages_of_one() {
-        let other = tokio::spawn(async {});
-        assert_eq!(paced(futures::stream::iter(0..3), Budget::default()).count().await, 3);
-        assert!(other.is_finished());
-    }
 
     #[tokio::test]
     async fn a_revoked_zone_gets_nothing_more_and_its_message_is_not_finished() {

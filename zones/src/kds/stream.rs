@@ -1,9 +1,6 @@
 //! Connects the two sides of a stream with a store and the network.
 
-use std::time::Duration;
-
 use futures::{Stream, StreamExt};
-use limits::Budget;
 use model::Kind;
 use store::{KindFilter, Store};
 use tokio::sync::mpsc::{self, error::TrySendError};
@@ -67,15 +64,10 @@ pub(crate) enum Exchanged {
     Answered(Answered),
 }
 
-/// The usual changes after an ACK take less time. After a very late one, everything of a kind is compared.
-const SHORT_STEP: Duration = Duration::from_millis(50);
-
-/// Sends resources until the stream ends. The time for subscriptions, which get everything of a kind, and for late ACKs is
-/// charged to `budget`.
+/// Sends resources until the stream ends.
 pub(crate) async fn publish(
     store: &dyn Store,
     mut publisher: Publisher,
-    budget: &Budget,
     mut requests: impl Stream<Item = Result<DeltaDiscoveryRequest, Status>> + Unpin,
     send: impl Fn(DeltaDiscoveryResponse) -> Result<(), StreamEnd>,
     note: impl Fn(Exchanged),
@@ -94,19 +86,13 @@ pub(crate) async fn publish(
         }
         tokio::select! {
             request = requests.next() => match request {
-                Some(Ok(request)) => {
-                    let started = tokio::time::Instant::now();
-                    match publisher.request(request) {
-                        Ok((answered, response)) => {
-                            if answered.is_none() || started.elapsed() > SHORT_STEP {
-                                budget.charge_long_work(started);
-                            }
-                            answered.into_iter().for_each(|answered| note(Exchanged::Answered(answered)));
-                            ready.extend(response);
-                        }
-                        Err(error) => return error.into(),
+                Some(Ok(request)) => match publisher.request(request) {
+                    Ok((answered, response)) => {
+                        answered.into_iter().for_each(|answered| note(Exchanged::Answered(answered)));
+                        ready.extend(response);
                     }
-                }
+                    Err(error) => return error.into(),
+                },
                 Some(Err(status)) => return StreamEnd::Broken(status),
                 None => return StreamEnd::Closed,
             },

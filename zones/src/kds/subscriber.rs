@@ -9,7 +9,7 @@ use wire::kds::{DeltaDiscoveryRequest, DeltaDiscoveryResponse, ErrorDetail, Node
 use super::codec::{self, CodecError};
 use super::node::NodeMetadata;
 use crate::flow::{self, Direction};
-use crate::link::{InboxError, KindChanges, RefusedResource, Unparsed, id};
+use crate::link::{InboxError, KindChanges, RefusedResource, id};
 
 /// Stands for all resources of a kind.
 const EVERYTHING: &str = "*";
@@ -53,7 +53,7 @@ impl Subscriber {
     pub(crate) fn read(&self, response: DeltaDiscoveryResponse) -> Result<KindChanges, UnreadableResponse> {
         let kind = registry::by_name(&response.type_url).filter(|kind| flow::flows(*kind, self.direction));
         let kind = kind.ok_or(UnreadableResponse::NotAskedFor(response.type_url))?;
-        let (direction, len) = (self.direction, response.resources.iter().map(Bytes::len).sum());
+        let direction = self.direction;
         let parse = move |resource: Bytes| {
             let malformed = |error: CodecError| InboxError::Malformed { kind, cause: error.to_string() };
             let mut put = codec::decode(kind, &resource).map_err(malformed)?;
@@ -63,7 +63,7 @@ impl Subscriber {
             }
             Ok(put)
         };
-        let puts = Unparsed::new(Box::new(response.resources.into_iter().map(parse)), len);
+        let puts = Box::new(response.resources.into_iter().map(parse));
         let deletes = response.removed_resources.iter().map(|name| id(&codec::key(kind, name))).collect();
         Ok(KindChanges { kind, is_full: !self.complete.contains(&kind), puts, deletes })
     }

@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use limits::Budget;
 use model::registry::{SECRET, ZONE};
 use model::{Key, Kind, Resource};
-use prost::Message;
 use store::{CommitError, Guard, Op, Revision, Snapshot, Store, Txn};
 use wire::zone_link as proto;
 
@@ -15,7 +13,6 @@ use super::position::{Caller, ExchangeState, Position};
 use super::quota::{Quota, ZoneSize};
 use super::refused_resource::{RefusedResource, WARNINGS};
 use super::sender::Sender;
-use super::steps::{Steps, Unparsed};
 use super::stored_name::{sent_id, stored_key};
 use super::token_guards::require_same_tokens;
 use crate::flow::{Refused, ResourceCopy};
@@ -25,8 +22,8 @@ const TXN_BYTES: usize = 4 * 1024 * 1024;
 /// The same for the memory of its parsed resources.
 const TXN_MEMORY: usize = 64 << 20;
 
-/// Validation can take so many times as long as parsing, because it compiles regular expressions.
-const VALIDATION_FACTOR: usize = 16;
+/// Parses received resources as it is iterated.
+type Unparsed = Box<dyn ExactSizeIterator<Item = Result<ReceivedResource, InboxError>> + Send>;
 
 /// Why changes could not be received. The link is closed, and goes on where it stopped when it is opened again.
 #[derive(Debug, thiserror::Error)]
@@ -69,8 +66,6 @@ pub struct Inbox {
     /// What was reported of what is not taken. That is done once, however often the same comes again.
     reported: Vec<RefusedResource>,
     quota: Quota,
-    /// For work that the sender can make long; `None` if it is trusted.
-    budget: Option<Budget>,
 }
 
 /// Changes of one kind, by a protocol without positions.
@@ -111,7 +106,6 @@ impl Inbox {
             version,
             reported,
             quota: Quota::new(ZoneSize::MAX),
-            budget: None,
         }
     }
 
@@ -128,15 +122,9 @@ impl Inbox {
         self.quota.count(governed.map(Arc::as_ref));
     }
 
-    /// The inbox for a zone, with its limit and its budget. It counts all that is stored of the zone, which can take long.
-    pub(crate) async fn of_zone(store: Arc<dyn Store>, zone: &str, max: ZoneSize, budget: &Budget) -> Self {
-        let inbox = Self::new(store, Sender::Zone { name: zone.into() }).charged_to(budget.clone());
-        budget.run(|| inbox.limited_to(max)).await
-    }
-
-    /// Charges long work to this budget.
-    pub(crate) fn charged_to(self, budget: Budget) -> Self {
-        Self { budget: Some(budget), ..self }
+    /// The inbox for a zone, with its quota.
+    pub(crate) fn of_zone(store: Arc<dyn Store>, zone: &str, max: ZoneSize) -> Self {
+        Self::new(store, Sender::Zone { name: zone.into() }).limited_to(max)
     }
 
     /// How far the sender's store has been received.
@@ -172,12 +160,11 @@ impl Inbox {
     /// When it cannot be committed.
     pub async fn receive(&mut self, message: proto::Changes) -> Result<Option<proto::Received>, InboxError> {
         if message.full && self.unnamed.is_none() {
-            self.unnamed = Some(self.governed(None).await);
+            self.unnamed = Some(self.governed(None));
             self.exchange.refused.clear();
         }
-        let len = message.encoded_len();
         let puts = Box::new(message.puts.into_iter().map(message::read).map(Ok));
-        self.gather(Unparsed::new(puts, len), message.deletes).await?;
+        self.gather(puts, message.deletes).await?;
         let Some(position) = message.position else { return Ok(None) };
         let revision = position.revision;
         self.commit(Progress::Complete(Some(position.into()))).await?;
@@ -219,7 +206,7 @@ impl Inbox {
     /// When they cannot be committed.
     pub(crate) async fn receive_kind(&mut self, changes: KindChanges) -> Result<Vec<RefusedResource>, InboxError> {
         if changes.is_full {
-            self.unnamed = Some(self.governed(Some(changes.kind)).await);
+            self.unnamed = Some(self.governed(Some(changes.kind)));
             self.exchange.refused.retain(|refused| refused.kind != changes.kind.name);
         }
         self.gather(changes.puts, changes.deletes).await?;
@@ -228,7 +215,7 @@ impl Inbox {
     }
 
     /// Takes what was received. What is both deleted and there has come back.
-    async fn gather(&mut self, mut puts: Unparsed, deletes: Vec<proto::ResourceId>) -> Result<(), InboxError> {
+    async fn gather(&mut self, puts: Unparsed, deletes: Vec<proto::ResourceId>) -> Result<(), InboxError> {
         for id in deletes {
             self.bytes += message::size_of_id(&id);
             self.exchange.refused.retain(|refused| !refused.is(&id));
@@ -238,12 +225,10 @@ impl Inbox {
                 Err(error) => tracing::debug!(%error, "a deletion of an unknown type"),
             }
         }
-        while let Some(resources) = puts.next(self.budget.as_ref()).await? {
-            for resource in resources {
-                self.put(resource);
-                if self.bytes >= TXN_BYTES || self.memory >= TXN_MEMORY {
-                    self.commit(Progress::Part).await?;
-                }
+        for resource in collect_blocking(puts).await? {
+            self.put(resource?);
+            if self.bytes >= TXN_BYTES || self.memory >= TXN_MEMORY {
+                self.commit(Progress::Part).await?;
             }
         }
         if self.bytes >= TXN_BYTES {
@@ -252,19 +237,13 @@ impl Inbox {
         Ok(())
     }
 
-    /// The keys of resources that the sender decides over, of one kind or of all. A few bytes can ask for this search.
-    async fn governed(&self, kind: Option<Kind>) -> BTreeSet<Key> {
-        let search = || {
-            let state = self.store.snapshot();
-            let key = |stored: &Arc<Resource>| self.sender.governs(stored).then(|| stored.key.clone());
-            match kind {
-                Some(kind) => state.of_kind(kind).filter_map(key).collect(),
-                None => state.iter().filter_map(key).collect(),
-            }
-        };
-        match &self.budget {
-            Some(budget) => budget.run(search).await,
-            None => search(),
+    /// The keys of resources that the sender decides over, of one kind or of all.
+    fn governed(&self, kind: Option<Kind>) -> BTreeSet<Key> {
+        let state = self.store.snapshot();
+        let key = |stored: &Arc<Resource>| self.sender.governs(stored).then(|| stored.key.clone());
+        match kind {
+            Some(kind) => state.of_kind(kind).filter_map(key).collect(),
+            None => state.iter().filter_map(key).collect(),
         }
     }
 
@@ -363,15 +342,10 @@ impl Inbox {
         let (sender, state) = (self.sender.clone(), state.clone());
         let validate = move |(key, copy): (Key, Option<ResourceCopy>)| {
             let copy = copy.map(|copy| sender.accept(copy, state.get(&key).map(Arc::as_ref), &state));
-            Ok((key, copy))
+            (key, copy)
         };
-        let changes = Box::new(std::mem::take(&mut self.changes).into_iter().map(validate));
-        let (mut steps, mut all) = (Steps::new(changes, VALIDATION_FACTOR * self.bytes), Vec::new());
         (self.bytes, self.memory) = (0, 0);
-        while let Some(done) = steps.next(self.budget.as_ref()).await? {
-            all.extend(done);
-        }
-        Ok(all)
+        collect_blocking(std::mem::take(&mut self.changes).into_iter().map(validate)).await
     }
 
     /// How the sender calls a stored resource.
@@ -382,10 +356,6 @@ impl Inbox {
     /// Commits a transaction. What was exchanged is written with each, so that of two connections only one goes on.
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
         let exchange = self.exchange.put(self.sender.zone())?;
-        // A message of a few bytes has the whole list of refused resources written again.
-        if let Some(budget) = &self.budget {
-            budget.charge_bytes(exchange.spec.json().len());
-        }
         let whole = txn.clone().put_with(exchange);
         let committed = match self.store.commit(whole).await {
             // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
@@ -393,7 +363,7 @@ impl Inbox {
                 self.write_in_parts(&txn).await?;
                 // What was refused has freed no memory, and has taken none. Only zones have a limit.
                 if self.sender.zone().is_some() {
-                    self.budget.clone().unwrap_or_default().run(|| self.count_stored()).await;
+                    self.count_stored();
                 }
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
@@ -434,6 +404,13 @@ impl Inbox {
             None => txn.require_absent(exchange),
         }
     }
+}
+
+/// Parses or validates resources on a blocking thread.
+async fn collect_blocking<T: Send + 'static>(
+    work: impl ExactSizeIterator<Item = T> + Send + 'static,
+) -> Result<Vec<T>, InboxError> {
+    Ok(if work.len() == 0 { Vec::new() } else { tokio::task::spawn_blocking(|| work.collect()).await? })
 }
 
 /// When an operation has its turn. Where resources are written one by one, a Secret must be there before what refers to

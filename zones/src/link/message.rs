@@ -86,7 +86,7 @@ pub(super) fn read(resource: proto::Resource) -> ReceivedResource {
 
 /// Reads a spec or a status, unless that needs too much memory.
 pub(crate) fn read_json(text: &[u8]) -> Result<Value, UnreadableResource> {
-    if limits::parsed_json_len(text) > PARSED_BYTES_MAX {
+    if model::parsed_json_len(text) > PARSED_BYTES_MAX {
         return Err(UnreadableResource::Malformed("it has too many fields and items".to_owned()));
     }
     serde_json::from_slice(text).map_err(|error| UnreadableResource::Malformed(error.to_string()))

@@ -12,7 +12,6 @@ mod receiver;
 mod refused_resource;
 mod sender;
 mod sent_revisions;
-mod steps;
 mod stored_name;
 mod token_guards;
 
@@ -27,7 +26,6 @@ pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;
 pub use sender::Sender;
 pub(crate) use sent_revisions::{Concern, SentRevisions};
-pub(crate) use steps::Unparsed;
 pub(crate) use stored_name::sent_id;
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use limits::Budget;
 use model::kinds::references::source_fields;
 use model::registry::SECRET;
 use model::{Key, Resource};
@@ -38,10 +37,6 @@ pub struct Outbox {
     told: u64,
     /// Which revisions had something for the receiver.
     sent: watch::Sender<SentRevisions>,
-    /// Who pays while the receiver catches up. Other work is caused by those who write.
-    budget: Option<Budget>,
-    /// The revision that it catches up with, after it has connected or fallen behind.
-    catches_up_with: Option<Revision>,
 }
 
 /// A snapshot on its way.
@@ -91,18 +86,7 @@ impl Outbox {
         let watch = store.watch(from, KindFilter::All);
         let told = from.map_or(0, |from| from.0);
         let sent = watch::Sender::default();
-        Self {
-            store,
-            store_id,
-            receiver,
-            watch,
-            ready: VecDeque::new(),
-            full: None,
-            told,
-            sent,
-            budget: None,
-            catches_up_with: None,
-        }
+        Self { store, store_id, receiver, watch, ready: VecDeque::new(), full: None, told, sent }
     }
 
     /// Shows in `sent` which revisions have something for the receiver.
@@ -112,23 +96,8 @@ impl Outbox {
         Self { sent, ..self }
     }
 
-    /// Charges the time for what is stored now to this budget. A receiver can ask for it again with each connection.
-    #[must_use]
-    pub(crate) fn charged_to(self, budget: Budget) -> Self {
-        Self { budget: Some(budget), catches_up_with: Some(self.store.snapshot().revision()), ..self }
-    }
-
     /// The next message; `None` when the store has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<proto::Changes> {
-        let Some((budget, end)) = self.budget.clone().zip(self.catches_up_with) else { return self.make_next().await };
-        let message = budget.measure(self.make_next()).await?;
-        if message.position.as_ref().is_some_and(|position| position.revision >= end.0) {
-            self.catches_up_with = None;
-        }
-        Some(message)
-    }
-
-    async fn make_next(&mut self) -> Option<proto::Changes> {
         loop {
             if let Some(message) = self.ready.pop_front() {
                 return Some(message);
@@ -137,10 +106,7 @@ impl Outbox {
                 return Some(message);
             }
             match self.watch.next().await? {
-                Event::Snapshot(snapshot) => {
-                    self.catches_up_with = Some(snapshot.revision());
-                    self.send_all(&snapshot);
-                }
+                Event::Snapshot(snapshot) => self.send_all(&snapshot),
                 Event::Batch(batch) if self.receiver.is_changed_by(&batch) => self.start_anew(),
                 Event::Batch(batch) => self.send(&batch),
             }

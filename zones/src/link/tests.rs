@@ -222,48 +222,26 @@ async fn a_zone_replaces_no_policy_of_the_global_control_plane_that_has_its_labe
     assert!(received().await.contains("7s"));
 }
 
-#[tokio::test]
-async fn a_zone_pays_for_getting_everything_again_and_again() {
-    let (global, budget) = (World::new().await.global, limits::Budget::default());
-    for number in 0..100 {
-        write(&global, MESH_SERVICE, "default", &format!("web-{number}"), &[], json!({})).await;
-    }
-    budget.charge(std::time::Duration::from_secs(14));
-    let mut connections = 0;
-    while !budget.is_used_up() {
-        let outbox = Outbox::new(Arc::clone(&global), "store".to_owned(), Receiver::Zone(ZonePeer::new("east")), None);
-        assert!(outbox.charged_to(budget.clone()).next().await.unwrap().full);
-        connections += 1;
-        assert!(connections < 20_000, "nothing is charged");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_zone_pays_for_what_its_empty_messages_write() {
-    let (global, budget) = (World::new().await.global, limits::Budget::default());
-    let mut inbox = Inbox::new(global, Sender::Zone { name: "east".into() }).charged_to(budget.clone());
-    let id = |n| proto::ResourceId { name: format!("{n}{}", "\u{1}".repeat(999)), ..Default::default() };
-    let puts = (0..30).map(|n| proto::Resource { id: Some(id(n)), ..Default::default() }).collect();
-    inbox.receive(proto::Changes { puts, ..Default::default() }).await.unwrap();
-    budget.charge(std::time::Duration::from_millis(14_900));
-    for revision in 0..10 {
-        let position = Some(proto::Position { revision, ..Default::default() });
-        inbox.receive(proto::Changes { position, ..Default::default() }).await.unwrap();
-    }
-    assert!(budget.is_used_up());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
-    let (global, budget) = (World::new().await.global, limits::Budget::default());
-    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).charged_to(budget.clone());
+#[test]
+fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build().unwrap();
+    let global = runtime.block_on(World::new()).global;
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() });
     let copy = to_global(&resource("pay", Labels::new()), &ZoneIdentity::new("east")).unwrap();
-    inbox.receive(proto::Changes { puts: vec![message::resource(&copy)], ..Default::default() }).await.unwrap();
-    budget.charge(std::time::Duration::from_secs(60));
+    runtime
+        .block_on(inbox.receive(proto::Changes { puts: vec![message::resource(&copy)], ..Default::default() }))
+        .unwrap();
+    // Validation waits for the only blocking thread.
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || released.recv());
     let complete = inbox.receive(proto::Changes { position: Some(Default::default()), ..Default::default() });
     let of_west =
         write(&global, MESH_SERVICE, "default", &copy.key.name, &[(ORIGIN, "zone"), (ZONE_LABEL, "west")], json!({}));
-    assert!(tokio::join!(biased; complete, of_west).0.is_err());
+    let of_west = async {
+        of_west.await;
+        drop(release);
+    };
+    assert!(runtime.block_on(futures::future::join(complete, of_west)).0.is_err());
     assert_eq!(global.snapshot().get(&copy.key).unwrap().label(ZONE_LABEL), Some("west"));
 }
 

@@ -7,6 +7,7 @@ use model::kinds::zone_insight::ZoneInsight;
 use model::registry::{DATAPLANE, MESH, MESH_TIMEOUT, ZONE, ZONE_INSIGHT};
 use serde_json::json;
 use store::{MemoryStore, Store, Txn};
+use wire::kds::kds_sync_service_client::KdsSyncServiceClient;
 use wire::zone_link::request::Question;
 use wire::zone_link::{AdminQuestion, Stats, admin_question};
 
@@ -46,4 +47,19 @@ async fn a_zone_falls_back_to_kds() {
     assert_eq!(ask("web").await, Ok(b"default/web".to_vec()));
     assert_eq!(ask("other").await, Err(QuestionError::Refused("no".to_owned())));
     assert_eq!(connected.status()["east"].version, "3.0.0");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_message_that_is_too_long_after_decompression_ends_the_stream() {
+    let global: Arc<dyn Store> = Arc::new(MemoryStore::new());
+    let address = serve(&global, &ConnectedZones::default(), Protocol::Kds, ZoneAuthentication::None).await;
+    let channel = tonic::transport::Endpoint::from_shared(address.replace("grpc:", "http:")).unwrap().connect_lazy();
+    let mut client = KdsSyncServiceClient::new(channel).send_compressed(tonic::codec::CompressionEncoding::Gzip);
+    let long = wire::kds::DeltaDiscoveryResponse { nonce: "0".repeat(11 << 20), ..Default::default() };
+    let mut call = tonic::Request::new(futures::stream::iter([long]));
+    call.metadata_mut().insert("client-id", "east".parse().unwrap());
+    call.metadata_mut().insert("features", crate::kds::HASH_SUFFIX.parse().unwrap());
+    let requests = client.zone_to_global_sync(call).await.unwrap().into_inner();
+    let error = futures::TryStreamExt::try_collect::<Vec<_>>(requests).await.unwrap_err();
+    assert!(error.message().contains("multizone.global.kds.maxMsgSize"), "{error}");
 }

@@ -1,7 +1,7 @@
 //! A zone connects while an earlier connection of it still seems to be there.
 
 use model::kinds::zone_insight::{KdsStream, KdsStreams, KdsSubscription, ZoneInsight};
-use model::registry::{DATAPLANE, MESH, ZONE};
+use model::registry::{MESH, ZONE};
 use model::{Spec, Timestamp};
 use serde_json::json;
 use store::MemoryStore;
@@ -81,20 +81,6 @@ async fn a_zone_sends_everything_again_after_somebody_has_sent_for_it() {
     let sender = crate::link::Sender::Zone { name: "east".into() };
     crate::link::Inbox::new(Arc::clone(&global), sender).begin().await.unwrap();
     until(&global, "it has done so again", has_all).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn other_calls_with_its_token_do_not_slow_down_a_connected_zone() {
-    let (global, zone) = (store(), store());
-    write(&global, MESH, "", "default", json!({})).await;
-    let context = context(&["global-1"], &global, &ConnectedZones::default(), ZoneAuthentication::None);
-    let _status = connect("east", &zone, &listen(&context, Protocol::Link).await, None);
-    until(&zone, "the zone has the mesh", |state| state.count(MESH) == 1).await;
-    let mut call = tonic::Request::new(());
-    call.metadata_mut().insert("client-id", "east".parse().unwrap());
-    global::caller(&context.admit(call).unwrap()).unwrap().budget.charge(3 * SOON);
-    write(&zone, DATAPLANE, "default", "web", json!({"networking": {"address": "10.0.0.1"}})).await;
-    until(&global, "its Dataplane arrives", |state| state.count(DATAPLANE) == 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

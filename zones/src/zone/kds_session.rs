@@ -153,8 +153,7 @@ impl<'a> Session<'a> {
                 tracing::warn!(%kind, reason, "the global control plane did not take all resources");
             }
         };
-        // The global control plane is trusted, so nobody waits for this budget.
-        Err(ended(kds::publish(&**self.store, publisher, &limits::Budget::default(), requests, send, note).await))
+        Err(ended(kds::publish(&**self.store, publisher, requests, send, note).await))
     }
 
     /// Answers questions for the admin API of the zone's Envoys.

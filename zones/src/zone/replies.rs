@@ -1,9 +1,9 @@
 //! Answers questions of the global control plane.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use limits::{Client, ParsingRoom};
+use limits::BlockingPool;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, watch};
 use tokio::time::Instant;
 use wire::zone_link::request::Question;
@@ -18,8 +18,7 @@ const PIECE_LEN: usize = 64 * 1024;
 const ARRIVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Everybody can have the global control plane ask. So answers are computed off the threads that serve proxies.
-static PAGES: ParsingRoom = ParsingRoom::new();
-static LISTS: ParsingRoom = ParsingRoom::new();
+static POOL: LazyLock<BlockingPool> = LazyLock::new(|| BlockingPool::new("requests_of_global"));
 
 /// The zone is not told when a client has gone. A wait that is refused is asked for again.
 static OPEN_WAITS: Semaphore = Semaphore::const_new(64);
@@ -46,13 +45,12 @@ pub(super) async fn reply(
     };
     let found = async {
         let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| "the zone has too many open questions");
-        let (room, turn) = match &question {
-            Some(Question::Admin(_) | Question::Config(_)) => (&PAGES, turn_for_page().await?),
-            Some(Question::Propagation(asked)) if asked.wait_ms > 0 => (&LISTS, place(&OPEN_WAITS)?),
-            Some(Question::Propagation(_) | Question::Faults(_)) | None => (&LISTS, place(&OPEN_LISTS)?),
+        let (key, turn) = match &question {
+            Some(Question::Admin(_) | Question::Config(_)) => ("pages", turn_for_page().await?),
+            Some(Question::Propagation(asked)) if asked.wait_ms > 0 => ("lists", place(&OPEN_WAITS)?),
+            Some(Question::Propagation(_) | Question::Faults(_)) | None => ("lists", place(&OPEN_LISTS)?),
         };
-        let body =
-            room.run_future_for(&Client::default(), async move { find(&*answers, question, brought).await }).await;
+        let body = POOL.run_future(key, async move { find(&*answers, question, brought).await }).await;
         Ok::<_, String>((body.map_err(|error| error.to_string())??, turn))
     };
     let (body, _turn) = match found.await {

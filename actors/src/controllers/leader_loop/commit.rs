@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::{FuturesUnordered, StreamExt};
+use limits::FairQueue;
 use model::labels::{NAMESPACE, ZONE};
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Timestamp};
 use store::{Atomicity, CommitError, GuardFailure, Op, State, Txn};
 
-use super::turns::{Written, write_in_turns};
+/// How many resources are written concurrently when they cannot share a transaction.
+const CONCURRENT_WRITES: usize = 8;
 
 /// The time between two attempts to write refused resources.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
@@ -63,7 +66,7 @@ impl RefusedResources {
         now: Timestamp,
         atomicity: Atomicity,
         mut commit: impl FnMut(Txn) -> F,
-    ) -> Result<Written, CommitError>
+    ) -> Result<(), CommitError>
     where
         F: Future<Output = Result<T, CommitError>>,
     {
@@ -75,7 +78,7 @@ impl RefusedResources {
         }
         let is_written = usual.is_empty()
             || atomicity == Atomicity::Transaction && self.commit_together(usual.clone(), &mut commit).await?;
-        let written = if is_written { Ok(Written::All) } else { self.commit_parts(usual, state, &mut commit).await };
+        let written = if is_written { Ok(()) } else { self.commit_parts(usual, state, &mut commit).await };
         // Somebody can cause a conflict in every pass.
         if is_due && matches!(written, Ok(_) | Err(CommitError::Guard(_))) {
             self.retry_at = now.saturating_add(RETRY_PAUSE).unwrap_or(now);
@@ -133,7 +136,7 @@ impl RefusedResources {
         txn: Txn,
         state: &State,
         mut commit: impl FnMut(Txn) -> F,
-    ) -> Result<Written, CommitError>
+    ) -> Result<(), CommitError>
     where
         F: Future<Output = Result<T, CommitError>>,
     {
@@ -151,13 +154,21 @@ impl RefusedResources {
                 Part::Resource(key) => resources.push((key, part)),
             }
         }
-        let written = write_in_turns(resources, state, commit, |key, result| {
-            self.conflict_of(Some(key), result).map(|failure| conflict = failure.or(conflict.take()))
-        });
-        match (written.await?, conflict) {
-            (Written::All, Some(failure)) => Err(failure.into()),
-            (written, _) => Ok(written),
+        // Deletions come first: on Kubernetes a name can move to another mesh only when it is free.
+        let (deletions, others) =
+            resources.into_iter().partition(|(_, part)| matches!(part.ops.last(), Some(Op::Delete(_))));
+        for changes in [deletions, others] {
+            let (mut waiting, mut running) = (in_fair_order(changes, state).into_iter(), FuturesUnordered::new());
+            loop {
+                for (key, part) in waiting.by_ref().take(CONCURRENT_WRITES - running.len()) {
+                    let write = commit(part);
+                    running.push(async move { (key, write.await) });
+                }
+                let Some((key, result)) = running.next().await else { break };
+                conflict = self.conflict_of(Some(key), result)?.or(conflict);
+            }
         }
+        conflict.map_or(Ok(()), |failure| Err(failure.into()))
     }
 
     /// Notes a refusal, and returns a conflict. Other errors concern all parts.
@@ -198,6 +209,13 @@ impl RefusedResources {
         }
         (usual, refused)
     }
+}
+
+/// Orders changes round-robin by zone and namespace.
+fn in_fair_order(changes: Vec<(Key, Txn)>, state: &State) -> Vec<(Key, Txn)> {
+    let (mut queue, mut changes) = (FairQueue::default(), BTreeMap::from_iter(changes.into_iter().enumerate()));
+    queue.extend(changes.iter().map(|(index, (key, _))| (format!("{:?}", author(state, key)), *index)));
+    std::iter::from_fn(|| changes.remove(&queue.pop()?.1)).collect()
 }
 
 /// What is written together, in the order of writing.
@@ -278,7 +296,7 @@ mod tests {
         let (done, attempts) =
             pass(&mut RefusedResources::default(), 0, &["changing", "large", "web"], &["large"]).await;
         assert!(!done, "the pass is repeated");
-        assert_eq!(attempts, ["changing", "large", "web"]);
+        assert_eq!(attempts, ["changing", "web", "large"], "zones alternate");
     }
 
     #[tokio::test]

@@ -2,7 +2,6 @@
 //! changes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use actix::prelude::*;
 use tracing::{info, warn};
@@ -11,9 +10,6 @@ use xds::session::Rejection;
 use super::DataplaneActor;
 use crate::dataplane::nack_diagnosis::{Diagnosed, NackDiagnosis};
 use crate::dataplane::nacks::Queue;
-
-/// What a search takes from the budget for searches, besides its time.
-const DIAGNOSIS_COST: Duration = Duration::from_millis(50);
 
 impl DataplaneActor {
     /// Updates the list of rejected resources, and searches their causes, one of each queue at a time. The first cause often ends the others.
@@ -42,13 +38,7 @@ impl DataplaneActor {
             view: Arc::clone(&published.view),
         };
         let owner = self.grants.owner(self.token_hash);
-        // Others can cause rejections. So searches have their own budgets, and the requests of the proxy do not wait for them.
-        let (shared, budget) =
-            (Arc::clone(&self.shared), self.shared.budget_of(&format!("rejections in {queue:?} of {}", self.slot.id)));
-        let finding = async move {
-            budget.spend(DIAGNOSIS_COST).await;
-            diagnosis.run(&shared, &owner, budget).await
-        };
+        let finding = diagnosis.run(self.shared.nack_diagnoses.clone(), owner);
         self.is_diagnosing[queue as usize] = true;
         ctx.spawn(finding.into_actor(self).map(move |diagnosed, actor, ctx| {
             if let Some(diagnosed) = diagnosed {
@@ -83,8 +73,7 @@ impl DataplaneActor {
     /// Once the proxy runs its configuration, it is offered all policies once more: the cause may have been
     /// temporary.
     pub(super) fn retry_excluded(&mut self, ctx: &mut Context<Self>) {
-        let runs_what_it_was_offered =
-            self.session.answered().is_some() && !self.session.is_busy() && !self.offers_later;
+        let runs_what_it_was_offered = self.session.answered().is_some() && !self.session.is_busy();
         if self.exclusions.is_empty() || !runs_what_it_was_offered || self.session.rejections().next().is_some() {
             return;
         }

@@ -7,20 +7,18 @@
 //! A dataplane on a loopback address has no such listener, because it would clash with Envoy's own. Its proxy
 //! runs on this machine, so the control plane uses the admin socket that Envoy reported when it connected.
 
-pub(crate) mod answer;
 #[cfg(test)]
 mod tests;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use identity::client_tls::{Trust, client_config};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts, proxy_host};
-use limits::Lookups;
-use limits::SharesByKey;
+use limits::{Lookups, RequestQueue};
 use model::address::is_remote;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -30,10 +28,8 @@ use reqwest::{Client, ClientBuilder};
 use rustls::ClientConfig;
 use serde::Deserialize;
 use store::Store;
-use tokio::runtime::{Builder, Runtime};
 
-use crate::control_plane::{AdminAnswer, AdminBody, AdminRequest, EnvoyAdmin, EnvoyAdminError};
-use answer::{Memory, ProxyMemory};
+use crate::control_plane::{AdminAnswer, AdminRequest, EnvoyAdmin, EnvoyAdminError};
 
 /// The secret with the CA of Envoy's admin listeners and their clients.
 const AUTHORITY: &str = "envoy-admin-ca";
@@ -42,6 +38,8 @@ const CLIENT: &str = "kuma-cp";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Limit for the whole request, from the DNS lookup to the last byte of the response.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum size of a response. A proxy with ten thousand clusters has about 20 MiB of configuration.
+const RESPONSE_MIB_MAX: usize = 32;
 /// The host name in requests over a Unix socket.
 const LOCALHOST: &str = "http://localhost";
 /// File name of the admin socket in every bootstrap. Other paths are refused: the path comes from the proxy and
@@ -50,12 +48,6 @@ const SOCKET_NAME: &str = "kuma-envoy-admin.sock";
 
 static LOOKUPS: Lookups = Lookups::at_most(32);
 
-/// A proxy can keep the thread busy that reads its answer, for example with `100 Continue` without end. So all share one
-/// thread that serves nobody else.
-static RUNTIME: LazyLock<std::io::Result<Runtime>> =
-    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).thread_name(THREAD_NAME).enable_all().build());
-const THREAD_NAME: &str = "envoy-admin";
-
 /// Connects to proxies at their own address.
 pub struct DirectAdmin {
     store: Arc<dyn Store>,
@@ -63,10 +55,9 @@ pub struct DirectAdmin {
     default_port: u16,
     /// TLS settings of the client, and the version of the CA secret that they were made from.
     tls: Arc<Mutex<Option<(u64, ClientConfig)>>>,
-    memory: Memory,
     /// Envoy answers on the thread that also applies its configuration and reports its health. So it gets one request at a
     /// time.
-    turns: SharesByKey<Key, 1>,
+    queue: RequestQueue,
     /// Whether a proxy can have this address; tests allow loopback.
     is_remote: fn(IpAddr) -> bool,
 }
@@ -74,14 +65,7 @@ pub struct DirectAdmin {
 impl DirectAdmin {
     /// Connects to proxies of dataplanes in `store`. `default_port` is for those that do not set one.
     pub fn new(store: Arc<dyn Store>, default_port: u16) -> Self {
-        Self {
-            store,
-            default_port,
-            tls: Arc::default(),
-            memory: Memory::default(),
-            turns: SharesByKey::default(),
-            is_remote,
-        }
+        Self { store, default_port, tls: Arc::default(), queue: RequestQueue::new("envoy_admin", 32, 1), is_remote }
     }
 
     /// Ends the Envoy of a proxy. `kuma-dp` ends with it.
@@ -100,20 +84,20 @@ impl DirectAdmin {
                 Err(_) => Ok(()),
             }
         };
-        run_apart(asked).await
+        run_detached(asked).await
     }
 
     /// A client for the admin API of a proxy, and the beginning of its URLs.
     fn client(&self, dataplane: &Resource) -> impl Future<Output = Result<(Client, String), String>> + Send + use<> {
         let target = self.target(dataplane);
         let (store, tls) = (Arc::clone(&self.store), Arc::clone(&self.tls));
-        let (memory, is_remote) = (self.memory.of(&dataplane.key), self.is_remote);
+        let is_remote = self.is_remote;
         let (mesh, name) = (Arc::clone(&dataplane.key.mesh), Arc::clone(&dataplane.key.name));
         async move {
             match target? {
                 Target::Socket(path) => {
                     let client = socket_client(&path)?;
-                    check_node(&client, &memory, &format!("{mesh}.{name}")).await?;
+                    check_node(&client, &format!("{mesh}.{name}")).await?;
                     Ok((client, LOCALHOST.to_owned()))
                 }
                 Target::Network(address, port) => {
@@ -170,30 +154,45 @@ fn is_loopback(address: &str) -> bool {
 
 impl EnvoyAdmin for DirectAdmin {
     fn ask(&self, dataplane: &Arc<Resource>, request: AdminRequest) -> AdminAnswer {
-        let (client, memory) = (self.client(dataplane), self.memory.of(&dataplane.key));
-        let turn = self.turns.of(&dataplane.key);
+        let client = self.client(dataplane);
+        let (queue, key) = (self.queue.clone(), dataplane.key.to_string());
         Box::pin(async move {
-            let turn = tokio::time::timeout(TOTAL_TIMEOUT, turn.acquire_owned()).await;
-            let turn = turn.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;
-            // Envoy goes on with a request whose client has disconnected, so the turn lasts until it has answered.
-            run_apart(async move {
-                let _turn = turn;
+            let permit = tokio::time::timeout(TOTAL_TIMEOUT, queue.wait(&key)).await;
+            let permit =
+                permit.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;
+            // Envoy goes on with a request whose client has disconnected, so the permit lasts until it has answered.
+            run_detached(async move {
+                let _permit = permit;
                 let (client, url) = client.await?;
-                memory.get(&client, &format!("{url}{}", request.path())).await
+                get(&client, &format!("{url}{}", request.path())).await
             })
             .await
         })
     }
 }
 
-/// Runs a request on the [`RUNTIME`] until it ends or its time is over, also if the caller does not wait for that.
-async fn run_apart<T: Send + 'static>(
+/// Runs a request until it completes or times out, also if the caller does not wait for that.
+async fn run_detached<T: Send + 'static>(
     asked: impl Future<Output = Result<T, String>> + Send + 'static,
 ) -> Result<T, EnvoyAdminError> {
-    let runtime = RUNTIME.as_ref().map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))?;
-    let answer = runtime.spawn(async { tokio::time::timeout(TOTAL_TIMEOUT, asked).await }).await;
+    let answer = tokio::spawn(async { tokio::time::timeout(TOTAL_TIMEOUT, asked).await }).await;
     let answer = answer.map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))?;
     answer.unwrap_or_else(|_| Err("no answer in time".to_owned())).map_err(EnvoyAdminError::Unreachable)
+}
+
+/// The body of a successful response.
+async fn get(client: &Client, url: &str) -> Result<Vec<u8>, String> {
+    let (mut response, mut body) = (client.get(url).send().await.map_err(|e| e.to_string())?, Vec::new());
+    while let Some(chunk) = response.chunk().await.map_err(|e| e.to_string())? {
+        if body.len() + chunk.len() > RESPONSE_MIB_MAX << 20 {
+            return Err(format!("the response is larger than {RESPONSE_MIB_MAX} MiB"));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    if !response.status().is_success() {
+        return Err(format!("envoy response [{}] [{:.200}]", response.status(), String::from_utf8_lossy(&body)));
+    }
+    Ok(body)
 }
 
 /// The part of Envoy's `/server_info` that identifies it.
@@ -209,9 +208,9 @@ struct Node {
 
 /// Checks that the Envoy behind a socket is the requested proxy. The path of the socket comes from the proxy,
 /// which could name the socket of another one.
-async fn check_node(client: &Client, memory: &ProxyMemory, node: &str) -> Result<(), String> {
-    let info: AdminBody = memory.get(client, &format!("{LOCALHOST}/server_info")).await?;
-    let info: ServerInfo = serde_json::from_slice(info.as_ref()).map_err(|e| format!("/server_info: {e}"))?;
+async fn check_node(client: &Client, node: &str) -> Result<(), String> {
+    let info = get(client, &format!("{LOCALHOST}/server_info")).await?;
+    let info: ServerInfo = serde_json::from_slice(&info).map_err(|e| format!("/server_info: {e}"))?;
     if info.node.id == node { Ok(()) } else { Err("the admin socket belongs to another proxy".to_owned()) }
 }
 

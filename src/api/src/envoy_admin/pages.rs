@@ -1,17 +1,15 @@
 //! Serves `xds`, `stats` and `clusters` of a proxy, read from its Envoy's admin API.
 
 use axum::response::Response;
-use bytes::Bytes;
 use http::{HeaderValue, header};
 use identity::Action;
-use limits::ParsingRoom;
 use model::go::boolean;
 use model::{Key, registry};
 use store::State;
 use xds::Redactor;
 
 use super::redaction::redacted;
-use crate::control_plane::{AdminBody, AdminRequest, EnvoyAdminError};
+use crate::control_plane::{AdminRequest, EnvoyAdminError};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
@@ -19,8 +17,6 @@ use crate::settings::ApiState;
 use crate::zones::admin::page as of_zone;
 
 const TITLE: &str = "Could not execute admin operation";
-
-static MASKING: ParsingRoom = ParsingRoom::new();
 
 /// `GET /meshes/{mesh}/dataplanes/{name}/{type}`.
 pub(crate) async fn ask(call: Call) -> Answer {
@@ -47,7 +43,7 @@ pub(crate) async fn ask(call: Call) -> Answer {
         error => Problem::internal(TITLE, error),
     })?;
     let is_json = json || matches!(request, AdminRequest::ConfigDump { .. });
-    let mut response = Response::new(Bytes::from_owner(answer).into());
+    let mut response = Response::new(answer.into());
     let media = HeaderValue::from_static(if is_json { "application/json" } else { "text/plain" });
     response.headers_mut().insert(header::CONTENT_TYPE, media);
     Ok(response)
@@ -78,7 +74,7 @@ pub(crate) async fn page(
     state: &State,
     key: &Key,
     request: AdminRequest,
-) -> Result<AdminBody, PageError> {
+) -> Result<Vec<u8>, PageError> {
     let dataplane = state.get(key).ok_or_else(|| PageError::Unknown(key.clone()))?;
     let answer = match (&api.envoy_admin, &api.zones) {
         (Some(admin), _) => admin.ask(dataplane, request).await?,
@@ -91,9 +87,6 @@ pub(crate) async fn page(
     // What is hidden confirms a guess. So a global control plane hides no values of its Secrets in what a zone has written.
     let services = state.in_mesh(registry::MESH_EXTERNAL_SERVICE, &key.mesh).filter(|_| api.envoy_admin.is_some());
     let secrets = Redactor::of(services, |name| state.get(&Key::new(registry::SECRET, &key.mesh, name)));
-    let masked = MASKING.run(answer.as_ref().len(), move || {
-        let masked = redacted(answer.as_ref(), &secrets)?;
-        Ok::<_, serde_json::Error>(answer.with_content(masked))
-    });
+    let masked = tokio::task::spawn_blocking(move || redacted(&answer, &secrets));
     Ok(masked.await??)
 }

@@ -13,7 +13,6 @@ use store::State;
 use xds::bootstrap::ProxyMetadata;
 use xds::inspect::{self, ConfigDocument};
 
-use super::config_thread::{self, Reader};
 use super::dataplane_view::DataplaneView;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -39,11 +38,8 @@ pub(crate) async fn config(call: Call) -> Answer {
     call.mesh(&state)?;
     let key = Key::new(registry::DATAPLANE, call.param("mesh"), call.param("name"));
     let api = &call.api;
-    let config = if is_global {
-        in_zone(api, &state, &key, options).await?
-    } else {
-        here(api, Reader::User(call.user.name.clone()), key, options).await?
-    };
+    let config =
+        if is_global { in_zone(api, &state, &key, options).await? } else { generate(api, &state, &key, options)? };
     Ok(json::document(&config))
 }
 
@@ -52,21 +48,11 @@ async fn in_zone(api: &ApiState, state: &State, key: &Key, options: ConfigOption
     let ProxyInZone { zone, mesh, dataplane } = ProxyInZone::of(state, dataplane);
     let ConfigOptions { shadow, diff } = options;
     let answer = ask_for_page(api, zone, ZoneQuestion::Config { mesh, dataplane, shadow, diff }, ANSWER_MAX).await;
-    answer.map(|(config, _permits)| config).map_err(|why| Problem::malformed(format!("zone {zone}: {why}")))
+    answer.map_err(|why| Problem::malformed(format!("zone {zone}: {why}")))
 }
 
-/// The configuration of a proxy of this zone, as JSON.
-pub(crate) async fn here(
-    api: &Arc<ApiState>,
-    reader: Reader,
-    key: Key,
-    options: ConfigOptions,
-) -> Result<String, Problem> {
-    let api = Arc::clone(api);
-    config_thread::run(reader, move || generate(&api, &api.store.snapshot(), &key, options)).await?
-}
-
-fn generate(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
+/// The configuration of a proxy of this zone, as JSON. Call it on a blocking thread.
+pub(crate) fn generate(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
     let view = DataplaneView::find(api, state, key, NOT_FOUND)?;
     let insight = state.get(&Key { kind: registry::DATAPLANE_INSIGHT, ..key.clone() });
     let insight = insight.ok_or_else(|| Problem::not_found("Failed to fetch dataplane insight"))?;

@@ -5,13 +5,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use limits::SharesByKey;
 use model::labels::ZONE;
 use model::{Key, Kind, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
 
 use crate::control_plane::{ProxyFault, RunningControlPlane};
 use crate::replicas::replica_admin::ReplicaReply;
@@ -23,15 +20,12 @@ use crate::response::json;
 use crate::response::silent::Silent;
 use crate::settings::ApiState;
 use crate::zones::ask_zone::ask;
-use crate::zones::list_memory::ListMemory;
 use crate::zones::zone_question::ZoneQuestion;
 
 /// How long another replica may take to answer.
 const REPLICA_TELL_MAX: Duration = Duration::from_secs(1);
 /// How long a zone may take to answer.
 const ZONE_TELL_MAX: Duration = Duration::from_secs(3);
-/// How long a read waits for others. It goes on when its client has gone.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// All faults that are known.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -61,26 +55,14 @@ pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
 }
 
 async fn answer(call: Call, concerns: impl Fn(&Call, &ProxyFault) -> bool) -> Answer {
-    let is_admin = call.api.settings.access.admin_resources.admits(&call.user);
-    let turn = if is_admin { None } else { Some(timeout(TURN_WAIT_MAX, turn(&call.user.name)).await) };
-    let _turn =
-        turn.transpose().map_err(|_| Problem::unavailable("too many reads of faults at the same time, try again"))?;
-    let (mut list, _memory) = match (&call.api.running, &call.api.zones) {
-        (Some(running), _) => (of_all_replicas(&call.api, &**running).await, Vec::new()),
+    let mut list = match (&call.api.running, &call.api.zones) {
+        (Some(running), _) => of_all_replicas(&call.api, &**running).await,
         (None, Some(_)) => of_zones(&call.api, zones(&call, &*call.state().await?)).await,
         (None, None) => return Err(Problem::unavailable("this control plane serves no proxies")),
     };
     list.items.retain(|fault| concerns(&call, fault));
     list.total = list.items.len();
     Ok(json::response(&list))
-}
-
-/// Each read makes all replicas and zones copy their faults, so only few run at a time.
-async fn turn(user: &str) -> impl Sized + use<> {
-    // All strangers have the same name.
-    static BY_USER: SharesByKey<String, 1> = SharesByKey::new();
-    static ALL: Semaphore = Semaphore::const_new(3);
-    (BY_USER.of(&user.to_owned()).acquire_owned().await, ALL.acquire().await)
 }
 
 /// The zones that can have such faults: that of the Dataplane in the path, otherwise all.
@@ -106,33 +88,19 @@ pub(crate) async fn of_all_replicas(api: &ApiState, running: &dyn RunningControl
 }
 
 /// The faults of the proxies of some zones.
-async fn of_zones(api: &ApiState, zones: Vec<String>) -> (FaultList, Vec<ListMemory>) {
-    let (mut list, mut memory) = (FaultList::default(), Vec::new());
+async fn of_zones(api: &ApiState, zones: Vec<String>) -> FaultList {
+    let mut list = FaultList::default();
     let answers = zones.iter().map(|zone| ask::<FaultList>(api, zone, ZoneQuestion::Faults, ZONE_TELL_MAX));
     let answers = join_all(answers).await;
     for (zone, answer) in zones.into_iter().zip(answers) {
         match answer {
             Ok(None) => {}
-            Ok(Some((told, held))) => {
-                memory.push(held);
+            Ok(Some(told)) => {
                 list.items.extend(told.items.into_iter().map(|fault| ProxyFault { zone: zone.clone(), ..fault }));
                 list.unknown.extend(told.unknown.into_iter().map(|silent| silent.in_zone(&zone)));
             }
             Err(why) => list.unknown.push(Silent::Zone { zone, why: why.to_string() }),
         }
     }
-    (list, memory)
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-
-    use super::*;
-
-    #[test]
-    fn few_reads_of_faults_run_at_a_time() {
-        let turns = ["eve", "eve", "bob", "ann", "joe"].map(|user| turn(user).now_or_never());
-        assert_eq!(turns.map(|turn| turn.is_some()), [true, false, true, true, false]);
-    }
+    list
 }

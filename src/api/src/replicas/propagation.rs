@@ -52,8 +52,8 @@ pub(crate) async fn propagation(call: Call) -> Answer {
     if let Some(revision) = revision.filter(|revision| *revision > newest && wait.is_zero()) {
         return Err(unknown(revision, newest));
     }
-    let (body, _memory) = match (&call.api.running, &call.api.zones) {
-        (Some(running), _) => (of_all_replicas(&call.api, &**running, revision, wait).await, Vec::new()),
+    let body = match (&call.api.running, &call.api.zones) {
+        (Some(running), _) => of_all_replicas(&call.api, &**running, revision, wait).await,
         (None, Some(_)) => of_all_zones(&call.api, revision, wait).await,
         (None, None) => return Err(Problem::unavailable("this control plane serves no proxies")),
     };

@@ -12,7 +12,7 @@ use crate::replicas::propagation_query::PropagationQuery;
 use crate::replicas::replica_admin::ReplicaReply;
 use crate::response::silent::not_understood;
 use crate::settings::ApiState;
-use crate::zones::list_memory::ask_here;
+use crate::zones::response_size::ask_here;
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
 
 /// A question to the other replicas.

@@ -56,30 +56,20 @@ impl Takes {
         }
     }
 
-    /// Reads the whole body, with limits on its size and time. It counts as memory of its client until it is dropped.
+    /// Reads the whole body, with limits on its size and time.
     pub(crate) async fn read(
         self,
         client: &Client,
         body: Body,
         read_timeout: Option<Duration>,
     ) -> Result<Bytes, Refusal> {
-        let is_counted = !client.is_administrator();
-        let mut reservation = None;
-        let body = body.map_frame(|frame| {
-            if let Some(data) = frame.data_ref().filter(|_| is_counted) {
-                reservation.get_or_insert_with(|| client.reserve(0)).grow(data.len());
-            }
-            frame
-        });
-        let read = http_server::read_body(body, self.bytes_max());
+        let read = http_server::read_counted_body(client, body, self.bytes_max());
         // A backup may take longer than the timeout for other requests.
         let read = match read_timeout.filter(|_| self != Self::Backup) {
             Some(limit) => tokio::time::timeout(limit, read).await.map_err(|_| Refusal::TooSlow)?,
             None => read.await,
         };
-        let body = read.map_err(|_| Refusal::TooLarge)?;
-        drop(reservation);
-        Ok(if is_counted { client.keep(body) } else { body })
+        read.map_err(|_| Refusal::TooLarge)
     }
 }
 
@@ -95,27 +85,5 @@ pub(crate) async fn discard(headers: &HeaderMap, body: Body, read_timeout: Optio
     match read_timeout {
         Some(limit) => drop(tokio::time::timeout(limit, pass).await),
         None => pass.await,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-    use futures::stream::{StreamExt, iter, pending};
-    use limits::{Gate, GateLimits, Requester};
-
-    use super::*;
-
-    #[tokio::test]
-    async fn an_unfinished_body_counts_as_memory_of_its_user() {
-        for (requester, is_closed) in [(Requester::User("john".into()), true), (Requester::Administrator, false)] {
-            let gate = Gate::new("test", GateLimits { user_bytes: 1 << 20, ..GateLimits::default() });
-            let connection = gate.admit((), [10, 0, 0, 1].into()).unwrap();
-            let client = connection.client();
-            client.identify(requester);
-            let body = Body::from_stream(iter([Ok::<_, std::io::Error>(vec![0; 2 << 20])]).chain(pending()));
-            assert!(Takes::Resource(model::registry::MESH).read(client, body, None).now_or_never().is_none());
-            assert_eq!(client.clone().closed().now_or_never().is_some(), is_closed);
-        }
     }
 }

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
-use limits::{Client, ParsingRoom};
+use limits::{Client, PoolError};
 use model::{Key, Kind, Resource, registry};
 use store::{Atomicity, Snapshot};
-use tokio::task::JoinError;
 
 use crate::request::auth::UserToken;
 use crate::response::errors::Problem;
@@ -69,7 +68,7 @@ impl Call {
         Ok(state)
     }
 
-    fn is_consistent(&self) -> bool {
+    pub(crate) fn is_consistent(&self) -> bool {
         self.query.get("consistent") == Some("true")
     }
 
@@ -82,15 +81,13 @@ impl Call {
         parsed.map_err(|_| Problem::bad_request("If-Match: expected the revision of the resource, as \"42\""))
     }
 
-    /// Runs long work for a write on another thread, a few at a time. Addresses take turns, and administrators wait for nobody else.
+    /// Runs the CPU-bound part of a write on a blocking thread.
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, JoinError> {
-        static OF_USERS: ParsingRoom = ParsingRoom::new();
-        static OF_ADMINISTRATORS: ParsingRoom = ParsingRoom::new();
-        let is_administrator = self.may_access(registry::SECRET).is_ok();
-        (if is_administrator { &OF_ADMINISTRATORS } else { &OF_USERS }).run_for(&self.client, work).await
+    ) -> Result<T, PoolError> {
+        let (pool, key) = self.api.queues.pool(&self.user, &self.client);
+        pool.run(&key, work).await
     }
 
     /// The mesh in the path.
@@ -141,42 +138,8 @@ impl Query {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use store::MemoryStore;
 
     use super::*;
-
-    fn call_of(user: User) -> Call {
-        Call {
-            api: Arc::new(ApiState::new(Arc::new(MemoryStore::new()), Settings::default())),
-            client: Client::default(),
-            user,
-            token: None,
-            template: "/".into(),
-            params: Vec::new(),
-            path: "/".to_owned(),
-            query: Query::default(),
-            origin: String::new(),
-            body: Bytes::new(),
-            if_match: None,
-        }
-    }
-
-    #[tokio::test]
-    async fn an_administrator_does_not_wait_for_the_work_of_users() {
-        let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
-        let mut unfinished = Vec::new();
-        for _ in 0..8 {
-            let (started, (end, ended)) = (started.clone(), std::sync::mpsc::channel::<()>());
-            unfinished.push(end);
-            let call = call_of(User { name: "john".to_owned(), groups: Vec::new() }.authenticated());
-            tokio::spawn(async move { call.compute(move || (started.send(()), ended.recv())).await });
-        }
-        starts.recv().await;
-        let administrator = call_of(User::admin());
-        tokio::time::timeout(Duration::from_secs(30), administrator.compute(|| ())).await.unwrap().unwrap();
-    }
 
     #[test]
     fn the_next_query_is_sorted_and_encoded() {

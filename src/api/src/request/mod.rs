@@ -4,4 +4,5 @@ pub(crate) mod auth;
 pub(crate) mod body;
 pub(crate) mod call;
 pub(crate) mod filters;
+pub(crate) mod queues;
 pub(crate) mod routes;

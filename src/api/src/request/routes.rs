@@ -14,47 +14,14 @@ use http::request::Parts;
 use http::{HeaderMap, Method, header};
 use http_server::Connection;
 use identity::User;
-use limits::{Client, ParsingRoom, Shares, SharesByKey};
-use tokio::sync::Semaphore;
+use limits::Client;
 
 use crate::request::auth;
 use crate::request::body::{self, Takes};
 use crate::request::call::{Call, Query};
+use crate::request::queues::run_read;
 use crate::response::errors::{Problem, Refusal};
 use crate::settings::ApiState;
-
-/// Where reads are answered. Their cost grows with the mesh, and must not delay proxies and replicas. Users do not wait for
-/// strangers.
-static READS_OF_USERS: ParsingRoom = ParsingRoom::new();
-static READS_OF_STRANGERS: ParsingRoom = ParsingRoom::new();
-
-/// Reads of strangers that wait for other replicas, zones or proxies. They leave most of the calls to these for users.
-static RELAYED_FOR_STRANGERS: Shares<8> = Shares::for_addresses(8);
-/// The same for each user by name, and for all users. They leave calls for administrators.
-static RELAYED_FOR_USER: SharesByKey<String, 16> = SharesByKey::new();
-static RELAYED_FOR_USERS: Semaphore = Semaphore::const_new(48);
-
-fn is_relayed(call: &Call) -> bool {
-    let ends = ["/propagation", "/_vitals", "faults", "/_config", "/dataplanes/{name}/{type}"];
-    ends.iter().any(|end| call.template.ends_with(end)) || call.query.get("consistent").is_some()
-}
-
-/// Runs such a read to its end, also if the client disconnects: whoever was asked goes on working, so the read must keep its
-/// share. `None` if it panicked.
-async fn relay(client: Client, user: User, read: impl Future<Output = Answer> + Send + 'static) -> Option<Answer> {
-    let (room, of_user, of_stranger) = if user.is_authenticated() {
-        // The semaphores are never closed.
-        let own = RELAYED_FOR_USER.of(&user.name).acquire_owned().await.ok();
-        (&READS_OF_USERS, Some((own, RELAYED_FOR_USERS.acquire().await.ok())), None)
-    } else {
-        (&READS_OF_STRANGERS, None, Some(RELAYED_FOR_STRANGERS.take(&client, 1).await))
-    };
-    let to_its_end = async move {
-        let _share = (of_user, of_stranger);
-        room.run_future_for(&client, read).await
-    };
-    tokio::spawn(to_its_end).await.ok()?.ok()
-}
 
 /// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;
@@ -131,23 +98,20 @@ where
     let mut response = match receive(api, takes, Arc::clone(&template), &client, &mut parts, body).await {
         Ok(call) => {
             let answer = if parts.method.is_safe() {
-                if is_relayed(&call) && !call.api.settings.access.admin_resources.admits(&call.user) {
-                    relay(client.clone(), call.user.clone(), handler(call)).await
-                } else if call.user.is_authenticated() {
-                    READS_OF_USERS.run_future_for(&client, handler(call)).await.ok()
-                } else {
-                    READS_OF_STRANGERS.run_future_for(&client, handler(call)).await.ok()
-                }
+                let pool = call.api.queues.pool(&call.user, &client);
+                let forwarding =
+                    call.api.queues.forwarding(&template, call.is_consistent()).filter(|_| call.user.is_anonymous());
+                run_read(pool, forwarding, handler(call)).await.map_err(Problem::from)
             } else {
-                AssertUnwindSafe(handler(call)).catch_unwind().await.ok()
+                let answer = AssertUnwindSafe(handler(call)).catch_unwind().await;
+                answer.map_err(|_| Problem::internal("Could not answer", "the handler panicked"))
             };
-            let answer = answer.unwrap_or_else(|| Err(Problem::internal("Could not answer", "the handler panicked")));
-            answer.unwrap_or_else(Response::from)
+            answer.flatten().unwrap_or_else(Response::from)
         }
         Err(refused) => refused,
     };
     response.extensions_mut().insert(Template(template));
-    if client.is_administrator() { response } else { http_server::keep(&client, response).await }
+    http_server::count_response(&client, response).await
 }
 
 /// Checks the request and reads its body.
@@ -208,47 +172,4 @@ fn negotiate(method: &Method, headers: &HeaderMap, media_type: &str) -> Result<(
         return Err(if unsized_body { Refusal::UnsupportedMediaType } else { Refusal::NotAcceptable });
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::sync::oneshot;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_stranger_who_disconnects_cancels_no_relayed_read() {
-        let ((began, has_begun), (answer, answered), (ended, has_ended)) =
-            (oneshot::channel(), oneshot::channel(), oneshot::channel());
-        let read = async move {
-            began.send(()).unwrap();
-            answered.await.unwrap();
-            ended.send(()).unwrap();
-            Ok(Response::default())
-        };
-        let connection = tokio::spawn(relay(Client::default(), User::anonymous(), read));
-        has_begun.await.unwrap();
-        connection.abort();
-        assert!(connection.await.is_err());
-        answer.send(()).expect("the read still waits");
-        has_ended.await.unwrap();
-    }
-
-    #[tokio::test]
-    async fn one_user_leaves_relayed_reads_for_others() {
-        let user = |name: &str| User { name: name.to_owned(), groups: vec![identity::user::AUTHENTICATED.to_owned()] };
-        let (began, mut has_begun) = tokio::sync::mpsc::unbounded_channel();
-        for name in std::iter::repeat_n("eve", 600).chain(["bob"]) {
-            let began = began.clone();
-            tokio::spawn(relay(Client::default(), user(name), async move {
-                began.send(name).unwrap();
-                std::future::pending().await
-            }));
-        }
-        let mut names = Vec::new();
-        while names.len() < 17 {
-            names.extend(has_begun.recv().await);
-        }
-        assert!(names.contains(&"bob") && has_begun.is_empty());
-    }
 }

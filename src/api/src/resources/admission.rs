@@ -1,6 +1,5 @@
 //! From the body of a write to a checked, typed document.
 
-use limits::INLINE_BYTES_MAX;
 use model::document::Submission;
 use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::{DecodeError, Document, Kind, registry};
@@ -8,6 +7,9 @@ use xds::policies::mesh_proxy_patch;
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
+
+/// Bodies up to this size are parsed without a blocking thread. That takes about a millisecond.
+const INLINE_BYTES_MAX: usize = 32 << 10;
 
 /// Title of errors in the body.
 pub(crate) const TITLE: &str = "Could not process a resource";
@@ -19,15 +21,14 @@ pub(crate) async fn admit(call: &Call, kind: Kind) -> Result<Submission, Problem
         return parse(kind, &call.body);
     }
     let body = call.body.clone();
-    let parsed = call.compute(move || parse(kind, &body)).await;
-    parsed.map_err(|failed| Problem::internal(TITLE, failed))?
+    call.compute(move || parse(kind, &body)).await?
 }
 
 fn parse(kind: Kind, body: &[u8]) -> Result<Submission, Problem> {
     let malformed = |why: String| Problem::malformed(format!("invalid {kind} object: {why:?}"));
     /// The memory for a parsed body, in bytes.
     const PARSED_BYTES_MAX: usize = 64 << 20;
-    if limits::parsed_json_len(body) > PARSED_BYTES_MAX {
+    if model::parsed_json_len(body) > PARSED_BYTES_MAX {
         return Err(malformed(format!(
             "expected fewer fields and items: they need more than {PARSED_BYTES_MAX} bytes"
         )));

@@ -6,6 +6,7 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
+use limits::PoolError;
 use model::{Key, Violation, Violations, shortened};
 use serde::Serialize;
 use store::{CommitError, GuardFailure, ReadError};
@@ -207,6 +208,15 @@ struct ErrorBody<'a> {
     causes: Vec<Cause<'a>>,
 }
 
+impl From<PoolError> for Problem {
+    fn from(error: PoolError) -> Self {
+        match error {
+            PoolError::Full(full) => Self::new(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests", full.to_string()),
+            PoolError::Panicked(panic) => Self::internal("Could not answer", panic),
+        }
+    }
+}
+
 impl From<Problem> for Response {
     fn from(problem: Problem) -> Self {
         let violations = &problem.violations;
@@ -221,6 +231,9 @@ impl From<Problem> for Response {
         };
         let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = json::response(&body);
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        }
         *response.status_mut() = status;
         response
     }

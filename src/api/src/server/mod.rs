@@ -1,6 +1,5 @@
 //! The router, its layers, and the table of all paths.
 
-mod compression;
 mod cors;
 mod endpoints;
 pub(crate) mod gui;

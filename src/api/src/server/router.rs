@@ -1,4 +1,4 @@
-//! The router and its layers: metrics, GUI, CORS, paths and authentication.
+//! The router and its layers: gzip, metrics, GUI, CORS, paths and authentication.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -10,12 +10,13 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http::{HeaderValue, Method, header};
 use identity::User;
-use limits::{Client, Requester};
+use limits::Client;
+use tower_http::compression::predicate::{NotForContentType, Predicate};
+use tower_http::compression::{CompressionLayer, CompressionLevel, DefaultPredicate};
 
 use crate::request::auth;
 use crate::request::routes::{Routes, Template, base_path, template};
 use crate::response::errors::Refusal;
-use crate::server::compression::Compression;
 use crate::server::cors::Cors;
 use crate::server::{gui, kuma_paths};
 use crate::settings::ApiState;
@@ -41,12 +42,13 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
         .method_not_allowed_fallback(async || Response::from(Refusal::MethodNotAllowed))
         .layer(from_fn_with_state(Arc::clone(&api), authenticate))
         .with_state(Arc::clone(&api));
-    Router::new().fallback_service(routes).layer(from_fn_with_state((api, cors), answer))
+    let except_backups = DefaultPredicate::new().and(NotForContentType::const_new("application/octet-stream"));
+    let gzip = CompressionLayer::new().quality(CompressionLevel::Fastest).compress_when(except_backups);
+    Router::new().fallback_service(routes).layer(from_fn_with_state((api, cors), answer)).layer(gzip)
 }
 
 /// All that comes before and after routing. It is one layer, because each layer copies the inner ones for each request.
 async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: Request, next: Next) -> Response {
-    let compression = Compression::of(&request);
     let (started, method, inflight) = (Instant::now(), method_label(request.method()), Inflight::begin());
     let mut response = if auth::has_several_hosts(request.headers()) {
         Refusal::SeveralHosts.into()
@@ -59,7 +61,7 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     measure(method, started, &response);
     drop(inflight);
-    compression.apply(response).await
+    response
 }
 
 fn measure(method: &str, started: Instant, response: &Response) {
@@ -110,10 +112,8 @@ async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, ne
             Err(problem) => return problem.into(),
         }
     };
-    if let Some(client) = request.extensions().get::<Client>().filter(|_| !user.is_anonymous()) {
-        let is_admin = api.settings.access.admin_resources.admits(&user);
-        client.identify(if is_admin { Requester::Administrator } else { Requester::User(user.name.as_str().into()) });
-    }
+    let _authenticated =
+        request.extensions().get::<Client>().filter(|_| !user.is_anonymous()).map(Client::authenticated_stream);
     request.extensions_mut().insert(user);
     if let Some(token) = token {
         request.extensions_mut().insert(token);

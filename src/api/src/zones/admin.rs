@@ -9,7 +9,7 @@ use model::labels::{NAMESPACE, ZONE};
 use serde_json::Value;
 use store::State;
 
-use crate::control_plane::{AdminBody, AdminRequest, EnvoyAdminError};
+use crate::control_plane::{AdminRequest, EnvoyAdminError};
 use crate::settings::ApiState;
 use crate::zones::ask_zone::{NoAnswer, ask_for_page};
 use crate::zones::zone_question::ZoneQuestion;
@@ -54,7 +54,7 @@ pub(crate) async fn page(
     state: &State,
     dataplane: &Resource,
     request: AdminRequest,
-) -> Result<AdminBody, EnvoyAdminError> {
+) -> Result<Vec<u8>, EnvoyAdminError> {
     let ProxyInZone { zone, mesh, dataplane } = ProxyInZone::of(state, dataplane);
     let (operation, message) = match request {
         AdminRequest::ConfigDump { .. } => ("XDS Config Dump", "XDSConfigRequest"),
@@ -62,7 +62,7 @@ pub(crate) async fn page(
         AdminRequest::Clusters { .. } => ("Clusters", "ClustersRequest"),
     };
     match ask_for_page(api, zone, ZoneQuestion::Admin { mesh, dataplane, request }, ANSWER_MAX).await {
-        Ok((page, permits)) => Ok(AdminBody::new(page.into_bytes(), permits)),
+        Ok(page) => Ok(page.into_bytes()),
         Err(NoAnswer::Offline(why)) => Err(EnvoyAdminError::Zone(format!(
             "couldn't execute {operation} operation, zone is offline (zone {zone}: {why})"
         ))),

@@ -2,8 +2,8 @@
 
 pub(crate) mod admin;
 pub(crate) mod ask_zone;
-pub(crate) mod list_memory;
 pub(crate) mod propagation;
+pub(crate) mod response_size;
 pub mod zone_answers;
 pub mod zone_question;
 pub(crate) mod zone_vitals;

@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::replicas::propagation_total::{PropagationTotal, RefusalOfZone};
 use crate::settings::ApiState;
 use crate::zones::ask_zone::ask;
-use crate::zones::list_memory::ListMemory;
 use crate::zones::zone_question::{ZoneQuestion, ZoneRefusal, ZoneVitals};
 use crate::zones::zone_vitals::vitals_of_all;
 
@@ -24,11 +23,7 @@ const AGAIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// Which proxies of all zones run a revision, or the newest one. Returns as soon as nothing is pending or somebody
 /// has rejected something, and at the latest after `wait`.
-pub(crate) async fn of_all_zones(
-    api: &ApiState,
-    revision: Option<Revision>,
-    wait: Duration,
-) -> (PropagationTotal, Vec<ListMemory>) {
+pub(crate) async fn of_all_zones(api: &ApiState, revision: Option<Revision>, wait: Duration) -> PropagationTotal {
     if !wait.is_zero() {
         let deadline = Instant::now() + wait;
         // After a timeout the current state is reported.
@@ -42,13 +37,7 @@ pub(crate) async fn of_all_zones(
     let refused = vitals_of_all(api).await.zones.into_iter().flat_map(|(zone, vitals)| {
         refusals(&state, revision, vitals).map(move |refusal| RefusalOfZone { zone: zone.clone(), refusal })
     });
-    let mut memory = Vec::new();
-    let answers = answers.into_iter().map(|answer| {
-        let (total, held) = answer?;
-        memory.extend(held);
-        Ok(total)
-    });
-    (PropagationTotal::of_zones(asked, current, zones.into_iter().zip(answers).collect(), refused.collect()), memory)
+    PropagationTotal::of_zones(asked, current, zones.into_iter().zip(answers).collect(), refused.collect())
 }
 
 fn zones(state: &State) -> Vec<String> {
@@ -64,8 +53,8 @@ async fn until_settled(api: &ApiState, revision: Option<Revision>, deadline: Ins
         let mut is_complete = true;
         while let Some(answer) = answers.next().await {
             match answer {
-                Ok((total, _)) if total.complete => {}
-                Ok((total, _)) if total.is_settled() => return,
+                Ok(total) if total.complete => {}
+                Ok(total) if total.is_settled() => return,
                 Ok(_) | Err(_) => is_complete = false,
             }
         }
@@ -82,14 +71,14 @@ async fn of_zone(
     zone: &str,
     revision: Option<Revision>,
     wait: Duration,
-) -> Result<(PropagationTotal, Option<ListMemory>), String> {
+) -> Result<PropagationTotal, String> {
     let current = api.store.snapshot().revision();
     let asked = revision.unwrap_or(current);
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
     let question = ZoneQuestion::Propagation { revision: asked.0, newest: revision.is_none(), wait_ms };
     match ask(api, zone, question, wait + TELL_MAX).await {
-        Ok(Some((total, memory))) => Ok((total, Some(memory))),
-        Ok(None) => Ok((PropagationTotal::empty(asked, current), None)),
+        Ok(Some(total)) => Ok(total),
+        Ok(None) => Ok(PropagationTotal::empty(asked, current)),
         Err(why) => Err(why.to_string()),
     }
 }

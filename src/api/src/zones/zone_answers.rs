@@ -10,7 +10,6 @@ use store::{Revision, State};
 use crate::control_plane::{AdminRequest, FaultOrigin};
 use crate::envoy_admin::pages;
 use crate::inspect::config::{self, ConfigOptions};
-use crate::inspect::config_thread::Reader;
 use crate::inspect::faults;
 use crate::replicas::propagation::of_all_replicas;
 use crate::replicas::propagation_query::WAIT_MAX;
@@ -26,7 +25,7 @@ pub type NameAtGlobal = dyn Fn(&Resource) -> String + Send + Sync;
 pub async fn admin(api: &ApiState, mesh: &str, dataplane: &str, request: AdminRequest) -> Result<Vec<u8>, String> {
     let key = Key::new(registry::DATAPLANE, mesh, dataplane);
     let page = pages::page(api, &api.store.snapshot(), &key, request).await;
-    page.map(|page| page.as_ref().to_vec()).map_err(|error| error.to_string())
+    page.map_err(|error| error.to_string())
 }
 
 /// The configuration that a proxy should run, as JSON; with `shadow` policies, and with the `diff` that they make.
@@ -41,7 +40,7 @@ pub async fn config(
     diff: bool,
 ) -> Result<Vec<u8>, String> {
     let key = Key::new(registry::DATAPLANE, mesh, dataplane);
-    let config = config::here(api, Reader::GlobalControlPlane, key, ConfigOptions { shadow, diff }).await;
+    let config = config::generate(api, &api.store.snapshot(), &key, ConfigOptions { shadow, diff });
     config.map(String::into_bytes).map_err(|problem| format!("{}: {}", problem.title, problem.detail))
 }
 

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView, RouteTarget, owner_label};
 use kubernetes::objects::{MetadataView, ServiceView};
 use kubernetes_api::WatchEvent;
+use limits::{FairQueue, Priority, QueueItem};
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use model::{Change, Resource};
 use store::Event;
 
 use super::inputs::{RouteInputs, mesh_service_view, owner_of};
 use crate::objects::{Arriving, Known, ObjectId, Replaced};
-use crate::queue::{FairQueue, OfNamespace, Urgency};
 
 /// A route by the value of its owner label, by which its objects are found also when it is gone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Owner(pub(super) String);
 
-impl OfNamespace for Owner {
-    fn namespace(&self) -> &str {
+impl QueueItem for Owner {
+    fn queue_key(&self) -> &str {
         self.0.split_once('_').map_or(&self.0, |(namespace, _)| namespace)
     }
 }
@@ -66,7 +66,7 @@ impl Cluster {
                     let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
                     // The author of a route would put off the end of a grant with other work.
                     let of_others = to_it.filter(|(own, _)| *own != namespace);
-                    of_others.for_each(|route| queue.add(owner(route), Urgency::Urgent));
+                    of_others.for_each(|route| queue.add(owner(route), Priority::High));
                 }
             }
             RouteNews::Services(event) => {

@@ -11,8 +11,8 @@ use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use http_server::{BodyFault, Json};
-use limits::ParsingRoom;
+use http_server::{Json, ReadBodyError};
+use limits::BlockingPool;
 use model::kinds::duration::GoDuration;
 use model::registry::MESH;
 use serde::Deserialize;
@@ -27,8 +27,6 @@ use super::assignments::of_client;
 const BODY_LEN_MAX: usize = 64 * 1024;
 /// The protobuf type of the resources.
 const TYPE: &str = "type.googleapis.com/kuma.observability.v1.MonitoringAssignment";
-
-static ANSWERS: ParsingRoom = ParsingRoom::new();
 
 /// Answers discovery requests.
 #[derive(Clone)]
@@ -46,7 +44,7 @@ pub(crate) struct Mads {
 pub(crate) fn router(mads: Mads) -> Router {
     Router::new()
         .route("/v3/discovery:monitoringassignments", post(discover))
-        .layer(from_fn_with_state(&ANSWERS, http_server::for_strangers))
+        .layer(from_fn_with_state(BlockingPool::new("monitoring"), http_server::run_in_pool))
         .with_state(mads)
 }
 
@@ -79,10 +77,10 @@ fn bad_request(title: &str, detail: &str) -> Response {
 async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Body) -> Response {
     let body = match http_server::read_body(body, BODY_LEN_MAX).await {
         Ok(body) => body,
-        Err(fault @ BodyFault::TooLong(_)) => {
+        Err(fault @ ReadBodyError::TooLong(_)) => {
             return (StatusCode::PAYLOAD_TOO_LARGE, fault.to_string()).into_response();
         }
-        Err(fault @ BodyFault::Broken(_)) => return bad_request("Could not read request body", &fault.to_string()),
+        Err(fault @ ReadBodyError::Broken(_)) => return bad_request("Could not read request body", &fault.to_string()),
     };
     let request: Request = match serde_json::from_slice(&body) {
         Ok(request) => request,

@@ -10,15 +10,8 @@ use crate::settings::ClientLimits;
 /// With fewer descriptors than this, the operator is warned.
 const DESCRIPTORS_MIN: u64 = 4096;
 
-/// Little memory lowers the unauthenticated connections of a server no further than this.
-const UNAUTHENTICATED_MIN: usize = 256;
-
-/// Memory for unfinished first requests. Thousands of proxies can reconnect together, and each names all its resources.
-const FIRST_REQUEST_BYTES: usize = 256 << 20;
-
-/// Strangers at the port for replicas share a rate of 1 MB a second. They are served by the threads of Raft, whose heartbeats must not
-/// wait, and a replica is a stranger only for its handshake.
-const REPLICA_STRANGER_BYTE_TIME: Duration = Duration::from_micros(1);
+/// Little memory lowers the anonymous connections of a server no further than this.
+const ANONYMOUS_MIN: usize = 256;
 
 /// Raises the soft limit of file descriptors to the hard limit, and returns it.
 pub(crate) fn raise_descriptors() -> u64 {
@@ -60,7 +53,7 @@ impl Server {
         }
     }
 
-    /// The share of all file descriptors for its unauthenticated clients, in [`PARTS`]. About two thirds remain
+    /// The share of all file descriptors for its anonymous clients, in [`PARTS`]. About two thirds remain
     /// for authenticated proxies.
     fn parts(self) -> u64 {
         match self {
@@ -89,31 +82,28 @@ impl SharedLimits {
         Self { settings, files: files - reserved }
     }
 
-    fn unauthenticated(&self, server: Server) -> u64 {
+    fn anonymous(&self, server: Server) -> u64 {
         self.settings.connections(server).min(self.files * server.parts() / PARTS).max(1)
     }
 
     fn of(&self, server: Server) -> GateLimits {
         let settings = &self.settings;
-        let of_others: u64 =
-            Server::ALL.into_iter().filter(|other| *other != server).map(|s| self.unauthenticated(s)).sum();
-        let unauthenticated = self.unauthenticated(server);
+        let of_others: u64 = Server::ALL.into_iter().filter(|other| *other != server).map(|s| self.anonymous(s)).sum();
+        let anonymous = self.anonymous(server);
         // Reading the API needs no authentication. Proxies and replicas authenticate, and then stay connected.
         let authenticates = matches!(server, Server::Proxies | Server::Replicas | Server::Zones);
-        let connections = if authenticates { self.files.saturating_sub(of_others) } else { unauthenticated };
+        let connections = if authenticates { self.files.saturating_sub(of_others) } else { anonymous };
         GateLimits {
             connections: count(connections),
-            unauthenticated: count(unauthenticated),
-            unauthenticated_by_address: match settings.connections_by_address {
+            anonymous: count(anonymous),
+            anonymous_by_address: match settings.connections_by_address {
                 0 => usize::MAX,
                 limit => count(limit),
             },
             authentication_timeout: authenticates.then_some(settings.authentication_timeout),
             messages: count(settings.messages),
             message_bytes: count(settings.message_bytes),
-            user_bytes: if server == Server::Proxies { FIRST_REQUEST_BYTES } else { GateLimits::default().user_bytes },
-            stranger_byte_time: (server == Server::Replicas).then_some(REPLICA_STRANGER_BYTE_TIME),
-            groups_ipv6: true,
+            ..GateLimits::default()
         }
     }
 
@@ -124,7 +114,7 @@ impl SharedLimits {
 
     /// The limits of a server, within the memory of this process.
     pub(crate) fn fitted(&self, server: Server) -> GateLimits {
-        self.of(server).fitted(UNAUTHENTICATED_MIN)
+        self.of(server).scaled_to_memory(ANONYMOUS_MIN)
     }
 
     pub(crate) fn gate(&self, server: Server) -> Gate {
@@ -148,7 +138,7 @@ mod tests {
     #[test]
     fn with_many_files_the_settings_decide() {
         let proxies = limits(1 << 20).of(Server::Proxies);
-        assert_eq!((proxies.unauthenticated, proxies.unauthenticated_by_address), (4096, usize::MAX));
+        assert_eq!((proxies.anonymous, proxies.anonymous_by_address), (4096, usize::MAX));
         assert!(proxies.connections > 1_000_000);
     }
 
@@ -156,11 +146,11 @@ mod tests {
     fn with_few_files_every_server_keeps_some() {
         for files in [100, 400, 1024, 4096] {
             let limits = limits(files);
-            let strangers: u64 = Server::ALL.iter().map(|server| limits.of(*server).unauthenticated as u64).sum();
-            assert!(Server::ALL.iter().all(|server| limits.of(*server).unauthenticated > 0));
-            assert!(strangers < files / 2, "{strangers} of {files}");
+            let anonymous: u64 = Server::ALL.iter().map(|server| limits.of(*server).anonymous as u64).sum();
+            assert!(Server::ALL.iter().all(|server| limits.of(*server).anonymous > 0));
+            assert!(anonymous < files / 2, "{anonymous} of {files}");
             let proxies = limits.of(Server::Proxies);
-            let others = strangers - proxies.unauthenticated as u64;
+            let others = anonymous - proxies.anonymous as u64;
             assert!(proxies.connections as u64 + others < files, "{proxies:?} of {files}");
             assert!(proxies.connections as u64 > files / 2, "{proxies:?} of {files}");
         }

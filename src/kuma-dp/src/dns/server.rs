@@ -80,12 +80,8 @@ impl DnsServer {
         settings: &Dns,
     ) -> Result<Self> {
         let connections = settings.max_tcp_connections as usize;
-        let limits = GateLimits {
-            connections,
-            unauthenticated: connections,
-            authentication_timeout: None,
-            ..GateLimits::default()
-        };
+        let limits =
+            GateLimits { connections, anonymous: connections, authentication_timeout: None, ..GateLimits::default() };
         let gate = Gate::new("dns", limits);
         let (mut udp, mut tcp) = (Vec::new(), Vec::new());
         for address in addresses {

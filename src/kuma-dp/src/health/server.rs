@@ -23,7 +23,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) async fn bind(name: &'static str, address: SocketAddr) -> io::Result<HttpServer> {
     let limits = GateLimits {
         connections: CONNECTIONS_MAX,
-        unauthenticated: CONNECTIONS_MAX,
+        anonymous: CONNECTIONS_MAX,
         authentication_timeout: None,
         ..GateLimits::default()
     };

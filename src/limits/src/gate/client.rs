@@ -1,204 +1,89 @@
-//! The client of a connection that has passed a gate: whether it has authenticated, and its limits until then.
+//! The client of a connection: whether it has authenticated, and its limits while it is anonymous.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
-use super::waiting::{Source, Ticket, Waiting};
-use super::{CLOSING_MAX, Closed, Gate, GateLimits, Inner, Tier, Unauthenticated, lock};
-use crate::budget::Budget;
-use crate::memory::{Kept, Reservation};
-use crate::turn::{NextTurn, Owner, Pace, REQUEST_BYTES};
+use super::eviction::{Reservation, Source, Ticket};
+use super::{CLOSING_MAX, Closed, FirstMessageError, Gate, GateLimits, Inner, lock};
 
-/// Answers up to this length do not count as long, in bytes.
-const ANSWER_LEN_SHORT: usize = 16 << 10;
-
-/// The most that HTTP/2 or the kernel can keep in the buffers of a connection, in bytes.
-const BUFFERED_LEN_MAX: usize = 8 << 20;
-
-/// Who has sent a request with valid credentials.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Requester {
-    /// All connections of the user or token with this name share their turns.
-    User(Arc<str>),
-    /// An administrator waits for no turn.
-    Administrator,
-}
+/// Buffers up to this size are bounded by the number of connections alone.
+const SMALL_BUFFER_BYTES: usize = 64 << 10;
+/// The same for all that a connection receives before it authenticates: a handshake, two requests and a flow control window.
+const SMALL_RECEIVED_BYTES: usize = 192 << 10;
 
 /// The client of a connection, as seen by requests. Clones are the same client.
 #[derive(Clone, Debug)]
-pub struct Client(pub(super) Arc<Connection>);
+pub struct Client(Arc<Connection>);
 
 #[derive(Debug)]
-pub(super) struct Connection {
+struct Connection {
     gate: Gate,
     source: Source,
     ticket: Ticket,
     /// Cancelled when the connection must be closed.
-    pub(super) end: CancellationToken,
-    /// How many credentials count for the connection now. Only changed while the list of connections is locked.
-    proofs: AtomicUsize,
+    close: CancellationToken,
+    /// The number of accepted credentials in use. Only changed while the list of connections is locked.
+    credentials: AtomicUsize,
     /// See [`Client::limit_requests`].
     requests: AtomicUsize,
-    /// See [`Client::count_request`].
-    requests_of_turn: AtomicUsize,
-    /// Whether its last turn was among the heavy senders.
-    has_heavy_turn: AtomicBool,
-    /// See [`Client::identify`].
-    requester: Mutex<Option<Requester>>,
-    /// That of the stream which has authenticated last.
-    budget: Mutex<Option<Budget>>,
-    /// See [`Client::count_buffered`].
-    buffered_len: AtomicUsize,
-    /// Counts these bytes while the connection has no authenticated stream.
-    buffers: Mutex<Option<Reservation>>,
+    /// See [`Client::count_received`].
+    received: Mutex<(usize, Option<Reservation>)>,
 }
 
 impl Default for Client {
     /// The only client of a server with default limits, for requests without a connection.
     fn default() -> Self {
-        let gate = Gate::new("none", GateLimits::default());
+        let (gate, close) = (Gate::new("none", GateLimits::default()), CancellationToken::new());
         let source = Source::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
-        let (ticket, end) = lock(&gate.0.connections).unauthenticated.enter(source);
-        Self::new(gate, source, ticket, end)
+        let ticket = lock(&gate.0.connections).anonymous.add(source, 1, close.clone());
+        Self::new(gate, source, ticket, close)
     }
 }
 
 impl Client {
-    pub(super) fn new(gate: Gate, source: Source, ticket: Ticket, end: CancellationToken) -> Self {
-        let (proofs, requests, requests_of_turn, requester, budget, has_heavy_turn, buffered_len, buffers) =
-            Default::default();
-        Self(Arc::new(Connection {
-            gate,
-            source,
-            ticket,
-            end,
-            proofs,
-            requests,
-            requests_of_turn,
-            requester,
-            budget,
-            has_heavy_turn,
-            buffered_len,
-            buffers,
-        }))
+    pub(super) fn new(gate: Gate, source: Source, ticket: Ticket, close: CancellationToken) -> Self {
+        let (credentials, requests, received) = Default::default();
+        Self(Arc::new(Connection { gate, source, ticket, close, credentials, requests, received }))
     }
 
-    /// Records that the client has authenticated for the whole connection. The limits no longer apply to it.
+    /// Marks the connection as authenticated until it closes. The limits no longer apply to it.
     pub fn authenticated(&self) {
         if !self.is_authenticated() {
-            self.add_proof();
+            self.add_credential();
         }
     }
 
-    /// Records who has sent the current request. Until the next request has its turn, the connection does not wait with the
-    /// strangers of its address. It still gives way to newer connections.
-    pub fn identify(&self, requester: Requester) {
-        *lock(&self.0.requester) = Some(requester);
-    }
-
-    /// Waits until an HTTP/1 request may be handled. One read can bring hundreds of them.
-    pub async fn request_turn(&self) {
-        self.pace().wait(REQUEST_BYTES).await;
-        *lock(&self.0.requester) = None;
-    }
-
-    /// Counts an HTTP/2 request, so that the next read waits longer. The request itself does not wait: the decoded headers
-    /// of all streams would fill the memory.
-    pub fn count_request(&self) {
-        self.0.requests_of_turn.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Counts bytes that were read against the rate of strangers, if their server has one.
-    pub(crate) fn count_read(&self, len: usize) {
-        let Inner { heavy_senders, strangers, .. } = &*self.0.gate.0;
-        if let Some(heavy) = heavy_senders.as_ref().filter(|_| !self.is_authenticated()) {
-            heavy.count(self.address(), len);
-            if self.0.has_heavy_turn.load(Ordering::Relaxed) { &heavy.turns } else { &strangers.turns }.count(len);
-        }
-    }
-
-    /// Notes bytes that the buffers of an authenticated connection may keep. They count as its memory after its last stream.
-    /// Otherwise one token could fill the buffers of any number of connections, each with one short stream.
-    pub fn count_buffered(&self, len: usize) {
-        let buffered = &self.0.buffered_len;
-        buffered.store(BUFFERED_LEN_MAX.min(buffered.load(Ordering::Relaxed) + len), Ordering::Relaxed);
-    }
-
-    /// Waits after a turn in which so many bytes were read.
-    pub(crate) fn read_turn(&self, len: usize) -> NextTurn {
-        let requests = self.0.requests_of_turn.swap(0, Ordering::Relaxed);
-        Box::pin(self.pace().wait(len + requests * REQUEST_BYTES))
-    }
-
-    /// Records that a stream has authenticated. After the last such stream the connection gives way to newer ones again.
-    /// Otherwise one token could fill the server with idle connections. What the connection reads is charged to `budget`.
-    pub fn authenticated_stream(&self, budget: Budget) -> AuthenticatedStream {
-        *lock(&self.0.budget) = Some(budget);
-        self.add_proof();
+    /// Marks the connection as authenticated for the duration of one stream or request.
+    pub fn authenticated_stream(&self) -> AuthenticatedStream {
+        self.add_credential();
         AuthenticatedStream(self.clone())
     }
 
-    fn add_proof(&self) {
+    fn add_credential(&self) {
         let mut connections = lock(&self.0.gate.0.connections);
         if !self.is_authenticated() {
-            if !connections.unauthenticated.leave(self.0.ticket) {
+            if connections.anonymous.remove(self.0.ticket).is_none() {
                 // The connection is being closed.
                 return;
             }
             connections.authenticated += 1;
-            *lock(&self.0.buffers) = None;
-            self.0.gate.show(&connections);
+            self.0.gate.update_gauges(&connections);
         }
-        self.0.proofs.fetch_add(1, Ordering::AcqRel);
+        self.0.credentials.fetch_add(1, Ordering::AcqRel);
+        *lock(&self.0.received) = (0, None);
     }
 
+    /// Whether the connection is exempt from the limits now.
     pub fn is_authenticated(&self) -> bool {
-        self.0.proofs.load(Ordering::Acquire) > 0
+        self.0.credentials.load(Ordering::Acquire) > 0
     }
 
-    pub(crate) fn is_queued(&self) -> bool {
-        !self.is_authenticated() && !self.is_administrator()
-    }
-
-    fn pace(&self) -> Pace {
-        if self.is_authenticated() {
-            return lock(&self.0.budget).clone().map_or(Pace::Trusted, Pace::Budget);
-        }
-        if self.is_administrator() {
-            return Pace::Trusted;
-        }
-        let (tier, owner) = self.share();
-        let heavy = self.0.gate.0.heavy_senders.as_ref().filter(|heavy| heavy.has(self.address()));
-        self.0.has_heavy_turn.store(heavy.is_some(), Ordering::Relaxed);
-        Pace::Queue(heavy.map_or(&tier.turns, |heavy| &heavy.turns).clone(), owner)
-    }
-
-    /// Where its turns and its memory count, and for whom.
-    fn share(&self) -> (&Tier, Owner) {
-        let Inner { strangers, users, .. } = &*self.0.gate.0;
-        match &*lock(&self.0.requester) {
-            Some(Requester::User(name)) => (users, Owner::User(Arc::clone(name))),
-            Some(Requester::Administrator) => (users, Owner::Address(self.address())),
-            None => (strangers, Owner::Address(self.address())),
-        }
-    }
-
-    /// Its address, for logs. Of an IPv6 address only the first 64 bits are known, see [`GateLimits::groups_ipv6`].
+    /// The address of the client. See [`GateLimits::groups_ipv6`] for IPv6.
     pub fn address(&self) -> IpAddr {
-        self.source().0
-    }
-
-    /// Cancelled when the connection must be closed.
-    pub(crate) fn end(&self) -> &CancellationToken {
-        &self.0.end
-    }
-
-    pub(crate) fn source(&self) -> Source {
-        self.0.source
+        self.0.source.0
     }
 
     /// Maximum size of a message before authentication, in bytes.
@@ -206,154 +91,122 @@ impl Client {
         self.0.gate.0.limits.message_bytes
     }
 
-    /// Counts a message that was refused for its size.
+    /// Counts a buffer against [`GateLimits::buffered_bytes`]. `None` if it is small, or the client is authenticated.
+    pub fn reserve(&self, len: usize) -> Option<Reservation> {
+        let Connection { gate, source, close, .. } = &*self.0;
+        (len > SMALL_BUFFER_BYTES && !self.is_authenticated())
+            .then(|| gate.0.buffers.reserve(*source, len, close.clone()))
+    }
+
+    /// On a server that requires authentication, counts received bytes as buffered until the client authenticates.
+    /// HTTP/2 can retain all of them, because one small frame keeps its whole read buffer alive.
+    pub fn count_received(&self, len: usize) {
+        let limits = &self.0.gate.0.limits;
+        if self.is_authenticated() || limits.authentication_timeout.is_none() {
+            return;
+        }
+        let (total, reservation) = &mut *lock(&self.0.received);
+        *total += len;
+        if *total > limits.buffered_bytes {
+            self.close(Closed::Evicted);
+        } else if *total > SMALL_RECEIVED_BYTES {
+            drop(reservation.take());
+            *reservation = self.reserve(*total);
+        }
+    }
+
+    /// Counts a request, and closes an anonymous connection after `requests_max` of them.
+    pub fn limit_requests(&self, requests_max: usize) {
+        if self.0.requests.fetch_add(1, Ordering::Relaxed) == requests_max && !self.is_authenticated() {
+            self.close(Closed::Evicted);
+        }
+    }
+
+    /// Applies the authentication timeout to a future.
+    ///
+    /// # Errors
+    /// If it expires.
+    pub async fn with_timeout<T>(&self, read: impl Future<Output = T>) -> Result<T, FirstMessageError> {
+        let Inner { limits, metrics, .. } = &*self.0.gate.0;
+        let Some(timeout) = limits.authentication_timeout else { return Ok(read.await) };
+        tokio::time::timeout(timeout, read).await.map_err(|_| {
+            metrics.messages_timeout.increment(1);
+            FirstMessageError::Timeout(timeout)
+        })
+    }
+
+    /// Reads the first message of an anonymous client, within [`GateLimits::messages`].
+    ///
+    /// # Errors
+    /// If it takes too long, or too many other clients send one.
+    pub async fn first_message<T>(&self, read: impl Future<Output = T>) -> Result<T, FirstMessageError> {
+        let evicted = CancellationToken::new();
+        let _reservation = self.0.gate.0.messages.reserve(self.0.source, 1, evicted.clone());
+        tokio::select! {
+            biased;
+            read = self.with_timeout(read) => read,
+            () = evicted.cancelled() => Err(FirstMessageError::Evicted),
+        }
+    }
+
+    /// Waits until the connection is evicted, or its authentication timeout expires. The timeout starts with this call.
+    pub async fn closed(self) {
+        if let Some(timeout) = self.0.gate.0.limits.authentication_timeout
+            && tokio::time::timeout(timeout, self.0.close.cancelled()).await.is_err()
+            && !self.is_authenticated()
+        {
+            self.close(Closed::Timeout);
+        }
+        self.0.close.cancelled().await;
+    }
+
+    /// Counts a message that was refused for its size in the metrics.
     pub fn count_too_long(&self) {
         self.0.gate.0.metrics.messages_too_long.increment(1);
     }
 
-    /// Reads the message with which the client authenticates.
-    ///
-    /// # Errors
-    /// If it takes too long.
-    pub async fn in_time<T>(&self, read: impl Future<Output = T>) -> Result<T, Unauthenticated> {
-        let Inner { limits, metrics, .. } = &*self.0.gate.0;
-        let Some(timeout) = limits.authentication_timeout else { return Ok(read.await) };
-        tokio::time::timeout(timeout, read).await.map_err(|_| {
-            metrics.messages_late.increment(1);
-            Unauthenticated::Late(timeout)
-        })
+    /// Counts a connection that timed out in the metrics.
+    pub fn count_timeout(&self) {
+        self.0.gate.count(Closed::Timeout);
     }
 
-    /// Reads the first message of a client. Only a limited number of them is read at the same time.
-    ///
-    /// # Errors
-    /// If it takes too long, or too many other clients send one.
-    pub async fn first_message<T>(&self, read: impl Future<Output = T>) -> Result<T, Unauthenticated> {
-        let reading = Reading::begin(self);
-        tokio::select! {
-            biased;
-            read = self.in_time(read) => read,
-            () = reading.end.cancelled() => {
-                self.0.gate.0.metrics.messages_displaced.increment(1);
-                Err(Unauthenticated::Displaced)
-            }
-        }
+    pub(crate) fn is_closed(&self) -> bool {
+        self.0.close.is_cancelled()
     }
 
-    /// Keeps an answer until it is read, see [`Self::reserve`].
-    pub fn keep(&self, answer: Bytes) -> Bytes {
-        if answer.len() <= ANSWER_LEN_SHORT {
-            return answer;
-        }
-        Bytes::from_owner(Kept { _reservation: self.reserve(answer.len()), answer })
+    fn close(&self, reason: Closed) {
+        self.0.gate.count(reason);
+        self.0.close.cancel();
     }
 
-    /// Counts bytes that are kept for this client. If strangers keep too much, the connections of those who keep most are
-    /// closed. Users have a limit of their own, and count by name.
-    pub fn reserve(&self, len: usize) -> Reservation {
-        let (tier, owner) = self.share();
-        tier.memory.reserve(owner, len, self.0.end.clone())
-    }
-
-    /// Whether a user or an administrator has sent the current request.
-    pub fn is_identified(&self) -> bool {
-        lock(&self.0.requester).is_some()
-    }
-
-    /// Whether an administrator has sent the current request.
-    pub fn is_administrator(&self) -> bool {
-        *lock(&self.0.requester) == Some(Requester::Administrator)
-    }
-
-    /// Waits until the connection must be closed: it has not authenticated in time, or it must give way to others. The
-    /// time begins with this call.
-    pub async fn closed(self) {
-        let end = &self.0.end;
-        if let Some(timeout) = self.0.gate.0.limits.authentication_timeout
-            && tokio::time::timeout(timeout, end.cancelled()).await.is_err()
-            && !self.is_authenticated()
-        {
-            self.late();
-            end.cancel();
-        }
-        end.cancelled().await;
-    }
-
-    /// Counts a request of a stranger, and closes his connection when he has sent more than `most`.
-    pub fn limit_requests(&self, most: usize) {
-        // A request needs only 13 bytes, and costs much more than other bytes.
-        const REQUEST_LEN: usize = 256;
-        self.count_read(REQUEST_LEN);
-        if self.0.requests.fetch_add(1, Ordering::Relaxed) == most && !self.is_authenticated() {
-            self.close_late();
-        }
-    }
-
-    /// Closes the connection, because the client took too long. It may have authenticated.
-    pub fn close_late(&self) {
-        self.late();
-        self.0.end.cancel();
-    }
-
-    /// Counts a connection that is closed because the client took too long.
-    pub fn late(&self) {
-        self.0.gate.count(Closed::Late);
-    }
-
-    pub(crate) fn leave(&self) {
+    /// Removes the connection from its gate.
+    pub(crate) fn release(&self) {
         let mut connections = lock(&self.0.gate.0.connections);
-        *lock(&self.0.buffers) = None;
-        if self.0.proofs.swap(0, Ordering::AcqRel) > 0 {
+        if self.0.credentials.swap(0, Ordering::AcqRel) > 0 {
             connections.authenticated -= 1;
-        } else if !connections.unauthenticated.leave(self.0.ticket) {
+        } else if connections.anonymous.remove(self.0.ticket).is_none() {
             connections.closing -= 1;
             if connections.closing < CLOSING_MAX {
                 self.0.gate.0.few_are_closing.notify_waiters();
             }
         }
-        self.0.gate.show(&connections);
+        self.0.gate.update_gauges(&connections);
     }
 }
 
-/// A stream whose token was accepted. Its connection counts as authenticated until this is dropped.
+/// A stream or request whose token was accepted. Its connection counts as authenticated until this is dropped.
 #[derive(Debug)]
 #[must_use]
 pub struct AuthenticatedStream(Client);
 
 impl Drop for AuthenticatedStream {
     fn drop(&mut self) {
-        let Connection { gate, ticket, end, proofs, buffered_len, buffers, .. } = &*self.0.0;
+        let Connection { gate, ticket, close, credentials, .. } = &*self.0.0;
         let mut connections = lock(&gate.0.connections);
-        if self.0.is_authenticated() && proofs.fetch_sub(1, Ordering::AcqRel) == 1 {
+        if self.0.is_authenticated() && credentials.fetch_sub(1, Ordering::AcqRel) == 1 {
             connections.authenticated -= 1;
-            connections.unauthenticated.insert(*ticket, end.clone());
-            *lock(buffers) = Some(self.0.reserve(buffered_len.load(Ordering::Relaxed)));
-            gate.show(&connections);
+            connections.anonymous.insert(*ticket, 1, close.clone());
+            gate.update_gauges(&connections);
         }
-    }
-}
-
-/// A message that is being read.
-struct Reading<'a> {
-    messages: &'a Mutex<Waiting>,
-    ticket: Ticket,
-    end: CancellationToken,
-}
-
-impl<'a> Reading<'a> {
-    fn begin(client: &'a Client) -> Self {
-        let Inner { messages, limits, .. } = &*client.0.gate.0;
-        let mut waiting = lock(messages);
-        if waiting.count() >= limits.messages {
-            waiting.end_oldest();
-        }
-        let (ticket, end) = waiting.enter(client.0.source);
-        Self { messages, ticket, end }
-    }
-}
-
-impl Drop for Reading<'_> {
-    fn drop(&mut self) {
-        lock(self.messages).leave(self.ticket);
     }
 }

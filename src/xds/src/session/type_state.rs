@@ -9,7 +9,6 @@ use std::sync::Arc;
 use next_response::Difference;
 pub(super) use next_response::Part;
 
-use super::NAME_OVERHEAD;
 use super::in_flight::InFlight;
 use super::known_versions::{KnownVersions, ProxyHas};
 use super::message::{DeltaRequest, Rejection, RequestKind, RevisionRange, and_then};
@@ -132,15 +131,6 @@ impl TypeState {
             || self.subscription.name_bytes() > bytes
             || exceeds(&mut self.known.differences().keys())
             || exceeds(&mut self.in_flight.removed().chain(&self.refused_removals))
-    }
-
-    /// About the bytes of the names in these places.
-    pub(super) fn memory_of_names(&self) -> usize {
-        // What the proxy lacks has the names of the configuration, which are shared.
-        let had = self.known.differences().iter().filter(|(_, has)| **has != ProxyHas::Nothing).map(|(name, _)| name);
-        let others = had.chain(self.in_flight.removed()).chain(&self.refused_removals);
-        let subscribed = self.subscription.name_bytes() + self.subscription.names().len() * NAME_OVERHEAD;
-        subscribed + others.map(|name| name.len() + NAME_OVERHEAD).sum::<usize>()
     }
 
     /// The configuration of this type was changed by these revisions. If they bring back a rejected version, they are

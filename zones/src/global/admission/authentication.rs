@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use identity::token::TokenError;
 use jiff::Timestamp;
-use limits::{Budgets, OpenCalls};
+use limits::OpenCalls;
 use model::names;
 use store::State;
 use tonic::Status;
@@ -113,7 +113,6 @@ impl ZoneAuthentication {
         headers: &MetadataMap,
         state: &State,
         calls: &OpenCalls,
-        budgets: &Budgets,
     ) -> Result<ZoneCredential, ZoneRefused> {
         let zone = headers.get(CLIENT_ID).and_then(|value| value.to_str().ok()).filter(|zone| !zone.is_empty());
         let zone = zone.ok_or(ZoneRefused::Nameless)?.to_owned();
@@ -126,10 +125,10 @@ impl ZoneAuthentication {
             return Err(ZoneRefused::WithoutToken { zone });
         }
         check(&zone, token.as_deref(), state, Timestamp::now())?;
-        // By token: the unread answers and the work of a thief must not keep the zone out.
+        // By token: a stolen one must not lock out its replacement.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
         let call = calls.open(&holder).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { budget: budgets.of(&holder), zone, token, call: Arc::new(call), _stream: None })
+        Ok(ZoneCredential { zone, token, _call: Arc::new(call), _stream: None })
     }
 }
 
@@ -164,8 +163,7 @@ mod tests {
                 let token = issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap();
                 headers.insert("authorization", format!("Bearer {token}").parse().unwrap());
             }
-            let admitted =
-                authentication.admit(&headers, &store.snapshot(), &OpenCalls::at_most(1), &Budgets::default());
+            let admitted = authentication.admit(&headers, &store.snapshot(), &OpenCalls::at_most(1));
             admitted.map(|credential| credential.zone).map_err(|refused| refused.to_string())
         };
         for authentication in [ZoneAuthentication::ZoneToken, ZoneAuthentication::None] {

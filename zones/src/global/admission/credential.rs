@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::Stream;
 use identity::token::{self, KeyRing, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
-use limits::{AuthenticatedStream, Budget, OpenCall};
+use limits::{AuthenticatedStream, OpenCall};
 use model::registry::GLOBAL_SECRET;
 use store::{KindFilter, State, Store};
 use tonic::Status;
@@ -22,18 +23,15 @@ const TIMER_MAX: Duration = Duration::from_secs(3600);
 pub(crate) struct ZoneCredential {
     pub(crate) zone: String,
     pub(crate) token: Option<String>,
-    /// For the work that the zone causes.
-    pub(crate) budget: Budget,
-    pub(crate) call: Arc<OpenCall>,
+    pub(crate) _call: Arc<OpenCall>,
     /// Keeps the connection of the call authenticated.
     pub(crate) _stream: Option<Arc<AuthenticatedStream>>,
 }
 
 impl ZoneCredential {
-    /// Waits while the zone has opened too many calls lately. Each of them writes its ZoneInsight.
-    pub(crate) async fn throttle(&self) {
-        const CALL_COST: Duration = Duration::from_millis(200);
-        self.budget.spend(CALL_COST).await;
+    /// Applies the message rate to a stream from this zone.
+    pub(crate) fn rate_limited<S: Stream>(&self, messages: S) -> impl Stream<Item = S::Item> + Unpin + use<S> {
+        limits::rate_limited(messages, format!("zone {}", self.zone))
     }
 
     /// Checks the token again, when this replica has caught up with its group. One that lags behind would let in a revoked token, and
@@ -136,8 +134,7 @@ mod tests {
         let credential = ZoneCredential {
             token: Some(issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap()),
             zone: claims.zone,
-            budget: Budget::default(),
-            call: Arc::new(OpenCalls::at_most(1).open("east").unwrap()),
+            _call: Arc::new(OpenCalls::at_most(1).open("east").unwrap()),
             _stream: None,
         };
         credential.confirm(&replica).await.unwrap();

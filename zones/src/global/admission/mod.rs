@@ -1,13 +1,11 @@
 //! Which zones may connect, and for how long.
 
 mod authentication;
-mod counted_answers;
 mod credential;
 mod refusals;
-mod unpacking;
+mod until_revoked;
 
 pub use authentication::{ZoneAuthentication, ZoneRefused};
-pub(crate) use counted_answers::CountedAnswers;
 pub(crate) use credential::ZoneCredential;
 pub(crate) use refusals::Refusals;
-pub(crate) use unpacking::{MESSAGE_BYTES, Unpacking};
+pub(crate) use until_revoked::UntilRevoked;

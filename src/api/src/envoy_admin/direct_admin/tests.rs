@@ -107,15 +107,6 @@ async fn a_proxy_is_asked_with_the_control_planes_certificate() {
 }
 
 #[tokio::test]
-async fn answers_of_proxies_are_read_on_a_thread_of_their_own() {
-    let authority = authority();
-    let port = proxy(&authority, &own_hosts(), OK, 0).await;
-    // The caller asks about 127.0.0.1, and the request about the address of the proxy.
-    let is_apart = |ip| ip == IpAddr::from([127, 0, 0, 1]) || std::thread::current().name() == Some(THREAD_NAME);
-    ask(&authority, ADDRESS, port, is_apart).await.unwrap();
-}
-
-#[tokio::test]
 async fn a_proxy_may_end_without_an_answer() {
     let authority = authority();
     for (head, is_ended) in [(OK, true), ("", true), ("HTTP/1.1 404 Not Found\r\nconnection: close\r\n\r\n", false)] {
@@ -169,21 +160,6 @@ async fn addresses_of_the_control_planes_own_machine_are_not_asked() {
 }
 
 #[tokio::test]
-async fn one_proxy_leaves_memory_for_the_answers_of_others() {
-    let authority = authority();
-    let hosts = ["dp", "other"].map(|name| proxy_host("default", name));
-    let port = proxy(&authority, &hosts, OK, 21 << 20).await;
-    let (admin, greedy) = control_plane(&authority, ADDRESS, port, |_| true).await;
-    let other = Arc::new(Resource { key: Key::new(registry::DATAPLANE, "default", "other"), ..(*greedy).clone() });
-    let ask = |dataplane| admin.ask(dataplane, AdminRequest::Clusters { json: false });
-    let held = ask(&greedy).await.unwrap();
-    assert!(ask(&greedy).await.map(drop).unwrap_err().to_string().contains("too many large responses"));
-    ask(&other).await.unwrap();
-    drop(held);
-    ask(&greedy).await.unwrap();
-}
-
-#[tokio::test]
 async fn a_proxy_gets_one_request_at_a_time_even_if_clients_disconnect() {
     let authority = authority();
     let listener = TcpListener::bind((ADDRESS, 0)).await.unwrap();
@@ -195,8 +171,9 @@ async fn a_proxy_gets_one_request_at_a_time_even_if_clients_disconnect() {
     first.abort();
     assert!(first.await.is_err());
     let second = ask();
-    assert_eq!(admin.turns.of(&dataplane.key).available_permits(), 0, "the proxy has not answered");
+    let permit = futures::FutureExt::now_or_never(admin.queue.wait(&dataplane.key.to_string()));
+    assert!(permit.is_none(), "the proxy has not answered");
     drop(unanswered);
     tokio::spawn(serve(listener, admin_tls(&authority, &own_hosts()), OK.to_owned(), 0));
-    assert_eq!(second.await.unwrap().unwrap().as_ref(), b"/clusters");
+    assert_eq!(second.await.unwrap().unwrap(), b"/clusters");
 }

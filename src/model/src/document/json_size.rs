@@ -1,4 +1,4 @@
-//! What JSON costs, before it is parsed.
+//! Estimates the memory of JSON before it is parsed.
 
 /// About the memory that JSON needs when it is parsed, in bytes. The seven bytes `{"":0},` need hundreds.
 pub fn parsed_json_len(json: &[u8]) -> usize {

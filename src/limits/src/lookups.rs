@@ -1,4 +1,4 @@
-//! Lookups of host names that others have chosen. A lookup takes a thread until the name server answers, and cannot be
+//! Lookups of untrusted host names. A lookup takes a thread until the name server answers, and cannot be
 //! cancelled, so slow names could take all threads for blocking work.
 
 use std::io;
@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 pub struct Lookups(Semaphore);
 
 impl Lookups {
-    /// So many lookups run at a time; others wait.
+    /// Runs at most `count` lookups concurrently.
     pub const fn at_most(count: usize) -> Self {
         Self(Semaphore::const_new(count))
     }

@@ -1,10 +1,9 @@
-//! The call of a zone counts as open until its answers are sent.
+//! Cancels a call that has no response yet when the zone's token is revoked or expires.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::{BoxFuture, FutureExt};
-use limits::counted_body;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
@@ -13,15 +12,15 @@ use tower::Service;
 use super::ZoneCredential;
 use crate::global::context::GlobalContext;
 
-/// A service whose answers keep their call open. A call that is not answered yet ends with its token.
+/// A service whose pending calls are cancelled with their token.
 #[derive(Clone)]
-pub(crate) struct CountedAnswers<S>(pub(crate) S, pub(crate) Arc<GlobalContext>);
+pub(crate) struct UntilRevoked<S>(pub(crate) S, pub(crate) Arc<GlobalContext>);
 
-impl<S: NamedService> NamedService for CountedAnswers<S> {
+impl<S: NamedService> NamedService for UntilRevoked<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S> Service<Request<Body>> for CountedAnswers<S>
+impl<S> Service<Request<Body>> for UntilRevoked<S>
 where
     S: Service<Request<Body>, Response = Response<Body>, Future: Send + 'static>,
 {
@@ -41,7 +40,7 @@ where
             tokio::select! {
                 biased;
                 why = context.end(&credential) => Ok(why.into_http()),
-                answer = answer => Ok(answer?.map(|body| Body::new(counted_body(body, credential.call.clone())))),
+                answer = answer => answer,
             }
         })
     }

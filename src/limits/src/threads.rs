@@ -1,5 +1,0 @@
-//! Limits for work that blocks a thread.
-
-pub(crate) mod lookups;
-pub(crate) mod parsing;
-pub(crate) mod pool;
