@@ -32,8 +32,6 @@ pub struct ActorSettings {
     pub resolves_backends_anywhere: bool,
     /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
     pub hardens_listeners: bool,
-    /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
-    pub keeps_budgets: bool,
     pub authentication: Authentication,
     /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
     /// its identity, and its roles.
@@ -87,7 +85,6 @@ impl Default for ActorSettings {
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,
-            keeps_budgets: true,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
             trust_inline_dataplanes: false,

@@ -59,13 +59,6 @@ impl World {
         Self::serve(store, control_plane).await
     }
 
-    /// Its actors run in the current `LocalSet`, so that a test can move their clock. Proxies must call `control_plane.ads()` directly.
-    pub(crate) async fn local(settings: ActorSettings) -> Self {
-        let store = Arc::new(MemoryStore::new());
-        let control_plane = ControlPlane::start_local(Arc::clone(&store) as Arc<dyn Store>, settings);
-        Self::serve(store, control_plane).await
-    }
-
     async fn serve(store: Arc<MemoryStore>, control_plane: ControlPlane) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());

@@ -23,7 +23,6 @@ pub(super) struct Proxy {
     pub name: &'static str,
     pub labels: Value,
     pub networking: Value,
-    pub reuse_port: bool,
 }
 
 /// What a world consists of.
@@ -44,7 +43,9 @@ impl World {
     /// A zone without policies but the permission for everyone of the mesh.
     pub(super) async fn new(fleet: &Fleet) -> Result<Self> {
         let world = Self { mesh: fleet.mesh, store: Arc::new(MemoryStore::new()) };
-        let mesh = json!({"type": "Mesh", "name": fleet.mesh, "skipCreatingInitialPolicies": ["*"]});
+        // The default resources that open outbounds stay.
+        let skipped = ["MeshTimeout", "MeshRetry", "MeshCircuitBreaker"];
+        let mesh = json!({"type": "Mesh", "name": fleet.mesh, "skipCreatingInitialPolicies": skipped});
         world.put(mesh).await?;
         for generator in model::defaults::hostname_generators(&world.settings().site) {
             let key = Key::global(registry::HOSTNAME_GENERATOR, generator.name);
@@ -102,14 +103,9 @@ impl World {
             "type": "Dataplane", "name": proxy.name, "labels": proxy.labels, "networking": networking,
         }))
         .await?;
-        let mut features =
-            vec!["feature-tcp-accesslog-via-named-pipe", "feature-otel-via-kuma-dp", "feature-strict-inbound-ports"];
-        if proxy.reuse_port {
-            features.push("feature-reuse-port");
-        }
         let mut metadata = json!({
             "dataplane.proxyType": "dataplane", "dataplane.admin.port": "9901", "dataplane.admin.address": "127.0.0.1",
-            "dataplane.readinessReporter.port": "9902", "features": features, "workdir": "/tmp",
+            "dataplane.readinessReporter.port": "9902", "workdir": "/tmp",
             "ipv6Enabled": false, "systemCaPath": "/etc/ssl/certs/ca-certificates.crt",
         });
         if is_transparent {
@@ -143,10 +139,7 @@ impl World {
 
     async fn call(&self, method: &str, path: &str, body: Option<Value>) -> Result<Value> {
         let store: Arc<dyn Store> = self.store.clone();
-        let mut state = ApiState::new(store, self.settings());
-        // The setting for Kuma's listeners. Ours are tested with real Envoys.
-        state.view_settings = xds::ViewSettings { hardens_listeners: false, ..(*state.view_settings).clone() }.into();
-        let router = api::router(state);
+        let router = api::router(ApiState::new(store, self.settings()));
         let mut request = Request::builder().method(method).uri(path).header("host", "localhost:5681");
         if body.is_some() {
             request = request.header("content-type", "application/json");
