@@ -1,6 +1,5 @@
 //! Settings of the actors.
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,10 +32,6 @@ pub struct ActorSettings {
     pub resolves_backends_anywhere: bool,
     /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
     pub hardens_listeners: bool,
-    /// `policies.maxPortsPerNamespace`: how many ports of one namespace the proxies of others get without `reachableBackends`.
-    pub ports_of_namespace_max: Option<NonZeroUsize>,
-    /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
-    pub keeps_budgets: bool,
     pub authentication: Authentication,
     /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
     /// its identity, and its roles.
@@ -61,6 +56,8 @@ pub struct ActorSettings {
     pub names_ttl: Duration,
     /// What resources may read of this machine.
     pub local_sources: LocalSources,
+    /// `quotas.token`: what proxies may register.
+    pub quotas: store::QuotaTracker,
     /// Maximum number of certificates that are issued at the same time; `None` means one per core.
     pub issuers: Option<usize>,
     /// Number of threads for actors; `None` means one per core.
@@ -88,8 +85,6 @@ impl Default for ActorSettings {
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,
-            ports_of_namespace_max: None,
-            keeps_budgets: true,
             spire_socket_path: ViewSettings::default().spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
             trust_inline_dataplanes: false,
@@ -102,6 +97,7 @@ impl Default for ActorSettings {
             health: Some(HealthSettings::default()),
             names: Arc::new(SystemResolver),
             names_ttl: Duration::from_secs(10),
+            quotas: store::QuotaTracker::default(),
             local_sources: LocalSources::default(),
             issuers: None,
             arbiters: None,

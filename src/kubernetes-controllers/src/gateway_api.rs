@@ -3,27 +3,25 @@
 mod cluster;
 mod discovery;
 mod inputs;
-mod statuses;
 
 use std::collections::BTreeSet;
 
-use futures::{FutureExt, StreamExt, stream};
+use futures::{StreamExt, stream};
 use kubernetes::objects::ObjectMeta;
 use kubernetes_api::{Backoff, Collection, KubernetesApi};
 use kubernetes_store::KubernetesStore;
+use limits::FairQueue;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use serde_json::json;
 use store::{KindFilter, Leadership, Store};
 use tokio::time::Instant;
 
 use crate::objects::watch;
-use crate::queue::FairQueue;
 use crate::runner::{KubernetesControllerSettings, until};
 use crate::write::{WriteFault, write};
 use cluster::{Cluster, Owner, RouteNews};
 use discovery::ServedKinds;
 use inputs::{RoutePlan, plan};
-use statuses::{StatusWrite, StatusWrites};
 
 /// So many changes are taken at most between two conversions.
 const NEWS_MAX: usize = 256;
@@ -69,15 +67,9 @@ async fn follow(
     let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
     let (mut cluster, mut queue) = (Cluster::default(), FairQueue::default());
     let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), Backoff::default(), None);
-    let mut statuses = StatusWrites::default();
     loop {
-        let mut outcome = None;
         let ready = tokio::select! {
             biased;
-            (owner, written) = statuses.next() => {
-                outcome = Some((owner, written.map_err(WriteFault::from)));
-                None
-            }
             ready = news.next() => ready,
             () = std::future::ready(()), if cluster.is_known(served) && !queue.is_empty() => None,
             () = until(retry_at) => None,
@@ -89,21 +81,20 @@ async fn follow(
         if retry_at.take_if(|at| *at <= Instant::now()).is_some() {
             queue.extend(std::mem::take(&mut failed));
         }
-        if let Some(owner) = (outcome.is_none() && cluster.is_known(served)).then(|| queue.pop()).flatten() {
-            let kept = keep(api, store, settings, served, &cluster, &owner).await;
-            outcome = Some((owner.clone(), kept.map(|status| statuses.set(owner, status))));
-        }
-        if let Some((owner, Err(fault))) = outcome {
+        if cluster.is_known(served)
+            && let Some(owner) = queue.pop()
+            && let Err(fault) = keep(api, store, settings, served, &cluster, &owner).await
+        {
             tracing::warn!(route = owner.0, %fault, "could not keep the resources of a route, will retry");
             failed.insert(owner);
             retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
-        } else if failed.is_empty() && queue.is_empty() && statuses.is_idle() {
+        } else if failed.is_empty() && queue.is_empty() {
             backoff.succeeded();
         }
     }
 }
 
-/// Writes the MeshHTTPRoutes of a route, and returns the write of its status. One that cannot be written keeps no other back: its
+/// Writes the MeshHTTPRoutes of a route, and then its status. One that cannot be written keeps no other back: its
 /// author could hold on to a backend whose ReferenceGrant is gone.
 async fn keep(
     api: &KubernetesApi,
@@ -112,7 +103,7 @@ async fn keep(
     served: &ServedKinds,
     cluster: &Cluster,
     owner: &Owner,
-) -> Result<Option<StatusWrite>, WriteFault> {
+) -> Result<(), WriteFault> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
     let (inputs, owner, state, settings) =
         (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());
@@ -123,12 +114,14 @@ async fn keep(
         written = written.and(write(api, change).await.map(drop));
     }
     written?;
-    let api = api.clone();
-    Ok(status.and_then(|(route, parents)| {
+    if let Some((route, parents)) = status
+        && let Some(version) = served.routes.get(&route.kind)
+    {
         let ObjectMeta { namespace, name, .. } = &route.metadata;
-        let (version, plural) = (served.routes.get(&route.kind)?, route.kind.plural());
+        let plural = route.kind.plural();
         let path = format!("{version}/namespaces/{namespace}/{plural}/{name}/status");
         let patch = json!({"status": {"parents": parents}});
-        Some(async move { api.merge::<serde::de::IgnoredAny>(&path, &patch).await.map(drop) }.boxed())
-    }))
+        api.merge::<serde::de::IgnoredAny>(&path, &patch).await?;
+    }
+    Ok(())
 }

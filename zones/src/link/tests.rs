@@ -222,48 +222,26 @@ async fn a_zone_replaces_no_policy_of_the_global_control_plane_that_has_its_labe
     assert!(received().await.contains("7s"));
 }
 
-#[tokio::test]
-async fn a_zone_pays_for_getting_everything_again_and_again() {
-    let (global, budget) = (World::new().await.global, limits::Budget::default());
-    for number in 0..100 {
-        write(&global, MESH_SERVICE, "default", &format!("web-{number}"), &[], json!({})).await;
-    }
-    budget.charge(std::time::Duration::from_secs(14));
-    let mut connections = 0;
-    while !budget.is_used_up() {
-        let outbox = Outbox::new(Arc::clone(&global), "store".to_owned(), Receiver::Zone(ZonePeer::new("east")), None);
-        assert!(outbox.charged_to(budget.clone()).next().await.unwrap().full);
-        connections += 1;
-        assert!(connections < 20_000, "nothing is charged");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_zone_pays_for_what_its_empty_messages_write() {
-    let (global, budget) = (World::new().await.global, limits::Budget::default());
-    let mut inbox = Inbox::new(global, Sender::Zone { name: "east".into() }).charged_to(budget.clone());
-    let id = |n| proto::ResourceId { name: format!("{n}{}", "\u{1}".repeat(999)), ..Default::default() };
-    let puts = (0..30).map(|n| proto::Resource { id: Some(id(n)), ..Default::default() }).collect();
-    inbox.receive(proto::Changes { puts, ..Default::default() }).await.unwrap();
-    budget.charge(std::time::Duration::from_millis(14_900));
-    for revision in 0..10 {
-        let position = Some(proto::Position { revision, ..Default::default() });
-        inbox.receive(proto::Changes { position, ..Default::default() }).await.unwrap();
-    }
-    assert!(budget.is_used_up());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
-    let (global, budget) = (World::new().await.global, limits::Budget::default());
-    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).charged_to(budget.clone());
+#[test]
+fn a_zone_that_waits_does_not_replace_what_another_has_stored_meanwhile() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build().unwrap();
+    let global = runtime.block_on(World::new()).global;
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() });
     let copy = to_global(&resource("pay", Labels::new()), &ZoneIdentity::new("east")).unwrap();
-    inbox.receive(proto::Changes { puts: vec![message::resource(&copy)], ..Default::default() }).await.unwrap();
-    budget.charge(std::time::Duration::from_secs(60));
+    runtime
+        .block_on(inbox.receive(proto::Changes { puts: vec![message::resource(&copy)], ..Default::default() }))
+        .unwrap();
+    // Validation waits for the only blocking thread.
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || released.recv());
     let complete = inbox.receive(proto::Changes { position: Some(Default::default()), ..Default::default() });
     let of_west =
         write(&global, MESH_SERVICE, "default", &copy.key.name, &[(ORIGIN, "zone"), (ZONE_LABEL, "west")], json!({}));
-    assert!(tokio::join!(biased; complete, of_west).0.is_err());
+    let of_west = async {
+        of_west.await;
+        drop(release);
+    };
+    assert!(runtime.block_on(futures::future::join(complete, of_west)).0.is_err());
     assert_eq!(global.snapshot().get(&copy.key).unwrap().label(ZONE_LABEL), Some("west"));
 }
 
@@ -283,9 +261,11 @@ async fn a_disabled_zone_is_hidden_from_the_others() {
     assert_eq!(names(&world.zone, MESH_SERVICE).len(), 1);
 }
 
-const TWO_SERVICES: ZoneSize = ZoneSize { stored: 50_000, ..ZoneSize::MAX };
+fn two_services() -> store::Quota {
+    store::Quota::new(|count| if count == "bytes" { 18_000 } else { 0 })
+}
 
-/// Services of the zone `east`, of which two fit into 50,000 bytes.
+/// Services of the zone `east`, of which two fit into 18,000 bytes.
 fn services(names: &[&str]) -> proto::Changes {
     let put = |name: &&str| {
         let labels: Labels = (0..108).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
@@ -299,13 +279,13 @@ fn services(names: &[&str]) -> proto::Changes {
 async fn what_is_stored_of_a_zone_is_limited() {
     let world = World::new().await;
     let mut inbox =
-        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     let received = inbox.receive(services(&["a", "b", "c"])).await.unwrap().unwrap();
     assert_eq!((names(&world.global, MESH_SERVICE).len(), received.refused.len()), (2, 1));
-    assert!(received.refused[0].reason.contains("maxZoneSize"));
+    assert!(received.refused[0].reason.contains("quotas.zone.bytes"));
     // A new connection counts what is there.
     let mut inbox =
-        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+        Inbox::new(Arc::clone(&world.global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     let received = inbox.receive(services(&["c"])).await.unwrap().unwrap();
     assert_eq!(received.refused.len(), 1);
     let deletes = services(&["a"]).puts.into_iter().filter_map(|put| put.id).collect();
@@ -319,7 +299,7 @@ async fn what_is_stored_of_a_zone_is_limited() {
 #[tokio::test]
 async fn a_status_that_a_zone_does_not_send_any_more_takes_no_room() {
     let global = World::new().await.global;
-    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     let long = json!({"addresses": [{"hostname": "x".repeat(15_000)}]}).to_string();
     for (name, label, status) in [("a", "one", Some(&long)), ("a", "two", None), ("b", "one", Some(&long))] {
         let copy = to_global(&resource(name, [(label.into(), "x".into())].into()), &ZoneIdentity::new("east")).unwrap();
@@ -470,11 +450,11 @@ async fn a_transaction_that_is_too_large_does_not_stop_the_link() {
 async fn what_the_store_has_refused_takes_no_room() {
     let global: Arc<dyn Store> = Arc::new(SmallTransactions(MemoryStore::new()));
     write(&global, ZONE, "", "east", &[], json!({})).await;
-    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(TWO_SERVICES);
+    let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() }).limited_to(two_services());
     for sent in [["a", "bad"], ["b", "c"]] {
         inbox.receive(services(&sent)).await.unwrap();
     }
-    let refused: Vec<_> = inbox.refused().iter().map(|refused| refused.reason.contains("maxZoneSize")).collect();
+    let refused: Vec<_> = inbox.refused().iter().map(|refused| refused.reason.contains("quotas.zone.bytes")).collect();
     assert_eq!((names(&global, MESH_SERVICE).len(), refused), (2, vec![false, true]));
 }
 

@@ -7,7 +7,8 @@ use kubernetes::controllers::gateway_api::{
     GatewayRouteKind, HttpRouteView, ReferenceGrantView, RouteTarget, owner_label,
 };
 use kubernetes::objects::{MetadataView, ServiceView};
-use kubernetes_api::Sight;
+use kubernetes_api::WatchEvent;
+use limits::{FairQueue, Priority, QueueItem};
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use model::{Change, Resource};
 use store::Event;
@@ -15,14 +16,13 @@ use store::Event;
 use super::discovery::ServedKinds;
 use super::inputs::{RouteInputs, mesh_service_view, owner_of};
 use crate::objects::{Arriving, Known, ObjectId, Replaced};
-use crate::queue::{FairQueue, OfNamespace, Urgency};
 
 /// A route by the value of its owner label, by which its objects are found also when it is gone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Owner(pub(super) String);
 
-impl OfNamespace for Owner {
-    fn namespace(&self) -> &str {
+impl QueueItem for Owner {
+    fn queue_key(&self) -> &str {
         self.0.split_once('_').map_or(&self.0, |(namespace, _)| namespace)
     }
 }
@@ -32,10 +32,10 @@ type RouteQueue = FairQueue<Owner>;
 
 /// What a watch tells.
 pub(super) enum RouteNews {
-    Routes(GatewayRouteKind, Sight<Arriving<HttpRouteView>>),
-    Grants(Sight<Arriving<ReferenceGrantView>>),
-    Services(Sight<Arriving<ServiceView>>),
-    Namespaces(Sight<Arriving<MetadataView>>),
+    Routes(GatewayRouteKind, WatchEvent<Arriving<HttpRouteView>>),
+    Grants(WatchEvent<Arriving<ReferenceGrantView>>),
+    Services(WatchEvent<Arriving<ServiceView>>),
+    Namespaces(WatchEvent<Arriving<MetadataView>>),
     Stored(Event),
 }
 
@@ -64,27 +64,27 @@ impl Cluster {
     /// Takes a change, and adds the routes that it concerns to the queue.
     pub(super) fn take(&mut self, news: RouteNews, system_namespace: &str, queue: &mut RouteQueue) {
         match news {
-            RouteNews::Routes(kind, sight) => {
-                let changed = self.routes.entry(kind).or_default().take(sight);
+            RouteNews::Routes(kind, event) => {
+                let changed = self.routes.entry(kind).or_default().take(event);
                 changed.iter().for_each(|route| self.take_route(kind, route, queue));
             }
-            RouteNews::Grants(sight) => {
-                for Replaced { id: (namespace, _), .. } in self.grants.take(sight) {
+            RouteNews::Grants(event) => {
+                for Replaced { id: (namespace, _), .. } in self.grants.take(event) {
                     let references = self.references_from(&(namespace.clone(), String::new()));
                     let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
                     // The author of a route would put off the end of a grant with other work.
                     let of_others = to_it.filter(|(_, (own, _))| *own != namespace);
-                    of_others.for_each(|route| queue.add(owner(route), Urgency::Urgent));
+                    of_others.for_each(|route| queue.add(owner(route), Priority::High));
                 }
             }
-            RouteNews::Services(sight) => {
-                let changed = self.services.take(sight);
+            RouteNews::Services(event) => {
+                let changed = self.services.take(event);
                 for service in changed.iter().filter(|service| service.differs_in(RouteTarget::of_service)) {
                     queue.extend(self.referring_to(&service.id));
                 }
             }
-            RouteNews::Namespaces(sight) => {
-                let changed = self.namespaces.take(sight);
+            RouteNews::Namespaces(event) => {
+                let changed = self.namespaces.take(event);
                 for namespace in changed.iter().filter(|space| space.differs_in(|space| space.metadata.labels.clone()))
                 {
                     for (kind, routes) in &self.routes {
@@ -188,8 +188,8 @@ mod tests {
 
     use super::*;
 
-    fn changed<T: DeserializeOwned>(namespace: &str, name: &str, spec: &Value) -> Sight<Arriving<T>> {
-        Sight::Changed(Arriving(
+    fn changed<T: DeserializeOwned>(namespace: &str, name: &str, spec: &Value) -> WatchEvent<Arriving<T>> {
+        WatchEvent::Applied(Arriving(
             read(&json!({"metadata": {"namespace": namespace, "name": name}, "spec": spec})).unwrap(),
         ))
     }

@@ -31,9 +31,7 @@ pub(super) struct ProxyContext<'a> {
     pub(super) is_transparent: bool,
     /// Whether it binds the addresses of all destinations.
     pub(super) binds_outbounds: bool,
-    /// All that it may call.
-    pub(super) reachable: Outbounds,
-    /// Those of them for which the policies of its namespace have room.
+    /// The destinations that it may call.
     pub(super) outbounds: Outbounds,
     pub(super) outbound_traits: OutboundTraits,
     pub(super) identity: Option<TlsIdentity>,
@@ -71,12 +69,11 @@ impl<'a> ProxyContext<'a> {
         };
         let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
-        let reachable = cache
+        let outbounds = cache
             .outbounds(view, inputs, entry)
             .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds));
         let mut proxy = Self {
-            outbounds: reachable.clone(),
-            reachable,
+            outbounds,
             view,
             inputs,
             entry,
@@ -95,7 +92,6 @@ impl<'a> ProxyContext<'a> {
             otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
         };
         proxy.passthrough = proxy.passthrough_inputs();
-        proxy.limit_own_policies();
         proxy
     }
 
@@ -104,12 +100,11 @@ impl<'a> ProxyContext<'a> {
         if !self.is_transparent || self.binds_outbounds || !redirect.outbound.enabled {
             return None;
         }
-        let is_strict = self.has(Feature::StrictInboundPorts) && self.identity.is_some() && !self.inbounds.is_empty();
+        let is_strict = self.identity.is_some() && !self.inbounds.is_empty();
         Some(transparent_proxy::TransparentProxyInputs {
             redirect_port_inbound: redirect.inbound.port,
             redirect_port_outbound: redirect.outbound.port,
             ipv6: self.redirection.enabled_ipv6(),
-            reuse_port: self.has(Feature::ReusePort),
             strict_inbound_ports: is_strict.then(|| self.inbounds.iter().map(|inbound| inbound.port).collect()),
         })
     }
@@ -138,7 +133,6 @@ impl<'a> ProxyContext<'a> {
             zone_origins: &self.zone_origins,
             passthrough: self.passthrough.as_ref(),
             internal: self.internal(),
-            strict_inbound_ports: self.has(Feature::StrictInboundPorts),
             hardens_listeners: self.view.settings().hardens_listeners,
             metadata: &self.inputs.metadata,
             otel_backends: &self.otel_backends,
