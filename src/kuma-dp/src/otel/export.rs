@@ -3,6 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
+use opentelemetry_proto::tonic::metrics::v1::metric::Data;
+use opentelemetry_proto::tonic::metrics::v1::{
+    AggregationTemporality, Gauge, Histogram, HistogramDataPoint, Metric, NumberDataPoint, ResourceMetrics,
+    ScopeMetrics, Sum, number_data_point,
+};
+use opentelemetry_proto::tonic::resource::v1::Resource;
 use prost::Message;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -10,12 +18,10 @@ use tokio_util::sync::CancellationToken;
 use super::channel::Channel;
 use super::config::Signal;
 use super::grpc;
-use super::protocol::{
-    CUMULATIVE, Data, ExportMetricsServiceRequest, Gauge, Histogram, HistogramDataPoint, InstrumentationScope,
-    KeyValue, Metric, NumberDataPoint, Resource, ResourceMetrics, ScopeMetrics, Sum, attribute,
-};
 use crate::metrics::{Family, FamilyKind, Labels, Sample, Scraper};
 
+/// Values count from the start of the process.
+const CUMULATIVE: i32 = AggregationTemporality::Cumulative as i32;
 /// Beginning of the labels that name who measured.
 const SCOPE_PREFIX: &str = "otel_scope_";
 /// In how many scopes a metric has its description.
@@ -62,16 +68,18 @@ pub(super) fn request(families: Vec<Family>, now: u64) -> ExportMetricsServiceRe
             let description =
                 family.help.as_ref().filter(|_| index < DESCRIBED_SCOPES_MAX).cloned().unwrap_or_default();
             let Some(data) = data(family.kind, &samples, now) else { continue };
-            let metric = Metric { name: family.name.clone(), description, data: Some(data) };
+            let metric = Metric { name: family.name.clone(), description, data: Some(data), ..Default::default() };
             scopes.entry(scope).or_default().push(metric);
         }
     }
     let scope_metrics = scopes.into_iter().map(|((name, version), metrics)| ScopeMetrics {
-        scope: Some(InstrumentationScope { name, version }),
+        scope: Some(InstrumentationScope { name, version, ..Default::default() }),
         metrics,
+        ..Default::default()
     });
-    let resource = Resource { attributes: vec![attribute("service.name", "kuma-dp")] };
-    let metrics = ResourceMetrics { resource: Some(resource), scope_metrics: scope_metrics.collect() };
+    let resource = Resource { attributes: vec![attribute("service.name", "kuma-dp")], ..Default::default() };
+    let metrics =
+        ResourceMetrics { resource: Some(resource), scope_metrics: scope_metrics.collect(), ..Default::default() };
     ExportMetricsServiceRequest { resource_metrics: vec![metrics] }
 }
 
@@ -92,14 +100,20 @@ fn data(kind: FamilyKind, samples: &[Sample], now: u64) -> Option<Data> {
 fn number(sample: &Sample, now: u64) -> NumberDataPoint {
     NumberDataPoint {
         time_unix_nano: time(sample, now),
-        as_double: Some(sample.value),
+        value: Some(number_data_point::Value::AsDouble(sample.value)),
         attributes: attributes(&sample.labels),
+        ..Default::default()
     }
 }
 
 fn time(sample: &Sample, now: u64) -> u64 {
     let millis = sample.timestamp.and_then(|millis| u64::try_from(millis).ok());
     millis.map_or(now, |millis| millis.saturating_mul(1_000_000))
+}
+
+fn attribute(key: &str, value: &str) -> KeyValue {
+    let value = AnyValue { value: Some(any_value::Value::StringValue(value.to_owned())) };
+    KeyValue { key: key.to_owned(), value: Some(value), ..Default::default() }
 }
 
 fn attributes(labels: &[(String, String)]) -> Vec<KeyValue> {

@@ -7,7 +7,6 @@ mod config;
 mod export;
 mod grpc;
 mod pipe;
-mod protocol;
 #[cfg(test)]
 mod tests;
 

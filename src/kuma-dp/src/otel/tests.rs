@@ -10,6 +10,8 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use prost::Message;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -19,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 use super::channel::Channel;
 use super::config::{Plan, Signal};
 use super::export::request;
-use super::protocol::{Data, ExportMetricsServiceRequest};
 use super::{SharedPlan, grpc, run};
 use crate::metrics::{Family, FamilyKind, Sample, Scraper};
 
