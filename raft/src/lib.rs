@@ -30,7 +30,7 @@ pub use format::raft_types::ReplicaId;
 pub use latency::Percentiles;
 pub use rpc::app_message::{AppHandler, AppReply};
 pub use rpc::gossip::{MemberReport, ReplicaReport};
-pub use rpc::message::is_question;
+pub use rpc::message::is_request;
 pub use security::trust::CaStatus;
 pub use settings::{Join, Peers, RaftSettings};
 pub use status::{Member, Role, Status};

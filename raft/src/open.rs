@@ -67,7 +67,7 @@ impl RaftStore {
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
         let (dir, entry) = prepare_entry(&settings).await?;
         let (key_file, listens) = (settings.key_file.clone(), settings.listen.is_some());
-        let (taken, reads) = (entry.clone(), settings.reads_format);
+        let taken = entry.clone();
         let disk = blocking(move || read_disk(dir, key_file.as_deref(), &taken, listens, None)).await?;
         let (listener, address) = bind(&settings, disk.pki.is_some()).await?;
         let certificates = disk.pki.clone().map(|pki| Certificates::new(pki, disk.id, settings.certificate_renewal));
@@ -76,8 +76,7 @@ impl RaftStore {
         let (removed, growth) = (disk.machine.removed(), disk.machine.growth());
         let notifier = disk.log.notifier();
         let network = Network { own: disk.id, peers: peers.clone(), notifier: notifier.clone() };
-        let raft =
-            Raft::new(disk.id, config, network, disk.log, disk.machine.reading(reads)).await.map_err(|e| start(&e))?;
+        let raft = Raft::new(disk.id, config, network, disk.log, disk.machine).await.map_err(|e| start(&e))?;
         let ((stop, stopped), commit) = (watch::channel(false), Latency::new("raft_commit_seconds"));
         let Watches { leadership, contact } = leadership::start(&raft, &settings, notifier);
         let proposer = Proposer {
@@ -108,7 +107,6 @@ impl RaftStore {
             tls_timeout: settings.tls_timeout,
             removed,
             last_reports: LastReports::default(),
-            reads_format: settings.reads_format,
             expelled: watch::Sender::new(None),
             membership_lock: tokio::sync::Mutex::default(),
             proposal_lock: tokio::sync::RwLock::default(),
@@ -273,20 +271,17 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
     let mut entry = GroupEntry { join: settings.join.clone(), ..GroupEntry::default() };
     if let Some(peers) = settings.peers.as_ref().filter(|_| !dir.admitted()) {
         let secret = peers.secret.trim().to_owned();
-        let derive = move || Ok((Pki::of_shared_secret(&secret)?, Pki::of_shared_secret_before(&secret)?));
-        let derived = blocking(move || derive().map_err(|e: rcgen::Error| OpenError::Start(e.to_string())));
-        let (pki, before) = derived.await?;
-        // For a group whose CA is not the one that the secret gives now.
-        let other_token = settings.join.as_ref().map_or_else(|| before.token(), |join| join.token.clone());
+        let derived = blocking(move || Pki::of_shared_secret(&secret).map_err(|e| OpenError::Start(e.to_string())));
+        let pki = derived.await?;
+        // After a CA rotation the secret no longer gives the token of the group.
+        let token = settings.join.as_ref().map_or_else(|| pki.token(), |join| join.token.clone());
         // A replica that has started to join continues to do so.
         let decision = match dir.joined() {
             true => Decision::Join,
-            false => bootstrap::wait_for_peers(settings, peers, &pki, &other_token).await?,
+            false => bootstrap::wait_for_peers(settings, peers, &pki, &token).await?,
         };
         if decision == Decision::Join {
             let addresses = bootstrap::others(peers)?;
-            let is_other = settings.join.is_some() || join::is_accepted(&addresses, &other_token).await?;
-            let token = if is_other { other_token } else { pki.token() };
             entry.join = Some(Join { addresses, token });
         } else {
             entry = GroupEntry { founds: Some(pki), ..GroupEntry::default() };

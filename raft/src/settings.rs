@@ -1,7 +1,6 @@
 //! The settings of a replica.
 
 use std::net::SocketAddr;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,7 +8,6 @@ use limits::GateLimits;
 use openraft::SnapshotPolicy;
 
 use crate::errors::OpenError;
-use crate::format::codec;
 
 /// A group to join.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,9 +59,6 @@ pub struct RaftSettings {
     pub peers: Option<Peers>,
     /// How often the certificate of this replica is renewed. It is valid three times as long.
     pub certificate_renewal: Duration,
-    /// The newest record format to read, see [`RaftSettings::FORMATS`]. Lower it to test a group with an older
-    /// version.
-    pub reads_format: u8,
     /// The interval of heartbeats from the leader.
     pub heartbeat: Duration,
     /// A follower starts an election after `election_timeout_max` without a heartbeat, plus a random time
@@ -84,9 +79,6 @@ pub struct RaftSettings {
 }
 
 impl RaftSettings {
-    /// The record formats that this build reads. It writes the newest one that all members read.
-    pub const FORMATS: RangeInclusive<u8> = codec::FORMAT_OLDEST..=codec::FORMAT;
-
     /// The default settings with this data directory.
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         Self {
@@ -99,7 +91,6 @@ impl RaftSettings {
             join: None,
             peers: None,
             certificate_renewal: Duration::from_secs(120 * 24 * 60 * 60),
-            reads_format: codec::FORMAT,
             heartbeat: Duration::from_millis(80),
             election_timeout_min: Duration::from_millis(250),
             election_timeout_max: Duration::from_millis(400),

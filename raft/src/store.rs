@@ -53,7 +53,6 @@ pub(crate) struct Inner {
     pub(crate) tls_timeout: Duration,
     pub(crate) removed: Removed,
     pub(crate) last_reports: LastReports,
-    pub(crate) reads_format: u8,
     /// Why this replica must stop, for reasons that openraft does not know.
     pub(crate) expelled: watch::Sender<Option<String>>,
     /// Locked while this replica changes the group: openraft makes one change at a time.
@@ -182,11 +181,6 @@ impl RaftStore {
 
     pub(crate) fn set_expelled(&self, why: String) {
         self.inner.expelled.send_replace(Some(why));
-    }
-
-    /// The newest record format that this replica reads.
-    pub(crate) fn reads_format(&self) -> u8 {
-        self.inner.reads_format
     }
 
     /// Logs the author of a write, on the replica that proposed it.

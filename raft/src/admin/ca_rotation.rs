@@ -12,7 +12,6 @@ use futures::future::join_all;
 
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
-use crate::rpc::client::CallError;
 use crate::rpc::gossip::ReplicaReport;
 use crate::rpc::message::{Reply, Request};
 use crate::security::trust::{CaStatus, Pki, generation_after};
@@ -23,9 +22,6 @@ const STEP_MAX: Duration = Duration::from_secs(2);
 
 /// How long to wait for another change of the group to finish.
 const QUIET_WAIT: Duration = Duration::from_secs(1);
-
-/// Replicas that read this record format know CA rotation.
-const FORMAT_NEEDED: u8 = 3;
 
 /// The kind of a [`CaRotationStep`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,20 +117,15 @@ impl RaftStore {
         (same && matches!(confirmed, Ok(Ok(_)))).then_some(term)
     }
 
-    /// The reports of all other replicas. Fails if one does not answer or is too old.
+    /// The reports of all other replicas. Fails if one does not answer.
     async fn others_that_follow(&self) -> Result<BTreeMap<ReplicaId, (String, ReplicaReport)>, String> {
         let others = self.members().into_iter().filter(|(id, _)| *id != self.id());
         let asked = others.map(|(id, address)| async move {
             match self.exchange_reports(id, &address).await {
-                Ok(report) if report.reads_format < FORMAT_NEEDED => Err(older(id)),
                 Ok(report) => Ok((id, (address, report))),
-                Err(CallError::Older(_)) => Err(older(id)),
                 Err(error) => Err(format!("replica {id} does not answer, bring it back or remove it: {error}")),
             }
         });
-        if self.reads_format() < FORMAT_NEEDED {
-            return Err(older(self.id()));
-        }
         join_all(asked).await.into_iter().collect()
     }
 
@@ -176,10 +167,6 @@ fn stages(own: &CaStatus, others: &BTreeMap<ReplicaId, (String, ReplicaReport)>)
     // If one replica has dropped the old CA already, all have used the new one before.
     let only_the_end = own.next.is_none() && all_show && is_unfinished;
     Ok(if only_the_end { &WHOLE[2..] } else { &WHOLE })
-}
-
-fn older(id: ReplicaId) -> String {
-    format!("replica {id} runs an older version that cannot rotate the certificate authority: upgrade it first")
 }
 
 /// The message for the operator when a replica did not take a step.

@@ -107,7 +107,6 @@ impl RaftStore {
                     let request = Request::Change(change.clone());
                     match self.call(&address, &request, deadline.saturating_duration_since(Instant::now())).await {
                         Ok(reply) => reply,
-                        Err(CallError::Older(why)) => Reply::Refused(format!("the leader must be upgraded: {why}")),
                         Err(CallError::Lost(why)) => return Err(ChangeError::Unknown(why)),
                         Err(_) => Reply::NotLeader(None),
                     }

@@ -74,9 +74,8 @@ impl RaftStore {
     /// Commits a transaction, here or on the leader.
     pub(crate) async fn write(&self, txn: Txn) -> Result<Committed, CommitError> {
         let search = self.search();
-        let bytes: bytes::Bytes = record::encode_txn(&txn, &self.keys(), self.group_format())
-            .map_err(|e| CommitError::Refused(e.to_string()))?
-            .into();
+        let bytes: bytes::Bytes =
+            record::encode_txn(&txn, &self.keys()).map_err(|e| CommitError::Refused(e.to_string()))?.into();
         if bytes.len() > TXN_BYTES_MAX {
             let size = bytes.len();
             return Err(CommitError::Refused(format!("transaction has {size} bytes, the limit is {TXN_BYTES_MAX}")));

@@ -13,7 +13,7 @@ use store::{Feed, State};
 use tokio::sync::watch;
 
 use crate::consensus::compaction::Growth;
-use crate::format::codec::{self, CodecError};
+use crate::format::codec::CodecError;
 use crate::format::raft_types::{
     Command, Entry, LogId, Membership, Outcome, Response, SnapshotMeta, StorageError, TypeConfig,
 };
@@ -40,7 +40,6 @@ pub(crate) struct StateMachine {
     purge_limit: Arc<PurgeLimit>,
     growth: watch::Sender<Growth>,
     removed: Removed,
-    reads: u8,
 }
 
 impl StateMachine {
@@ -70,14 +69,8 @@ impl StateMachine {
             current: Arc::new(Mutex::new(current)),
             growth: watch::Sender::default(),
             removed: Removed::default(),
-            reads: codec::FORMAT,
         };
         Ok((machine, feed))
-    }
-
-    /// Sets the newest record format that this replica reads.
-    pub(crate) fn reading(self, reads: u8) -> Self {
-        Self { reads, ..self }
     }
 
     /// The removed replicas; updated as membership changes are applied.
@@ -100,7 +93,7 @@ impl StateMachine {
     }
 
     fn commit(&mut self, command: &Command, term: u64) -> Result<Vec<Outcome>, CodecError> {
-        let command = command.decode(&self.keys.current(), self.reads)?;
+        let command = command.decode(&self.keys.current())?;
         Ok(command.txns.iter().map(|txn| self.state.apply(txn, command.at, term)).collect())
     }
 }

@@ -11,7 +11,6 @@ use futures::{FutureExt, StreamExt};
 
 use crate::RaftStore;
 use crate::format::raft_types::{LogId, Raft, ReplicaId, log_id_record};
-use crate::rpc::client::CallError;
 use crate::rpc::message::{Reply, Request};
 
 /// Asks all other voters. Ends as soon as a quorum agrees: in both groups, while the membership changes.
@@ -49,11 +48,7 @@ impl RaftStore {
             return false;
         };
         let request = Request::PreVote { last: last.as_ref().map(log_id_record) };
-        // An older version does not know the question. It decides in the election.
-        matches!(
-            self.call_replica(id, &address, &request, self.timeout()).await,
-            Ok(Reply::Done) | Err(CallError::Older(_))
-        )
+        matches!(self.call_replica(id, &address, &request, self.timeout()).await, Ok(Reply::Done))
     }
 
     pub(crate) async fn answer_pre_vote(&self, last: Option<LogId>) -> Reply {

@@ -1,6 +1,6 @@
 //! The encoding of records, on disk and between replicas. Only this module uses bincode.
 //!
-//! A record is `format (1 byte) | xxh3-64 of the body (8 bytes, little endian) | body`. Since format 3 the
+//! A record is `format (1 byte) | xxh3-64 of the body (8 bytes, little endian) | body`. The
 //! format is also the seed of the hash, so that a flipped bit in it is detected. The body is bincode with
 //! fixed-width little-endian integers. Records are structs without serde attributes; specs of resources are
 //! JSON text inside, because bincode cannot encode self-describing values.
@@ -10,20 +10,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The newest format that this build reads and writes. It writes the oldest format that can express a
-/// record, so that replicas one release apart work together.
-///
-/// - 1: the first.
-/// - 2: transactions with their author; requests for reports, for presence, and with the join secret.
-/// - 3: rotation of the certificate authority.
-/// - 4: pre-vote. Nothing on disk has this format.
-pub(crate) const FORMAT: u8 = 4;
+/// The format that this build reads and writes. Replicas announce it in their reports, so that a later release can
+/// wait with a new format until all members read it.
+pub(crate) const FORMAT: u8 = 1;
 
-/// The oldest format, which every build reads.
-pub(crate) const FORMAT_OLDEST: u8 = 1;
-
-/// How the error for a newer format begins. Replicas of older versions look for this text in an answer: do
-/// not change it.
 const NEWER: &str = "written by a newer version";
 
 /// The most bytes of a record. It also limits what the decoder allocates for a damaged length.
@@ -58,24 +48,16 @@ fn options() -> impl Options {
     bincode::DefaultOptions::new().with_fixint_encoding().with_limit(RECORD_BYTES_MAX).reject_trailing_bytes()
 }
 
-/// Encodes a record in the oldest format.
+/// Encodes a record.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
 pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
-    encode_in(FORMAT_OLDEST, value)
-}
-
-/// Encodes a record in the given format.
-///
-/// # Errors
-/// See [`encode`].
-pub(crate) fn encode_in<T: Serialize>(format: u8, value: &T) -> Result<Vec<u8>, CodecError> {
     let body_bytes = options().serialized_size(value).map_err(|_| CodecError::TooLarge)?;
     let mut record = Vec::with_capacity(HEAD_BYTES + usize::try_from(body_bytes).map_err(|_| CodecError::TooLarge)?);
-    record.resize(HEAD_BYTES, format);
+    record.resize(HEAD_BYTES, FORMAT);
     options().serialize_into(&mut record, value).map_err(|_| CodecError::TooLarge)?;
-    let checksum = checksum(format, &record[HEAD_BYTES..]);
+    let checksum = checksum(FORMAT, &record[HEAD_BYTES..]);
     record[1..HEAD_BYTES].copy_from_slice(&checksum.to_le_bytes());
     Ok(record)
 }
@@ -86,22 +68,10 @@ pub(crate) fn record_of(format: u8, body: &[u8]) -> Vec<u8> {
 }
 
 fn checksum(format: u8, body: &[u8]) -> u64 {
-    xxh3_64_with_seed(body, if format < 3 { 0 } else { u64::from(format) })
+    xxh3_64_with_seed(body, u64::from(format))
 }
 
-/// The format of a record, if it is at most `reads`.
-///
-/// # Errors
-/// [`CodecError::Newer`], and [`CodecError::Corrupted`] for an empty record.
-pub(crate) fn format_of(record: &[u8], reads: u8) -> Result<u8, CodecError> {
-    match record.first() {
-        None => Err(CodecError::Corrupted("empty record".to_owned())),
-        Some(&found) if found > reads => Err(CodecError::Newer { found, reads }),
-        Some(&found) => Ok(found),
-    }
-}
-
-/// Decodes a record of any format.
+/// Decodes a record.
 ///
 /// # Errors
 /// [`CodecError::Newer`] and [`CodecError::Corrupted`].
@@ -138,16 +108,14 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_and_every_truncation_is_detected() {
-        for format in [FORMAT_OLDEST, FORMAT] {
-            let record = encode_in(format, &(7u64, vec![1u8, 2, 3])).unwrap();
-            for byte in 0..record.len() {
-                for bit in 0..8 {
-                    let mut bad = record.clone();
-                    bad[byte] ^= 1 << bit;
-                    assert!(decode::<(u64, Vec<u8>)>(&bad).is_err(), "format {format} byte {byte} bit {bit}");
-                }
-                assert!(decode::<(u64, Vec<u8>)>(&record[..byte]).is_err(), "format {format} cut at {byte}");
+        let record = encode(&(7u64, vec![1u8, 2, 3])).unwrap();
+        for byte in 0..record.len() {
+            for bit in 0..8 {
+                let mut bad = record.clone();
+                bad[byte] ^= 1 << bit;
+                assert!(decode::<(u64, Vec<u8>)>(&bad).is_err(), "byte {byte} bit {bit}");
             }
+            assert!(decode::<(u64, Vec<u8>)>(&record[..byte]).is_err(), "cut at {byte}");
         }
     }
 
@@ -156,7 +124,5 @@ mod tests {
         let mut record = encode(&1u64).unwrap();
         record[0] = FORMAT + 1;
         assert_eq!(decode::<u64>(&record), Err(CodecError::Newer { found: FORMAT + 1, reads: FORMAT }));
-        assert_eq!(format_of(&encode(&1u64).unwrap(), 1), Ok(1));
-        assert_eq!(format_of(&encode_in(2, &1u64).unwrap(), 1), Err(CodecError::Newer { found: 2, reads: 1 }));
     }
 }

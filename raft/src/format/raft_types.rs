@@ -77,14 +77,13 @@ impl Command {
         Ok(Self { bytes: bytes.into(), typed })
     }
 
-    /// Decodes the transactions. `reads` is the newest format that this replica reads.
-    pub(crate) fn decode(&self, keys: &Keyring, reads: u8) -> Result<Arc<TypedCommand>, CodecError> {
+    /// Decodes the transactions.
+    pub(crate) fn decode(&self, keys: &Keyring) -> Result<Arc<TypedCommand>, CodecError> {
         if let Some(typed) = &self.typed {
             return Ok(Arc::clone(typed));
         }
         let CommandRecord::Commit { at, txns } = codec::decode(&self.bytes)?;
-        let txns =
-            txns.iter().map(|txn| record::decode_txn(txn, keys, reads).map(Arc::new)).collect::<Result<_, _>>()?;
+        let txns = txns.iter().map(|txn| record::decode_txn(txn, keys).map(Arc::new)).collect::<Result<_, _>>()?;
         Ok(Arc::new(TypedCommand { at: at.timestamp()?, txns }))
     }
 
@@ -97,7 +96,7 @@ impl Command {
 /// Encodes a transaction so that every version reads it. Secrets are sealed.
 #[cfg(test)]
 pub(crate) fn encode_txn(txn: &Txn, keys: &Keyring) -> Result<Bytes, CodecError> {
-    Ok(record::encode_txn(txn, keys, codec::FORMAT_OLDEST)?.into())
+    Ok(record::encode_txn(txn, keys)?.into())
 }
 
 /// The result of one transaction.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use store::{Guard, Op, Put, StatusChange, Txn};
 
-use crate::format::codec::{self, CodecError, FORMAT_OLDEST};
+use crate::format::codec::{self, CodecError};
 use crate::format::secret_encryption::{Keyring, Sealed, is_sealed};
 
 /// Seconds and nanoseconds since the Unix epoch.
@@ -195,6 +195,7 @@ fn pairs(labels: &Labels) -> Vec<(String, String)> {
 pub(crate) struct TxnRecord {
     guards: Vec<GuardRecord>,
     ops: Vec<OpRecord>,
+    author: Option<String>,
 }
 
 impl TxnRecord {
@@ -203,6 +204,7 @@ impl TxnRecord {
         Ok(Self {
             guards: txn.guards.iter().map(GuardRecord::of).collect(),
             ops: txn.ops.iter().map(|op| OpRecord::of(op, keys)).collect::<Result<_, _>>()?,
+            author: txn.author.as_deref().map(str::to_owned),
         })
     }
 
@@ -210,37 +212,19 @@ impl TxnRecord {
         Ok(Txn {
             guards: self.guards.iter().map(GuardRecord::guard).collect::<Result<_, _>>()?,
             ops: self.ops.into_iter().map(|op| op.op(keys)).collect::<Result<_, _>>()?,
-            author: None,
+            author: self.author.map(Into::into),
         })
     }
 }
 
-/// A transaction with its author. Since format 2.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct AuthoredTxnRecord {
-    author: String,
-    txn: TxnRecord,
+/// Encodes a transaction; secrets are sealed.
+pub(crate) fn encode_txn(txn: &Txn, keys: &Keyring) -> Result<Vec<u8>, CodecError> {
+    codec::encode(&TxnRecord::of(txn, keys)?)
 }
 
-/// Encodes a transaction for replicas that read `format`; secrets are sealed. The oldest format has no
-/// author.
-pub(crate) fn encode_txn(txn: &Txn, keys: &Keyring, format: u8) -> Result<Vec<u8>, CodecError> {
-    let record = TxnRecord::of(txn, keys)?;
-    match &txn.author {
-        Some(author) if format > FORMAT_OLDEST => {
-            codec::encode_in(2, &AuthoredTxnRecord { author: author.to_string(), txn: record })
-        }
-        _ => codec::encode(&record),
-    }
-}
-
-/// Decodes a transaction, if its format is at most `reads`.
-pub(crate) fn decode_txn(bytes: &[u8], keys: &Keyring, reads: u8) -> Result<Txn, CodecError> {
-    if codec::format_of(bytes, reads)? == FORMAT_OLDEST {
-        return codec::decode::<TxnRecord>(bytes)?.txn(keys);
-    }
-    let AuthoredTxnRecord { author, txn } = codec::decode(bytes)?;
-    Ok(txn.txn(keys)?.by(&author))
+/// Decodes a transaction.
+pub(crate) fn decode_txn(bytes: &[u8], keys: &Keyring) -> Result<Txn, CodecError> {
+    codec::decode::<TxnRecord>(bytes)?.txn(keys)
 }
 
 /// A resource in a snapshot or backup.

@@ -115,8 +115,7 @@ pub(crate) async fn wait_for_peers(
             if strange {
                 tracing::warn!(
                     "a peer uses another certificate authority than the one of the shared secret: if its group has \
-                     rotated it, set store.raft.joinTokenFile to a file with the join token of that group; if the \
-                     peer is of an older version and waits as well, upgrade it"
+                     rotated it, set store.raft.joinTokenFile to a file with the join token of that group"
                 );
             }
         }
@@ -246,7 +245,7 @@ impl UnaryService<Frame> for Waiting {
             match codec::decode::<Request>(&request.into_inner().body) {
                 Ok(Request::Presence) => {
                     let reply = Reply::Presence(Presence::Waiting);
-                    let body = codec::encode_in(reply.format(), &reply).map_err(|e| Status::internal(e.to_string()))?;
+                    let body = codec::encode(&reply).map_err(|e| Status::internal(e.to_string()))?;
                     Ok(Response::new(Frame { body: body.into() }))
                 }
                 // The caller may ask another replica: this call was not executed.
@@ -290,28 +289,6 @@ mod tests {
         assert!(others(&peers("a:1", "short")).unwrap_err().to_string().contains("16 characters"));
     }
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn a_group_of_the_version_before_takes_a_peer_with_an_empty_folder() {
-        let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-        let settings = |at: usize| RaftSettings {
-            listen: Some("127.0.0.1:0".parse().unwrap()),
-            ..RaftSettings::new(dirs[at].path().join("store"))
-        };
-        let secret = "0123456789abcdef";
-        let founder = settings(0);
-        std::fs::create_dir(&founder.data_dir).unwrap();
-        Pki::of_shared_secret_before(secret).unwrap().save(&founder.data_dir.join("cluster.pki")).unwrap();
-        let founder = crate::RaftStore::open(founder).await.unwrap();
-        let own = std::net::SocketAddr::from(([127, 0, 0, 1], free_ports::free_port().unwrap()));
-        let addresses = vec![founder.address().to_owned(), own.to_string()];
-        let peers = Peers { addresses, own: own.to_string(), secret: secret.to_owned() };
-        let newcomer = RaftSettings { listen: Some(own), peers: Some(peers), ..settings(1) };
-        let newcomer = crate::RaftStore::open(newcomer).await.unwrap();
-        assert_eq!(newcomer.status().members.len(), 2);
-        newcomer.shutdown().await;
-        founder.shutdown().await;
-    }
-
     #[tokio::test]
     async fn a_waiting_peer_does_not_answer_for_another_one() {
         let (pki, settings) = (Pki::generate().unwrap(), RaftSettings::new("unused"));
@@ -328,7 +305,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_authority_of_a_restored_group_is_known_as_another_one() {
-        let (generated, derived) = (Pki::generate().unwrap(), Pki::of_shared_secret_before("secret").unwrap());
+        let (generated, derived) = (Pki::generate().unwrap(), Pki::of_shared_secret("secret").unwrap());
         let settings = RaftSettings::new("unused");
         let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let _server = WaitingServer::open(address, Waiting(0), &generated, &settings).await.unwrap();

@@ -40,17 +40,6 @@ impl JoinClient {
     }
 }
 
-/// Whether one of the replicas accepts the token.
-pub(crate) async fn is_accepted(addresses: &[String], token: &str) -> Result<bool, OpenError> {
-    let client = JoinClient::with(token)?;
-    for address in addresses {
-        if client.join(address).await.is_ok() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 /// Presents the token to one replica after the other until one accepts it.
 pub(crate) async fn present_token(join: &Join) -> Result<JoinAccepted, OpenError> {
     let client = JoinClient::with(&join.token)?;

@@ -12,7 +12,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
-use crate::rpc::client::CallError;
 use crate::rpc::message::{Reply, Request};
 use crate::rpc::server::STREAMS_MAX;
 
@@ -97,7 +96,6 @@ impl RaftStore {
             Ok(Reply::AppMessage(text)) => off_thread(move || serde_json::from_slice(&text)).await,
             Ok(Reply::Refused(why)) => Err(why),
             Ok(other) => Err(format!("{address}: unexpected answer {other:?}")),
-            Err(CallError::Older(_)) => Err("it runs an older version without this information".to_owned()),
             Err(error) => Err(error.to_string()),
         }
     }

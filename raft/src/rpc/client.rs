@@ -34,9 +34,6 @@ pub(crate) enum CallError {
     /// The replica does not accept the join token.
     #[error("{0}")]
     InvalidToken(String),
-    /// The replica cannot read the request: it runs an older version.
-    #[error("{0}")]
-    Older(String),
     /// There was no answer.
     #[error("{0}")]
     Lost(String),
@@ -85,7 +82,7 @@ impl Peers {
         request: &Request,
         timeout: Duration,
     ) -> Result<Reply, CallError> {
-        let body = codec::encode_in(request.format(), request).map_err(|e| CallError::NotSent(e.to_string()))?;
+        let body = codec::encode(request).map_err(|e| CallError::NotSent(e.to_string()))?;
         let body = bytes::Bytes::from(body);
         let call = async {
             let ask = async || {
@@ -148,12 +145,13 @@ impl Peers {
         }
         match status.code() {
             _ if status.metadata().contains_key(INVALID_TOKEN) => CallError::InvalidToken(what),
-            tonic::Code::PermissionDenied | tonic::Code::Unimplemented => CallError::NotSent(what),
+            tonic::Code::PermissionDenied | tonic::Code::Unimplemented | tonic::Code::InvalidArgument => {
+                CallError::NotSent(what)
+            }
             tonic::Code::Aborted => {
                 self.connections.forget(address, number);
                 CallError::NotSent(what)
             }
-            tonic::Code::InvalidArgument => CallError::Older(what),
             _ => {
                 self.connections.forget(address, number);
                 CallError::Lost(what)

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use crate::RaftStore;
-use crate::format::codec::FORMAT_OLDEST;
+use crate::format::codec::FORMAT;
 use crate::format::raft_types::ReplicaId;
 use crate::latency::Percentiles;
 use crate::rpc::app_message::AppMessages;
@@ -100,7 +100,7 @@ impl RaftStore {
         let status = self.status();
         ReplicaReport {
             id: status.id,
-            reads_format: self.reads_format(),
+            reads_format: FORMAT,
             term: status.term,
             leader: status.leader,
             lost_quorum: self.inner().contact.borrow().lost_quorum,
@@ -119,22 +119,10 @@ impl RaftStore {
     pub async fn member_reports(&self) -> Vec<MemberReport> {
         let asked = self.members().into_iter().map(|(id, address)| async move {
             let report = if id == self.id() { Ok(self.report()) } else { self.exchange_reports(id, &address).await };
-            let report = report.map_err(|error| match error {
-                CallError::Older(_) => "it runs an older version without this information".to_owned(),
-                other => other.to_string(),
-            });
+            let report = report.map_err(|error| error.to_string());
             MemberReport { id, address, report }
         });
         futures::future::join_all(asked).await
-    }
-
-    /// The newest record format that all members read. A replica that has not reported yet counts as the
-    /// oldest version.
-    pub(crate) fn group_format(&self) -> u8 {
-        let others = self.members().into_keys().filter(|id| *id != self.id());
-        let read =
-            others.map(|id| self.last_reports().last(id).map_or(FORMAT_OLDEST, |(_, report)| report.reads_format));
-        read.fold(self.reads_format(), u8::min)
     }
 
     /// Receives a report and answers with the own one.
@@ -184,15 +172,8 @@ impl RaftStore {
                 let store = self.clone();
                 async move {
                     let answer = store.exchange_reports(*id, address).await;
-                    match &answer {
-                        Ok(report) => store.share_secret(*id, address, report).await,
-                        Err(CallError::Older(_)) => {
-                            let oldest =
-                                ReplicaReport { id: *id, reads_format: FORMAT_OLDEST, ..ReplicaReport::default() };
-                            store.last_reports().keep(oldest);
-                        }
-                        // Its last report stays.
-                        Err(_) => {}
+                    if let Ok(report) = &answer {
+                        store.share_secret(*id, address, report).await;
                     }
                     (*id, address, answer)
                 }
@@ -201,7 +182,7 @@ impl RaftStore {
             unreachable.retain(|id| others.contains_key(&id));
             for (id, address, answer) in futures::future::join_all(asked).await {
                 match &answer {
-                    Ok(_) | Err(CallError::Older(_)) => unreachable.record(id, address, Ok(())),
+                    Ok(_) => unreachable.record(id, address, Ok(())),
                     Err(error) => unreachable.record(id, address, Err(error)),
                 }
                 is_left_behind &= matches!(answer, Err(CallError::UnknownCa(_)));
@@ -221,7 +202,7 @@ impl RaftStore {
     /// Sends the join secret to a replica that missed its rotation.
     async fn share_secret(&self, id: ReplicaId, address: &str, report: &ReplicaReport) {
         let Some(pki) = self.pki() else { return };
-        if report.join_secret < pki.generation() && report.reads_format > FORMAT_OLDEST {
+        if report.join_secret < pki.generation() {
             let reply = self.call_replica(id, address, &Request::secret(pki), ANSWER_MAX).await;
             tracing::info!(replica = id, ?reply, "sent the new join token to a replica that had missed it");
         }

@@ -60,7 +60,7 @@ impl RaftStore {
     /// Commits a transaction for another replica. It is decoded first: an entry that cannot be applied
     /// would stop every replica.
     async fn answer_commit(&self, bytes: Vec<u8>) -> Reply {
-        let txn = match record::decode_txn(&bytes, &self.keys(), self.reads_format()) {
+        let txn = match record::decode_txn(&bytes, &self.keys()) {
             Ok(txn) => Arc::new(txn),
             Err(error) => return Reply::Refused(error.to_string()),
         };

@@ -7,7 +7,7 @@ use serde_bytes::ByteBuf;
 use store::{CommitError, GuardFailure};
 
 use crate::consensus::proposer::ProposeError;
-use crate::format::codec::{self, CodecError, FORMAT_OLDEST};
+use crate::format::codec::{self, CodecError};
 use crate::format::raft_types::{
     ReplicaId, SnapshotMeta, TypeConfig, entry, entry_record, log_id, log_id_record, membership, membership_record,
     vote, vote_record,
@@ -52,24 +52,23 @@ pub(crate) enum Request {
     Join {
         secret: ByteBuf,
     },
-    /// The report of the caller, a [`crate::ReplicaReport`] as JSON. The answer is the other report. Since
-    /// format 2.
+    /// The report of the caller, a [`crate::ReplicaReport`] as JSON. The answer is the other report.
     Report(ByteBuf),
-    /// Ask whether the replica is in a group. Since format 2.
+    /// Ask whether the replica is in a group.
     Presence,
-    /// Store the join secret of this generation. Since format 2.
+    /// Store the join secret of this generation.
     Secret {
         generation: u64,
         secret: [u8; 32],
     },
-    /// A message between control planes, as JSON. Since format 2.
+    /// A message between control planes, as JSON.
     AppMessage(ByteBuf),
-    /// Take this step of a CA rotation, ordered by the leader of `term`. Since format 3.
+    /// Take this step of a CA rotation, ordered by the leader of `term`.
     CaRotation {
         term: u64,
         step: CaRotationStep,
     },
-    /// Would you vote for a replica whose log ends here? [`Reply::Done`] means yes. Since format 4.
+    /// Would you vote for a replica whose log ends here? [`Reply::Done`] means yes.
     PreVote {
         last: Option<LogIdRecord>,
     },
@@ -87,11 +86,11 @@ pub(crate) enum Change {
     TransferLeadership(ReplicaId),
     /// Creates a new sealing key.
     RotateKey,
-    /// Creates a new join token. Since format 2.
+    /// Creates a new join token.
     RotateSecret,
-    /// Adds a learner and removes the member that had its address. Since format 2.
+    /// Adds a learner and removes the member that had its address.
     Replace { id: ReplicaId, address: String },
-    /// Replaces the certificate authority. Since format 3.
+    /// Replaces the certificate authority.
     RotateCa,
 }
 
@@ -117,11 +116,10 @@ pub(crate) enum Reply {
     /// Nothing was done.
     Refused(String),
     Joined(JoinAccepted),
-    /// A [`crate::ReplicaReport`] as JSON. Since format 2.
+    /// A [`crate::ReplicaReport`] as JSON.
     Report(ByteBuf),
-    /// Since format 2.
     Presence(Presence),
-    /// The answer to a message between control planes, as JSON. Since format 2.
+    /// The answer to a message between control planes, as JSON.
     AppMessage(ByteBuf),
 }
 
@@ -197,33 +195,12 @@ impl GuardFailureRecord {
     }
 }
 
-/// Whether `body` is a request between replicas in a record of this format. For fuzz tests.
-pub fn is_question(format: u8, body: &[u8]) -> bool {
-    codec::decode::<Request>(&codec::record_of(format, body)).is_ok()
+/// Whether `body` is a request between replicas. For fuzz tests.
+pub fn is_request(body: &[u8]) -> bool {
+    codec::decode::<Request>(&codec::record_of(codec::FORMAT, body)).is_ok()
 }
 
 impl Request {
-    /// The oldest format that can express this request.
-    pub(crate) fn format(&self) -> u8 {
-        match self {
-            Self::PreVote { .. } => 4,
-            Self::CaRotation { .. } | Self::Change(Change::RotateCa) => 3,
-            Self::Report(_)
-            | Self::Presence
-            | Self::AppMessage(_)
-            | Self::Secret { .. }
-            | Self::Change(Change::RotateSecret | Change::Replace { .. }) => 2,
-            Self::Append { .. }
-            | Self::Vote { .. }
-            | Self::Commit(_)
-            | Self::ReadIndex
-            | Self::Elect
-            | Self::Change(_)
-            | Self::Keys { .. }
-            | Self::Join { .. } => FORMAT_OLDEST,
-        }
-    }
-
     /// Sends the join secret to another replica.
     pub(crate) fn secret(pki: &Pki) -> Self {
         let (generation, secret) = pki.secret();
@@ -279,11 +256,6 @@ impl AppendReply {
 }
 
 impl Reply {
-    /// The oldest format that can express this answer.
-    pub(crate) fn format(&self) -> u8 {
-        if matches!(self, Self::Report(_) | Self::Presence(_) | Self::AppMessage(_)) { 2 } else { FORMAT_OLDEST }
-    }
-
     pub(crate) fn vote(response: &VoteResponse<ReplicaId>) -> Self {
         Self::Vote {
             vote: vote_record(&response.vote),

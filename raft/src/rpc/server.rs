@@ -276,7 +276,7 @@ fn check(store: &RaftStore, caller: &Caller, headers: &http::HeaderMap) -> Resul
 }
 
 fn reply(reply: &Reply) -> Result<Response<Frame>, Status> {
-    let body = codec::encode_in(reply.format(), reply).map_err(|e| Status::internal(e.to_string()))?;
+    let body = codec::encode(reply).map_err(|e| Status::internal(e.to_string()))?;
     Ok(Response::new(Frame { body: body.into() }))
 }
 
@@ -299,8 +299,7 @@ impl UnaryService<Frame> for CallMethod {
             if !is_replica && body.len() > JOIN_BYTES_MAX {
                 return Err(Status::permission_denied("not a replica"));
             }
-            let readable = codec::format_of(&body, store.reads_format()).and_then(|_| codec::decode(&body));
-            let question: Request = match readable {
+            let question: Request = match codec::decode(&body) {
                 Ok(question) => question,
                 Err(error) if is_replica => return Err(Status::invalid_argument(error.to_string())),
                 Err(_) => return Err(Status::permission_denied("not a replica")),

@@ -92,12 +92,6 @@ impl Pki {
         ))
     }
 
-    /// The same as the previous version derived it, with a single round. Its groups still use the result.
-    pub(crate) fn of_shared_secret_before(text: &str) -> Result<Self, rcgen::Error> {
-        let derived = |purpose: &str| Sha256::digest(format!("kuma-cp replicas {purpose}\n{text}"));
-        Ok(Self::first(CertificateAuthority::derived(&derived("authority").into())?, derived("join secret").into()))
-    }
-
     /// The progress of a CA rotation.
     pub(crate) fn trust(&self) -> CaStatus {
         let state = self.state.load();

@@ -11,7 +11,6 @@
 //! whether this is the normal end after a crash, or whether entries are lost.
 
 mod hard_state;
-mod migrate_sled;
 mod segment;
 
 use std::collections::VecDeque;
@@ -106,29 +105,8 @@ impl Wal {
             reached,
             segment_bytes,
         };
-        log.migrate_from_sled()?;
         log.entries = RwLock::new(log.read_files()?);
         Ok(log)
-    }
-
-    /// Moves the log of the former version, if there is one.
-    fn migrate_from_sled(&self) -> io::Result<()> {
-        let mut is_first = true;
-        let moved = migrate_sled::move_to(self.hard.db(), |portion| {
-            // A former attempt may have been interrupted.
-            if std::mem::take(&mut is_first) {
-                for path in self.files()? {
-                    std::fs::remove_file(path)?;
-                }
-            }
-            self.append(&portion)
-        })?;
-        if moved {
-            self.sync()?;
-            migrate_sled::forget(self.hard.db())?;
-            self.hard.sync_all()?;
-        }
-        Ok(())
     }
 
     /// The log files in order.

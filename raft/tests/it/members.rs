@@ -1,4 +1,4 @@
-//! Membership: removed replicas, bootstrap with peers, a lost disk, different versions, and a rotated join
+//! Membership: removed replicas, bootstrap with peers, a lost disk, and a rotated join
 //! token.
 
 use std::net::SocketAddr;
@@ -175,32 +175,6 @@ async fn reports_are_exchanged_and_missing_ones_are_marked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_older_replica_gets_only_formats_that_it_reads() {
-    let mut group = Group::of(2).await;
-    let dir = tempfile::tempdir().unwrap();
-    let settings = RaftSettings { reads_format: 1, join: Some(group.invitation()), ..listening(dir.path()) };
-    let older = RaftStore::open(settings).await.unwrap();
-    for n in 0..10 {
-        let (store, _) = &group.replicas[n % 2];
-        commit(store, put(config("c"), number(n as u64)).by("alice")).await;
-    }
-    let revision = commit(&older, put(config("d"), number(1)).by("bob")).await.revision;
-    applied(&older, revision).await;
-    assert_ne!(older.status().role, Role::Stopped);
-    assert!(older.snapshot().iter().eq(group.replicas[0].0.snapshot().iter()));
-    older.shutdown().await;
-    group.replicas.clear();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn replicas_that_know_no_pre_vote_still_elect_a_leader() {
-    let group = Group::with(3, |dir| RaftSettings { reads_format: 3, ..electing(dir) }).await;
-    let (leader, follower) = (group.leader().await, group.follower().await);
-    leader.shutdown().await;
-    surely(follower, put(config("c"), number(1))).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_begins_no_tls_handshake_is_disconnected() {
     let dir = tempfile::tempdir().unwrap();
     let mut settings = RaftSettings { tls_timeout: Duration::from_millis(50), ..listening(dir.path()) };
@@ -211,19 +185,6 @@ async fn a_client_that_begins_no_tls_handshake_is_disconnected() {
         let mut silent = TcpStream::connect(store.address()).await.unwrap();
         assert_eq!(soon(silent.read(&mut [0])).await.unwrap(), 0);
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn data_of_a_newer_version_is_rejected_with_the_reason() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RaftStore::open(listening(dir.path())).await.unwrap();
-    commit(&store, put(config("c"), number(1)).by("alice")).await;
-    store.shutdown().await;
-    drop(store);
-    let error = RaftStore::open(RaftSettings { reads_format: 1, ..listening(dir.path()) }).await.unwrap_err();
-    assert!(error.to_string().contains("written by a newer version (format 2, this one reads up to 1)"), "{error}");
-    let store = RaftStore::open(listening(dir.path())).await.unwrap();
-    assert_eq!(number_in(&stored(&store, &config("c")).spec), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

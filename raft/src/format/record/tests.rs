@@ -31,6 +31,7 @@ fn every_kind_of_op() -> Txn {
         .put(secret.clone(), Labels::new(), spec(serde_json::json!({"data": "c2VjcmV0"})))
         .put_status(mesh.clone(), spec(serde_json::json!({})))
         .delete(mesh)
+        .by("alice")
 }
 
 #[test]
@@ -67,6 +68,7 @@ fn a_record_does_not_reveal_secrets() {
 #[test]
 fn an_unknown_kind_means_a_newer_version() {
     let record = TxnRecord {
+        author: None,
         guards: Vec::new(),
         ops: vec![OpRecord::Delete(KeyRecord { kind: "MeshTeleport".into(), mesh: "m".into(), name: "n".into() })],
     };
@@ -98,6 +100,7 @@ fn golden_bytes_of_a_delete() {
         &[1, 0, 0, 0, 0, 0, 0, 0],
         &[2, 0, 0, 0],
         &key,
+        &[0], // no author
     ]
     .concat();
     assert_eq!(&bytes[9..], body);

@@ -39,9 +39,8 @@ fn the_ca_file_survives_a_reload_and_matches_the_token() {
     assert_eq!(pki.trusted(), [token.authority.fingerprint()]);
 }
 
-/// Without a rotation, the file has the format that every version reads.
 #[test]
-fn without_a_rotation_the_ca_file_has_the_first_format() {
+fn without_a_rotation_the_ca_file_has_one_ca() {
     let text = Pki::generate().unwrap().to_text();
     let lines: Vec<_> = text.lines().filter(|line| line.starts_with("-----")).collect();
     let block = |what: &str| [format!("-----BEGIN {what}-----"), format!("-----END {what}-----")];

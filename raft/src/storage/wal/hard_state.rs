@@ -49,10 +49,6 @@ impl HardState {
         Ok(state)
     }
 
-    pub(super) fn db(&self) -> &Db {
-        &self.db
-    }
-
     pub(super) fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         Ok(self.values.get(name).map_err(io_error)?.map(|value| value.to_vec()))
     }
@@ -108,7 +104,7 @@ fn open_db(dir: &Path) -> io::Result<Db> {
     }
 }
 
-pub(super) fn io_error(error: sled::Error) -> io::Error {
+fn io_error(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(error) => error,
         sled::Error::Corruption { .. } => io::Error::new(io::ErrorKind::InvalidData, error.to_string()),

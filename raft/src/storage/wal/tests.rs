@@ -202,33 +202,6 @@ fn damage_after_opening_is_detected_on_read() {
     assert_eq!(log.range(4, 6, usize::MAX).unwrap().len(), 2);
 }
 
-#[test]
-fn an_interrupted_migration_of_the_old_log_is_repeated() {
-    let dir = tempfile::tempdir().unwrap();
-    let entries: Vec<_> = (7..700).map(|index| value(index, (index as usize % 3) * 5000 + 1)).collect();
-    {
-        let db = sled::open(dir.path()).unwrap();
-        let tree = db.open_tree("log").unwrap();
-        for (index, value) in &entries {
-            for (part, bytes) in value.chunks(4096).enumerate() {
-                let key = [&index.to_be_bytes()[..], &(part as u16).to_be_bytes()].concat();
-                tree.insert(key, bytes).unwrap();
-            }
-        }
-        db.open_tree("hard").unwrap().insert("vote", b"1").unwrap();
-    }
-    // From an interrupted migration.
-    fs::create_dir(dir.path().join("entries")).unwrap();
-    let mut cut_short = Segment::create(&dir.path().join("entries"), 7).unwrap();
-    cut_short.append([b"half".as_slice()].into_iter(), &mut Vec::new()).unwrap();
-    for _ in 0..2 {
-        let log = Wal::open(dir.path()).unwrap();
-        assert_eq!(log.range(0, u64::MAX, usize::MAX).unwrap(), entries);
-        assert_eq!(log.get("vote").unwrap(), Some(b"1".to_vec()));
-        assert!(log.hard.db().tree_names().iter().all(|name| name.as_ref() != b"log"));
-    }
-}
-
 #[derive(Clone, Debug)]
 enum Step {
     Append(Vec<usize>),

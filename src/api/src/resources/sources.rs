@@ -86,7 +86,7 @@ pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, R
         let inline = field.source.insecure_inline.as_ref();
         inline.is_some_and(|inline| field.takes == Material::PrivateKey || has_private_key(&inline.value))
     });
-    // Earlier versions took a key behind a certificate.
+    // A MeshTrust that Kuma wrote may have a key after its certificate.
     let is_trust_with_key = resource.key.kind == MESH_TRUST && has_private_key(resource.spec.json());
     if keys.is_empty() && !is_trust_with_key || may_see_keys(call, resource) {
         return Ok(Cow::Borrowed(resource));
