@@ -59,13 +59,6 @@ impl World {
         Self::serve(store, control_plane).await
     }
 
-    /// Its actors run in the current `LocalSet`, so that a test can move their clock. Proxies must call `control_plane.ads()` directly.
-    pub(crate) async fn local(settings: ActorSettings) -> Self {
-        let store = Arc::new(MemoryStore::new());
-        let control_plane = ControlPlane::start_local(Arc::clone(&store) as Arc<dyn Store>, settings);
-        Self::serve(store, control_plane).await
-    }
-
     async fn serve(store: Arc<MemoryStore>, control_plane: ControlPlane) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
@@ -217,17 +210,6 @@ impl Proxy {
         let mut client = AggregatedDiscoveryServiceClient::new(channel);
         let responses = client.delta_aggregated_resources(request).await.unwrap().into_inner();
         Self { node, requests, responses, clusters: BTreeMap::new() }
-    }
-
-    /// Its first request says that it has so many bytes of memory.
-    pub(crate) fn with_memory(mut self, bytes: usize) -> Self {
-        let fields =
-            [("memoryBytes".to_owned(), Value { kind: Some(ValueKind::StringValue(bytes.to_string())) })].into();
-        let metadata = self.node.as_mut().unwrap().metadata.as_mut().unwrap();
-        metadata
-            .fields
-            .insert("dynamicMetadata".to_owned(), Value { kind: Some(ValueKind::StructValue(Struct { fields })) });
-        self
     }
 
     pub(crate) async fn send(&mut self, request: DeltaDiscoveryRequest) {

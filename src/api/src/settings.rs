@@ -7,12 +7,13 @@ use identity::AccessRules;
 use identity::token::PublicKeyEntry;
 use model::labels::Site;
 use serde_json::Value;
-use store::Store;
+use store::{QuotaTracker, Store};
 use xds::ViewSettings;
 use xds::view::Mode;
 
 use crate::control_plane::{EnvoyAdmin, RunningControlPlane};
 use crate::replicas::replica_admin::Group;
+use crate::request::queues::Queues;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]
@@ -64,6 +65,8 @@ pub struct Settings {
     pub store_type: String,
     /// `store.kubernetes.systemNamespace`: namespace of Kubernetes objects in responses.
     pub system_namespace: String,
+    /// `quotas.namespace`.
+    pub quotas: QuotaTracker,
     /// The whole effective configuration with masked secrets, for `/config`.
     pub config: Value,
     /// `hostname-xxxx`, shown by `/`.
@@ -94,6 +97,7 @@ impl Default for Settings {
             unsafe_delete: false,
             store_type: "raft".to_owned(),
             system_namespace: "kuma-system".to_owned(),
+            quotas: QuotaTracker::default(),
             config: Value::Object(serde_json::Map::new()),
             instance_id: String::new(),
             hostname: String::new(),
@@ -137,6 +141,7 @@ pub struct ApiState {
     pub zones: Option<Arc<dyn ZoneConnections>>,
     /// The Raft group that keeps the store; `None` for other stores.
     pub group: Option<Arc<dyn Group>>,
+    pub(crate) queues: Queues,
 }
 
 impl ApiState {
@@ -149,6 +154,15 @@ impl ApiState {
             }
         };
         let view_settings = Arc::new(view_settings);
-        Self { store, settings, view_settings, running: None, envoy_admin: None, zones: None, group: None }
+        Self {
+            store,
+            settings,
+            view_settings,
+            running: None,
+            envoy_admin: None,
+            zones: None,
+            group: None,
+            queues: Queues::default(),
+        }
     }
 }

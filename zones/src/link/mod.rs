@@ -12,7 +12,6 @@ mod receiver;
 mod refused_resource;
 mod sender;
 mod sent_revisions;
-mod steps;
 mod stored_name;
 mod token_guards;
 
@@ -22,12 +21,10 @@ pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResourc
 pub use outbox::Outbox;
 pub(crate) use position::{Caller, is_same_store};
 pub use position::{Position, PositionError, store_id};
-pub use quota::ZoneSize;
 pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;
 pub use sender::Sender;
 pub(crate) use sent_revisions::{Concern, SentRevisions};
-pub(crate) use steps::Unparsed;
 pub(crate) use stored_name::sent_id;
 
 #[cfg(test)]

@@ -1,0 +1,47 @@
+//! Cancels a call that has no response yet when the zone's token is revoked or expires.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::future::{BoxFuture, FutureExt};
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
+use tonic::server::NamedService;
+use tower::Service;
+
+use super::ZoneCredential;
+use crate::global::context::GlobalContext;
+
+/// A service whose pending calls are cancelled with their token.
+#[derive(Clone)]
+pub(crate) struct UntilRevoked<S>(pub(crate) S, pub(crate) Arc<GlobalContext>);
+
+impl<S: NamedService> NamedService for UntilRevoked<S> {
+    const NAME: &'static str = S::NAME;
+}
+
+impl<S> Service<Request<Body>> for UntilRevoked<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Future: Send + 'static>,
+{
+    type Response = Response<Body>;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<Response<Body>, S::Error>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let (credential, context) = (request.extensions().get::<ZoneCredential>().cloned(), Arc::clone(&self.1));
+        let answer = self.0.call(request);
+        let Some(credential) = credential else { return answer.boxed() };
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                why = context.end(&credential) => Ok(why.into_http()),
+                answer = answer => answer,
+            }
+        })
+    }
+}
