@@ -12,6 +12,7 @@ use identity::token::{
     latest_signing_key,
 };
 use jiff::SignedDuration;
+use model::input::{Successors, unknown_keys};
 use model::kinds::duration::GoDuration;
 use model::labels::{LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, ZONE};
 use model::{Key, Timestamp, Violations, registry};
@@ -30,7 +31,7 @@ const INVALID: &str = "Invalid request";
 const TITLE: &str = "Could not issue a token";
 const DISABLED: &str = "issuing tokens using the control plane is disabled.";
 
-#[derive(Deserialize)]
+#[derive(Deserialize, serde::Serialize)]
 #[serde(rename_all = "camelCase", default)]
 #[derive(Default)]
 struct DataplaneRequest {
@@ -42,7 +43,7 @@ struct DataplaneRequest {
     valid_for: String,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, serde::Serialize)]
 #[serde(rename_all = "camelCase", default)]
 struct ZoneRequest {
     zone: String,
@@ -50,7 +51,7 @@ struct ZoneRequest {
     valid_for: String,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, serde::Serialize)]
 #[serde(rename_all = "camelCase", default)]
 struct UserRequest {
     name: String,
@@ -60,7 +61,7 @@ struct UserRequest {
 
 /// `POST /tokens/dataplane`.
 pub(crate) async fn dataplane(call: Call) -> Answer {
-    let Some(request) = read::<DataplaneRequest>(&call) else { return Ok(unreadable()) };
+    let Some(request) = read::<DataplaneRequest>(&call)? else { return Ok(unreadable()) };
     let mut faults = Violations::new();
     if request.mesh.is_empty() {
         faults.add("mesh", "cannot be empty");
@@ -122,7 +123,7 @@ pub(crate) async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Proble
 
 /// `POST /tokens/zone`.
 pub(crate) async fn zone(call: Call) -> Answer {
-    let Some(request) = read::<ZoneRequest>(&call) else { return Ok(unreadable()) };
+    let Some(request) = read::<ZoneRequest>(&call)? else { return Ok(unreadable()) };
     call.may(Action::GenerateZoneToken(&request.zone))?;
     let mut faults = Violations::new();
     let valid_for = validity(&request.valid_for, &mut faults);
@@ -135,7 +136,7 @@ pub(crate) async fn zone(call: Call) -> Answer {
 /// `POST /tokens/user`.
 pub(crate) async fn user(call: Call) -> Answer {
     call.may(Action::GenerateUserToken)?;
-    let Some(request) = read::<UserRequest>(&call) else { return Ok(unreadable()) };
+    let Some(request) = read::<UserRequest>(&call)? else { return Ok(unreadable()) };
     let mut faults = Violations::new();
     if request.name.is_empty() {
         faults.add("name", "cannot be empty");
@@ -156,8 +157,14 @@ const KEY_LIMIT: Duration = Duration::from_secs(5);
 
 const TEN_YEARS: SignedDuration = SignedDuration::from_hours(DEFAULT_VALIDITY_HOURS);
 
-fn read<T: DeserializeOwned>(call: &Call) -> Option<T> {
-    serde_json::from_slice(&call.body).ok()
+fn read<T: DeserializeOwned + Default + serde::Serialize>(call: &Call) -> Result<Option<T>, Problem> {
+    let Ok(request) = serde_json::from_slice(&call.body) else { return Ok(None) };
+    // A misspelled restriction would give a token with more rights.
+    let fields: BTreeMap<String, serde::de::IgnoredAny> = serde_json::from_slice(&call.body).unwrap_or_default();
+    let given = fields.into_keys().take(model::VIOLATIONS_MAX).map(|name| (name, ())).collect();
+    let unknown = unknown_keys(&given, &serde_json::json!(T::default()), Successors(&[]));
+    unknown.into_result().map_err(|unknown| Problem::invalid(INVALID, unknown))?;
+    Ok(Some(request))
 }
 
 /// A body that is not JSON gets an empty response with status 400, as in Kuma.

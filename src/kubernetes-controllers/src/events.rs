@@ -19,6 +19,21 @@ pub(crate) struct Report {
 }
 
 impl Report {
+    /// The annotations of a Pod that have no effect. Users do not see admission warnings for Pods that a controller creates.
+    pub(crate) fn ignored_annotations(pod: &ObjectMeta) -> Option<Self> {
+        let warnings = kubernetes::ignored_annotations::warnings(pod);
+        (!warnings.is_empty()).then(|| Self {
+            kind: "Pod",
+            object: pod.clone(),
+            is_warning: true,
+            reason: "IgnoredKumaAnnotation",
+            action: "Ignore",
+            // The API server refuses longer notes.
+            note: format!("{:.1024}", warnings.join("; ")),
+            reporter: "k8s.kuma.io/dataplane-generator",
+        })
+    }
+
     /// The path where it is created, and its object. `instance` names this process.
     pub(crate) fn event(&self, instance: &str) -> (String, Value) {
         let now = Timestamp::now();

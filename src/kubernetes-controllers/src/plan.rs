@@ -225,7 +225,8 @@ impl Planner<'_> {
             Ok(Derived::Exactly(wanted)) => {
                 let finished = stored.iter().filter(|_| is_only_sidecar_left(pod));
                 let actions = finished.map(|own| Action::EndSidecar(Arc::clone(own))).collect();
-                Plan { source, actions, ..self.exactly(wanted, &stored) }
+                let fault = stored.is_empty().then(|| Report::ignored_annotations(&pod.metadata)).flatten();
+                Plan { source, actions, fault, ..self.exactly(wanted, &stored) }
             }
             Err(DataplaneFault::Owner(UnknownOwner { kind, name })) => {
                 let unknown_owner = Some(PodOwner { namespace: namespace.to_owned(), kind, name });

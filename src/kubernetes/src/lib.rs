@@ -7,5 +7,6 @@
 pub mod admission;
 pub mod annotations;
 pub mod controllers;
+pub mod ignored_annotations;
 pub mod injector;
 pub mod objects;

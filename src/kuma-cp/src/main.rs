@@ -57,6 +57,9 @@ fn execute(cli: Cli) -> Result<()> {
         }
         Command::Run(flags) => {
             let log_levels = log::start(&cli.log)?;
+            for warning in ::settings::unknown_variables() {
+                tracing::warn!("{warning}");
+            }
             let loaded = load(flags.config.config_file.as_deref(), &flags.join)?;
             runtime()?.block_on(run::run(loaded, log_levels))?;
         }

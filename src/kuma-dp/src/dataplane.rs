@@ -54,12 +54,17 @@ fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<Datapla
     let text = model::mustache::render(template, variables).context("could not render the dataplane template")?;
     tracing::info!(dataplane = %text, "rendered dataplane");
     let value: Value = serde_saphyr::from_str(&text).context("the dataplane is not valid YAML or JSON")?;
+    let unknown = model::input::unknown_fields(model::registry::DATAPLANE, &value);
     let Value::Object(mut fields) = value else {
         bail!("the dataplane is not a YAML mapping");
     };
     let ty = text_field(&mut fields, "type")?;
     if ty != "Dataplane" {
-        bail!("invalid proxy resource type {ty:?}, expected Dataplane");
+        let hint = model::input::hint(&ty, model::input::kind_successor(&ty), []);
+        bail!("invalid proxy resource type {ty:?}, expected Dataplane{hint}");
+    }
+    if !unknown.is_empty() {
+        bail!("dataplane: {unknown}");
     }
     let mesh = text_field(&mut fields, "mesh")?;
     let name = text_field(&mut fields, "name")?;
@@ -127,6 +132,9 @@ mod tests {
         );
         assert!(error("type: Dataplane\nname: Web\nmesh: default").starts_with("dataplane: name: invalid"));
         assert_eq!(error("type: Dataplane\nname: web"), "dataplane: mesh: cannot be empty");
+        assert!(error("type: Dataplane\nnetworking: {inbounds: []}").contains("networking.inbounds: unknown field"));
+        assert!(error("type: ZoneIngress").contains("networking.listeners"));
+        assert!(error("type: Dataplane\nname: a\nname: b").starts_with("the dataplane is not valid YAML"));
         assert!(error("a: [").starts_with("the dataplane is not valid YAML"));
     }
 

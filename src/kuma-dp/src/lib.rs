@@ -35,7 +35,8 @@ use crate::settings::flags::{Cli, Command};
 /// The program `kuma-dp`.
 pub fn main() -> ExitCode {
     token::command_line::hide_token();
-    match execute(Cli::parse()) {
+    let cli = Cli::try_parse().unwrap_or_else(|error| settings::removed::with_successor(error).exit());
+    match execute(cli) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("Error: {error:#}");

@@ -52,6 +52,9 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
     let mut settings = Settings::default();
     let (transparent, files) = (flags.transparent_proxy, flags.transparent_proxy_config.clone());
     flags.apply(&mut settings)?;
+    for warning in env::unknown_variables() {
+        tracing::warn!("{warning}");
+    }
     env::apply(&mut settings, lookup)?;
     if !settings.has_resource() {
         settings.complete_name(lookup);

@@ -27,7 +27,7 @@ impl InjectorConfig {
     /// Reads a configuration file and the environment.
     pub(crate) fn load(file: Option<&Path>) -> Result<Self> {
         let (config, warnings) = settings::load(file, &|name| std::env::var(name).ok(), Self::read)?;
-        for warning in warnings {
+        for warning in warnings.into_iter().chain(settings::unknown_variables()) {
             tracing::warn!("{warning}");
         }
         Ok(config)

@@ -23,6 +23,9 @@ pub(crate) struct DemoFlags {
 
 /// Prints the manifests.
 pub(crate) fn print(flags: &DemoFlags) {
+    if flags.system_namespace.is_some() {
+        eprintln!("Warning: --system-namespace has no effect: the demo installs nothing there");
+    }
     print!("{}", model::yaml::to_string_multiple(&manifests(&flags.namespace, &flags.zone)));
 }
 

@@ -1,6 +1,6 @@
 //! `install` and `uninstall`: they need no control plane.
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::Subcommand;
 
 use crate::chart::{self, ControlPlaneFlags, CrdFlags};
@@ -29,17 +29,25 @@ pub(crate) enum UninstallCommand {
     TransparentProxy(UninstallFlags),
 }
 
-/// Runs `install`.
+/// Runs `install`. `config_file` is kumactl's global flag, which named the transparent proxy settings in Kuma 2.x.
 ///
 /// # Errors
 /// If a flag or value cannot be used, or this machine cannot be changed.
-pub(crate) fn install(command: &InstallCommand) -> Result<()> {
+pub(crate) fn install(command: &InstallCommand, config_file: &str) -> Result<()> {
     match command {
         InstallCommand::ControlPlane(flags) => chart::print_control_plane(flags),
         InstallCommand::Crds(flags) => chart::print_crds(flags),
         InstallCommand::Demo(flags) => {
             demo::print(flags);
             Ok(())
+        }
+        InstallCommand::TransparentProxy(_) if !config_file.is_empty() => {
+            bail!("--config-file does not name transparent proxy settings since Kuma 3.0: use --config {config_file}")
+        }
+        InstallCommand::TransparentProxyValidator(_) if !config_file.is_empty() => {
+            bail!(
+                "--config-file does not name transparent proxy settings: use --transparent-proxy-config {config_file}"
+            )
         }
         InstallCommand::TransparentProxy(flags) => transparent_proxy::install(flags),
         InstallCommand::TransparentProxyValidator(flags) => transparent_proxy::validate(flags),
@@ -53,5 +61,31 @@ pub(crate) fn install(command: &InstallCommand) -> Result<()> {
 pub(crate) fn uninstall(command: &UninstallCommand) -> Result<()> {
     match command {
         UninstallCommand::TransparentProxy(flags) => transparent_proxy::uninstall(flags),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use crate::cli::{Cli, Command};
+
+    #[test]
+    fn transparent_proxy_settings_are_never_dropped() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "redirect: {inbound: {excludePort: [22]}}").unwrap();
+        for (flag, expected) in [("--config-file", "use --config "), ("--config", "did you mean \"excludePorts\"")] {
+            let cli = Cli::parse_from([
+                "kumactl",
+                "install",
+                "transparent-proxy",
+                "--dry-run",
+                flag,
+                file.path().to_str().unwrap(),
+            ]);
+            let Command::Install { command } = cli.command else { panic!("not install") };
+            let error = super::install(&command, &cli.global.config_file).unwrap_err();
+            assert!(format!("{error:#}").contains(expected), "{error:#}");
+        }
     }
 }

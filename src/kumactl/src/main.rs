@@ -11,6 +11,7 @@ mod config;
 mod demo;
 mod install;
 mod key_values;
+mod manifests;
 mod output;
 mod pages;
 mod resources;
@@ -65,7 +66,7 @@ async fn execute(cli: Cli) -> Result<()> {
             clap_complete::generate(*shell, &mut Cli::command(), "kumactl", &mut std::io::stdout());
             return Ok(());
         }
-        Command::Install { command } => return install::install(command),
+        Command::Install { command } => return install::install(command, &global.config_file),
         Command::Uninstall { command } => return install::uninstall(command),
         _ => {}
     }

@@ -15,6 +15,11 @@ pub(crate) fn by_list_argument(argument: &str) -> Option<Kind> {
     named().find(|kind| kind.kumactl_list_arg == argument)
 }
 
+/// The end of the error for an unknown type: its successor, if Kuma 2.x had it.
+pub(crate) fn successor(argument: &str) -> String {
+    model::input::hint(argument, model::input::kind_successor(argument), [])
+}
+
 /// The kinds that have a name on the command line.
 pub(crate) fn named() -> impl Iterator<Item = Kind> {
     KINDS.iter().copied().filter(|kind| !kind.kumactl_arg.is_empty())

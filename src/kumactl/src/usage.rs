@@ -2,6 +2,31 @@
 
 use clap::Error;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use model::input::{self, Successors};
+
+/// Flags and commands of Kuma 2.x.
+#[rustfmt::skip]
+const REMOVED: Successors = Successors(&[
+    ("--ingress-*", "use --set with meshes[0].name and meshes[0].ingress"),
+    ("--egress-*", "use --set with meshes[0].name and meshes[0].egress"),
+    ("--ebpf*", "traffic is redirected with iptables"),
+    ("--kuma-dp-uid", "use --kuma-dp-user"),
+    ("--redirect-inbound-port-v6", "use --ip-family-mode"),
+    ("--exclude-outbound-tcp-ports-for-uids --exclude-outbound-udp-ports-for-uids", "use --exclude-outbound-ports-for-uids"),
+    ("--experimental-gatewayapi", "routes of the Gateway API are read when their CRDs are installed"),
+    ("--tls-kds-global-server-secret", "use --tls-general-secret"),
+    ("--tls-api-server-client-certs-secret", "use user tokens"),
+    ("--cni-registry --cni-repository --cni-version", "use --set with cni.image"),
+    ("observability metrics tracing logging", "install these tools with their own charts, and use MeshMetric, MeshTrace and MeshAccessLog"),
+    ("gateway --without-gateway", "run a gateway of your choice with a sidecar"),
+    ("zone-ingress-token", "use dataplane-token"),
+]);
+
+/// The successor of an unknown flag or command, or the similar one that clap found.
+fn hint(name: &str, error: &Error) -> String {
+    let similar = [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand].map(|kind| context(error, kind));
+    input::hint(name, REMOVED.of(name), similar.iter().flatten().map(String::as_str))
+}
 
 /// The error on one line; `None` if the user asked for help.
 pub(crate) fn describe(error: &Error) -> Option<String> {
@@ -13,7 +38,7 @@ pub(crate) fn describe(error: &Error) -> Option<String> {
         ErrorKind::MissingRequiredArgument => missing(&context(error, ContextKind::InvalidArg)),
         ErrorKind::InvalidSubcommand => {
             let given = context(error, ContextKind::InvalidSubcommand).join(" ");
-            format!("unknown command {given:?} for {:?}", command_path(error))
+            format!("unknown command {given:?} for {:?}{}", command_path(error), hint(&given, error))
         }
         ErrorKind::UnknownArgument => unknown(&context(error, ContextKind::InvalidArg).join(" "), error),
         ErrorKind::InvalidValue if first(error, ContextKind::InvalidArg).starts_with("--output") => {
@@ -65,7 +90,7 @@ fn missing(arguments: &[String]) -> String {
 
 fn unknown(argument: &str, error: &Error) -> String {
     if argument.starts_with("--") {
-        return format!("unknown flag: {argument}");
+        return format!("unknown flag: {argument}{}", hint(argument, error));
     }
     match argument.strip_prefix('-').and_then(|letters| letters.chars().next()) {
         Some(letter) => format!("unknown shorthand flag: '{letter}' in {argument}"),
@@ -99,6 +124,12 @@ mod tests {
         for (line, expected) in cases {
             assert_eq!(said(line).as_deref(), Some(expected), "{line}");
         }
+    }
+
+    #[test]
+    fn removed_flags_and_commands_name_their_successor() {
+        assert!(said("kumactl install control-plane --ingress-enabled").unwrap().contains("meshes[0].ingress"));
+        assert!(said("kumactl install observability").unwrap().contains("MeshMetric"));
     }
 
     #[test]

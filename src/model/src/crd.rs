@@ -93,14 +93,19 @@ fn definition(kind: Kind) -> Value {
     object(&names, is_namespaced(kind), &fields, column)
 }
 
-fn container_patches() -> Value {
+/// The schema of the spec of a ContainerPatch.
+pub(crate) fn container_patch_schema() -> Schema {
     let block = || {
         let operations = schema::choice(&["add", "remove", "replace", "move", "copy"]);
         let fields =
             [("op", operations), ("path", schema::string()), ("from", schema::string()), ("value", schema::string())];
         schema::array(schema::object(fields).required(&["op", "path"]))
     };
-    let spec = schema::object([("sidecarPatch", block()), ("initPatch", block())]).openapi();
+    schema::object([("sidecarPatch", block()), ("initPatch", block())])
+}
+
+fn container_patches() -> Value {
+    let spec = container_patch_schema().openapi();
     let fields = json!({"mesh": {"type": "string"}, "spec": spec});
     object(&Names { kind: CONTAINER_PATCH, plural: "containerpatches", short: "" }, true, &fields, None)
 }
@@ -126,7 +131,7 @@ fn object(names: &Names<'_>, is_namespaced: bool, fields: &Value, column: Option
         "name": VERSION,
         "served": true,
         "storage": true,
-        "schema": {"openAPIV3Schema": {"type": "object", "properties": properties}},
+        "schema": {"openAPIV3Schema": {"type": "object", "properties": properties, "x-kubernetes-preserve-unknown-fields": true}},
     });
     if let Some((name, path)) = column {
         version["additionalPrinterColumns"] = json!([{"name": name, "jsonPath": path, "type": "string"}]);

@@ -4,10 +4,10 @@ use serde_json::{Map, Value};
 
 use crate::codec::DecodeError;
 use crate::descriptor::{Form, Kind, Scope};
-use crate::go;
 use crate::meta::Labels;
 use crate::resource::Spec;
 use crate::schema::{self, Schema, SchemaFaults};
+use crate::{go, input};
 
 pub(crate) mod json_size;
 mod render;
@@ -52,14 +52,30 @@ impl Submission {
         }
     }
 
-    /// Reads the JSON text of a document as one of `kind`.
+    /// As [`Submission::read`], for a document that a user wrote.
     ///
     /// # Errors
-    /// As [`Submission::read`]; syntax errors in Go's words.
+    /// Also [`DecodeError::Invalid`] with the unknown fields.
+    pub fn read_strict(kind: Kind, document: Value) -> Result<Self, DecodeError> {
+        input::unknown_fields(kind, &document).into_result().map_err(DecodeError::Invalid)?;
+        Self::read(kind, document)
+    }
+
+    /// A warning if it names a mesh although its kind belongs to none.
+    pub fn mesh_warning(&self, kind: Kind) -> Option<String> {
+        let is_ignored = kind.scope == Scope::Global && !self.mesh.is_empty() && self.mesh != self.name;
+        is_ignored.then(|| format!("mesh has no effect: a {kind} does not belong to a mesh"))
+    }
+
+    /// Reads the JSON text that a user wrote as a document of `kind`.
+    ///
+    /// # Errors
+    /// As [`Submission::read_strict`], and duplicate fields; syntax errors in Go's words.
     pub fn read_json(kind: Kind, text: &str) -> Result<Self, DecodeError> {
         let document = serde_json::from_str(text)
             .map_err(|e| malformed(&go::json::syntax_error(text).unwrap_or_else(|| e.to_string())))?;
-        Self::read(kind, document)
+        input::duplicate_fields(text).into_result().map_err(DecodeError::Invalid)?;
+        Self::read_strict(kind, document)
     }
 }
 

@@ -15,6 +15,7 @@ pub mod document;
 pub mod envoy;
 pub mod go;
 mod identifiers;
+pub mod input;
 pub mod key;
 pub mod kinds;
 pub mod labels;

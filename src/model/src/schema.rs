@@ -1,7 +1,7 @@
 //! Structural schemas: what Kubernetes' OpenAPI validation checks and defaults, with its words.
 //!
 //! Every fault is one line of text, `spec.to[0].targetRef.kind in body should be one of [Mesh]`.
-//! Fields that a schema does not name are fine; decoding drops them.
+//! Fields that a schema does not name are reported by [`crate::input`].
 //!
 //! It is our own because clients know the words of Kubernetes, and a check must stop after enough faults.
 
@@ -13,9 +13,11 @@ use serde_json::Value;
 use crate::violation::{VIOLATIONS_MAX, Violations};
 
 mod check;
+mod derive;
 mod openapi;
 mod sample;
 
+pub(crate) use derive::{derived, same_schema};
 pub use sample::Draw;
 
 /// The schema of a JSON value.
@@ -38,7 +40,7 @@ pub struct Schema {
     items_min: Option<usize>,
     items_max: Option<usize>,
     pattern: Option<Regex>,
-    properties: Vec<(&'static str, Schema)>,
+    properties: Vec<(String, Schema)>,
     required: Vec<&'static str>,
     /// The schema of a list's items.
     items: Option<Box<Schema>>,
@@ -74,7 +76,10 @@ fn of(kind: JsonType) -> Schema {
 
 /// An object with these fields.
 pub fn object(properties: impl IntoIterator<Item = (&'static str, Schema)>) -> Schema {
-    Schema { properties: properties.into_iter().collect(), ..of(JsonType::Object) }
+    Schema {
+        properties: properties.into_iter().map(|(name, schema)| (name.to_owned(), schema)).collect(),
+        ..of(JsonType::Object)
+    }
 }
 
 /// A list.
@@ -199,20 +204,44 @@ impl Schema {
         self
     }
 
+    /// Whether it is an object with a fixed set of fields.
+    pub(crate) fn is_struct(&self) -> bool {
+        self.kind == Some(JsonType::Object) && self.values.is_none()
+    }
+
+    /// The schema of a field.
+    pub(crate) fn property(&self, name: &str) -> Option<&Self> {
+        self.properties.iter().find(|(known, _)| known == name).map(|(_, schema)| schema)
+    }
+
+    /// The names of its fields.
+    pub(crate) fn property_names(&self) -> impl Iterator<Item = &str> {
+        self.properties.iter().map(|(name, _)| name.as_str())
+    }
+
+    /// The schema of a list's items.
+    pub(crate) fn items(&self) -> Option<&Self> {
+        self.items.as_deref()
+    }
+
+    /// Whether a value is one of its choices, if it has any.
+    pub(crate) fn allows_choice(&self, value: &Value) -> bool {
+        self.choices.is_empty() || self.choices.contains(value)
+    }
+
     /// Fills in defaults, in objects that are there.
     pub fn fill(&self, value: &mut Value) {
         match value {
             Value::Object(fields) => {
                 for (name, property) in &self.properties {
                     if let Some(default) = &property.default
-                        && fields.get(*name).is_none_or(Value::is_null)
+                        && fields.get(name).is_none_or(Value::is_null)
                     {
-                        fields.insert((*name).to_owned(), default.clone());
+                        fields.insert(name.clone(), default.clone());
                     }
                 }
                 for (name, field) in fields {
-                    let property = self.properties.iter().find(|(known, _)| known == name).map(|(_, schema)| schema);
-                    if let Some(schema) = property.or(self.values.as_deref()) {
+                    if let Some(schema) = self.property(name).or(self.values.as_deref()) {
                         schema.fill(field);
                     }
                 }

@@ -41,12 +41,16 @@ pub struct BadYaml {
 /// [`BadYaml`] for malformed text, and documents that exhaust the limits on
 /// nesting, tags, merges and aliases.
 pub fn read_all(text: &str) -> Result<Vec<Value>, BadYaml> {
+    parse(text, DuplicateKeyPolicy::LastWins)
+}
+
+fn parse(text: &str, duplicates: DuplicateKeyPolicy) -> Result<Vec<Value>, BadYaml> {
     let aliased_nodes = ALIASED_NODES_MAX.min(text.len().saturating_mul(ALIASED_NODES_BY_BYTE));
     let aliased_bytes = ALIASED_BYTES_MAX.min(text.len().saturating_mul(ALIASED_BYTES_BY_BYTE));
     cost::check(text, aliased_nodes).map_err(|why| BadYaml { message: why.to_string() })?;
     let options = serde_saphyr::options! {
         legacy_octal_numbers: true,
-        duplicate_keys: DuplicateKeyPolicy::LastWins,
+        duplicate_keys: duplicates,
         with_snippet: false,
         budget: serde_saphyr::budget! {
             max_merge_keys: MERGES_MAX,
@@ -56,7 +60,7 @@ pub fn read_all(text: &str) -> Result<Vec<Value>, BadYaml> {
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: aliased_nodes },
     };
     serde_saphyr::from_multiple_with_options::<Value>(text, options)
-        .map_err(|e| BadYaml { message: e.to_string() })
+        .map_err(|e| BadYaml { message: e.render_with_formatter(&serde_saphyr::UserMessageFormatter) })
         .map(|documents| documents.into_iter().filter(|document| !document.is_null()).collect())
 }
 
@@ -65,7 +69,18 @@ pub fn read_all(text: &str) -> Result<Vec<Value>, BadYaml> {
 /// # Errors
 /// As [`read_all`], and when there are several documents.
 pub fn read(text: &str) -> Result<Value, BadYaml> {
-    let mut documents = read_all(text)?;
+    single(read_all(text)?)
+}
+
+/// As [`read`], for text that a user wrote.
+///
+/// # Errors
+/// As [`read`], and when a key occurs twice in a mapping.
+pub fn read_strict(text: &str) -> Result<Value, BadYaml> {
+    single(parse(text, DuplicateKeyPolicy::Error)?)
+}
+
+fn single(mut documents: Vec<Value>) -> Result<Value, BadYaml> {
     match documents.len() {
         0 => Ok(Value::Null),
         1 => Ok(documents.remove(0)),

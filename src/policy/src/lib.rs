@@ -23,6 +23,7 @@ pub mod policy_spec;
 pub mod selection;
 pub mod set;
 pub mod target_ref;
+pub mod warnings;
 
 pub use backend::ResolvedBackend;
 pub use conf::{Conf, ConfError};

@@ -233,6 +233,11 @@ impl<'a> Named<'a> {
     }
 }
 
+/// Whether an item of `to` refers to no existing destination.
+pub(crate) fn selects_nothing(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> bool {
+    matches!(resolve(policy, target, destinations), Resolved::Destinations(found, _) if found.is_empty())
+}
+
 fn resolve(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> Resolved {
     let section: Arc<str> = target.section().unwrap_or_default().into();
     let kind = match &target.kind {

@@ -6,7 +6,9 @@ mod error;
 mod load;
 mod table;
 mod tree;
+mod warnings;
 
 pub use error::SettingsError;
 pub use load::load;
 pub use tree::SettingsTree;
+pub use warnings::unknown_variables;

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::error::SettingsError;
 use crate::tree::SettingsTree;
+use crate::warnings;
 
 /// Reads the file, if there is one, then the environment, and gives `check` the result. Returns what `check` makes of it,
 /// and warnings for the operator, such as unknown keys in the file. `variable` returns the value of a variable.
@@ -18,18 +19,23 @@ pub fn load<T>(
     check: impl FnOnce(SettingsTree) -> Result<T, SettingsError>,
 ) -> Result<(T, Vec<String>), SettingsError> {
     let mut tree = SettingsTree::defaults();
-    let finish = |mut tree: SettingsTree| {
+    let finish = |mut tree: SettingsTree, mut found: Vec<String>| {
         tree.overlay_env(variable)?;
-        check(tree)
+        found.extend(warnings::without_effect(&tree));
+        check(tree).map(|checked| (checked, found))
     };
-    let Some(path) = file else { return Ok((finish(tree)?, Vec::new())) };
+    let Some(path) = file else { return finish(tree, Vec::new()) };
     let name = path.display().to_string();
     let text = std::fs::read_to_string(path).map_err(|_| SettingsError::NoFile(name.clone()))?;
     let in_file = |cause: &dyn std::fmt::Display| SettingsError::File { file: name.clone(), cause: cause.to_string() };
     let document = read(&text).map_err(|e| in_file(&e))?;
     let unknown = tree.overlay(&document).map_err(|e| in_file(&e))?;
-    let warnings = unknown.iter().map(|key| format!("unknown key {key} in {name}")).collect();
-    Ok((finish(tree).map_err(|e| in_file(&e))?, warnings))
+    let mut found: Vec<_> =
+        unknown.iter().map(|key| format!("unknown key {key} in {name}{}", warnings::key_hint(key))).collect();
+    found.extend(
+        model::yaml::read_strict(&text).err().map(|duplicate| format!("{name}: {duplicate}; the last value is used")),
+    );
+    finish(tree, found).map_err(|e| in_file(&e))
 }
 
 fn read(text: &str) -> Result<Value, model::yaml::BadYaml> {

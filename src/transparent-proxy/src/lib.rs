@@ -3,6 +3,7 @@
 
 use std::str::FromStr;
 
+use model::input::{self, Successors};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
@@ -272,6 +273,22 @@ impl TproxySettings {
         }
         Ok(config)
     }
+}
+
+/// Settings of Kuma 2.x.
+const REMOVED: Successors = Successors(&[("ebpf transparentProxy.ebpf*", "traffic is redirected with iptables")]);
+
+/// The keys of a document that are not settings.
+pub fn unknown_keys(document: &Value) -> model::Violations {
+    input::unknown_keys(document, &defaults(), REMOVED)
+}
+
+/// A warning for each `KUMA_TRANSPARENT_PROXY_*` variable in `names` that is not a setting.
+pub fn unknown_variables(names: impl IntoIterator<Item = String>) -> Vec<String> {
+    let mut keys = Vec::new();
+    collect_keys(&defaults(), "", &mut keys);
+    let known: Vec<_> = keys.iter().map(|(key, _)| variable(key)).collect();
+    input::unknown_variables(&names.into_iter().filter(|name| name.starts_with(ENV_PREFIX)).collect(), &known, REMOVED)
 }
 
 /// Merges one document over another.

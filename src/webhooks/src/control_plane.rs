@@ -68,7 +68,7 @@ impl ControlPlaneWebhooks {
             }
             dir => (TlsFiles::in_dir(Path::new(dir)), None),
         };
-        let webhooks = Arc::new(Webhooks::new(settings, Arc::new(api.clone())).with_quotas(quotas));
+        let webhooks = Arc::new(Webhooks::new(settings, Arc::new(api.clone())).with_store(quotas));
         let server = WebhookServer::bind(address, certificate.clone(), router(&webhooks, &Webhook::ALL)).await?;
         Ok(Self { server, certificate, keeper })
     }

@@ -51,7 +51,8 @@ impl Webhooks {
         match inject(&request.object, &facts, &self.settings.injector, &proxies) {
             Ok(Injection::Injected(pod)) => {
                 count("success", "");
-                Ok(Allowance { patch: difference(&request.object, &pod), warnings: Vec::new() })
+                let warnings = kubernetes::ignored_annotations::warnings(&metadata(&request.object));
+                Ok(Allowance { patch: difference(&request.object, &pod), warnings })
             }
             Ok(Injection::Skipped(reason)) => {
                 count("skipped", "not_needed");

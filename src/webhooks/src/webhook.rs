@@ -87,10 +87,10 @@ impl Webhooks {
         Self { settings, cluster, lists: SharedLists::new(), quotas: None }
     }
 
-    /// Enforces the quotas of namespaces for the resources in this store.
+    /// Enforces the quotas of namespaces for the resources in this store, and warns of policies that select none of them.
     #[must_use]
-    pub fn with_quotas(self, quotas: Option<(QuotaTracker, Arc<dyn Store>)>) -> Self {
-        Self { quotas: quotas.filter(|(quotas, _)| !quotas.is_off()), ..self }
+    pub fn with_store(self, quotas: Option<(QuotaTracker, Arc<dyn Store>)>) -> Self {
+        Self { quotas, ..self }
     }
 
     /// Whether a write may go on, and what is changed in the object.
@@ -111,8 +111,9 @@ impl Webhooks {
                     check_room(request)?;
                 }
                 let facts = Facts::of_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
-                let allowance = admission::check_resource(request, settings, &facts.state())?;
+                let mut allowance = admission::check_resource(request, settings, &facts.state())?;
                 self.check_quota(request)?;
+                allowance.warnings.extend(self.policy_warnings(request));
                 Ok(allowance)
             }
             Webhook::SecretValidator => admission::check_secret(request),
@@ -126,13 +127,21 @@ impl Webhooks {
     }
 
     fn check_quota(&self, request: &AdmissionRequest) -> Result<(), Refusal> {
-        let Some((quotas, store)) = &self.quotas else { return Ok(()) };
+        let Some((quotas, store)) = self.quotas.as_ref().filter(|(quotas, _)| !quotas.is_off()) else { return Ok(()) };
         let Some((key, labels, spec)) = admission::written_by_tenant(request, &self.settings.admission) else {
             return Ok(());
         };
         quotas
             .check(&store.snapshot(), &Txn::new().put(key, labels, spec))
             .map_err(|error| Refusal::Denied(error.to_string()))
+    }
+
+    fn policy_warnings(&self, request: &AdmissionRequest) -> Vec<String> {
+        let (Some((_, store)), Some(policy)) = (&self.quotas, admission::written_policy(request)) else {
+            return Vec::new();
+        };
+        let (state, mesh) = (store.snapshot(), Arc::clone(&policy.key.mesh));
+        policy::warnings::for_write(policy, |kind| state.in_mesh(kind, &mesh))
     }
 
     async fn check_pod(&self, request: &AdmissionRequest) -> Result<Allowance, Refusal> {

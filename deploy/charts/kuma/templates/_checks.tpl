@@ -4,6 +4,14 @@
 {{- if not (has $cp.environment (list "kubernetes" "universal")) }}
 {{- fail (printf "controlPlane.environment: expected kubernetes or universal, got %q" $cp.environment) }}
 {{- end }}
+{{- range $role := list "ingress" "egress" }}
+{{- if index (index $.Values $role | default dict) "enabled" }}
+{{- fail (printf "%s.enabled was removed in Kuma 3.0: use meshes[].%s.enabled" $role $role) }}
+{{- end }}
+{{- end }}
+{{- if eq $cp.mode "standalone" }}
+{{- fail "controlPlane.mode: standalone was removed in Kuma 3.0: use zone" }}
+{{- end }}
 {{- if not (has $cp.mode (list "zone" "global")) }}
 {{- fail (printf "controlPlane.mode: expected zone or global, got %q" $cp.mode) }}
 {{- end }}

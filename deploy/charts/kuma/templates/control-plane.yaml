@@ -1,4 +1,5 @@
 {{- include "kuma.checks" . }}
+{{- include "kuma.warnings" . }}
 {{- $cp := .Values.controlPlane }}
 {{- $name := include "kuma.controlPlane.name" . }}
 apiVersion: v1

@@ -47,6 +47,8 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let spec = prepare(key, body.spec.clone(), stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     let mut warnings = (key.kind.codec.warn)(&document);
+    warnings.extend(body.mesh_warning(key.kind));
+    warnings.extend(policy_warnings(&state, key, &labels, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;
     sources::restrict_authority(call, &mut labels, &spec, stored);
@@ -56,6 +58,16 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let txn = transaction(call, put, stored).await.map_err(|why| Problem::internal(title, why))?;
     let txn = namesakes.into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key));
     Ok(Checked { txn, title, warnings, existed: stored.is_some() })
+}
+
+/// Warns of a policy that has no effect on its mesh.
+fn policy_warnings(state: &State, key: &Key, labels: &Labels, spec: &Spec) -> Vec<String> {
+    if !key.kind.is_policy {
+        return Vec::new();
+    }
+    let meta = model::Meta { labels: labels.clone(), ..model::Meta::new(model::Timestamp::UNIX_EPOCH) };
+    let policy = Resource { key: key.clone(), meta, spec: spec.clone(), status: None };
+    policy::warnings::for_write(policy, |kind| state.in_mesh(kind, &key.mesh))
 }
 
 /// Adds the revision of the write, or of the last write to the resource that was read.

@@ -16,7 +16,7 @@ use tower_http::compression::{CompressionLayer, CompressionLevel, DefaultPredica
 
 use crate::request::auth;
 use crate::request::routes::{Routes, Template, base_path, template};
-use crate::response::errors::Refusal;
+use crate::response::errors::{Problem, Refusal};
 use crate::server::cors::Cors;
 use crate::server::{gui, kuma_paths};
 use crate::settings::ApiState;
@@ -38,13 +38,23 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
         }
     };
     let routes = routes
-        .fallback(async || Response::from(Refusal::NotFound))
+        .fallback(async |uri: http::Uri| not_found(uri.path()))
         .method_not_allowed_fallback(async || Response::from(Refusal::MethodNotAllowed))
         .layer(from_fn_with_state(Arc::clone(&api), authenticate))
         .with_state(Arc::clone(&api));
     let except_backups = DefaultPredicate::new().and(NotForContentType::const_new("application/octet-stream"));
     let gzip = CompressionLayer::new().quality(CompressionLevel::Fastest).compress_when(except_backups);
     Router::new().fallback_service(routes).layer(from_fn_with_state((api, cors), answer)).layer(gzip)
+}
+
+/// The answer for an unknown path. For a kind of Kuma 2.x it names the successor.
+fn not_found(path: &str) -> Response {
+    let segments: Vec<_> = path.split('/').skip(1).take(3).collect();
+    let (["meshes", _, kind] | [kind, ..]) = segments[..] else { return Refusal::NotFound.into() };
+    if model::input::kind_successor(kind).is_none() {
+        return Refusal::NotFound.into();
+    }
+    Problem::not_found_because("Unknown resource type", format!("{kind}{}", model::input::kind_hint(kind))).into()
 }
 
 /// All that comes before and after routing. It is one layer, because each layer copies the inner ones for each request.

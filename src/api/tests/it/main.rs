@@ -4,6 +4,7 @@
 
 mod access;
 mod admin;
+mod input;
 mod negotiation;
 mod races;
 mod raft_routes;

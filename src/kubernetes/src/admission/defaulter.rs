@@ -30,6 +30,8 @@ fn keep(field: &str, object: &mut Value, old: &Value) {
 pub fn add_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) -> Result<Allowance, Refusal> {
     let Some(resource) = ResourceObject::read(request)? else { return Ok(Allowance::default()) };
     writers::check(request, &resource, settings)?;
+    // The API server checks the schema before it calls the validator, and its errors name no successor.
+    super::fields::check(request)?;
     let is_privileged = settings.is_privileged(&request.user_info.username);
     let mut given = resource.labels.clone();
     if !is_privileged {

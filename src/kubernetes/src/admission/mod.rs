@@ -1,6 +1,7 @@
 //! Who may write what, and what is added to it: answers to the questions of the API server.
 
 mod defaulter;
+mod fields;
 mod metadata_size;
 mod owner_reference;
 mod patch;
@@ -18,6 +19,7 @@ pub use defaulter::add_defaults;
 pub use owner_reference::add_owner;
 pub use patch::difference;
 pub use pod::check_pod;
+pub use resource_object::written_policy;
 pub use review::{AdmissionRequest, Allowance, Refusal, RequestedKind, UserInfo, WriteOperation, answer, request};
 pub use secret::check_secret;
 pub use settings::{AdmissionSettings, ClusterState};

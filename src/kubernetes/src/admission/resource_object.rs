@@ -1,10 +1,10 @@
 //! Objects that are Kuma's resources, while they are written.
 
 use model::crd::KEPT_AS_ANNOTATIONS;
-use model::{DecodeError, Form, Kind, Labels, Scope, Spec, labels, registry};
+use model::{DecodeError, Form, Key, Kind, Labels, Meta, Resource, Scope, Spec, Timestamp, labels, registry};
 use serde_json::{Value, json};
 
-use super::review::{AdmissionRequest, Refusal};
+use super::review::{AdmissionRequest, Refusal, WriteOperation};
 use crate::objects::{MetadataView, ObjectMeta, read};
 
 /// A resource that somebody writes or deletes.
@@ -63,4 +63,13 @@ impl ResourceObject {
         annotations.retain(|key, value| key != labels::DISPLAY_NAME || !value.is_empty());
         (json!(labels), json!(annotations))
     }
+}
+
+/// The policy that a request creates or updates, as it will be stored.
+pub fn written_policy(request: &AdmissionRequest) -> Option<Resource> {
+    registry::by_name(&request.kind.kind)
+        .filter(|kind| kind.is_policy && request.operation != WriteOperation::Delete)?;
+    let ResourceObject { kind, meta, mesh, labels, spec } = ResourceObject::read(request).ok()??;
+    let key = Key::new(kind, &mesh, &format!("{}.{}", meta.name, request.namespace));
+    Some(Resource { key, meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, spec, status: None })
 }

@@ -72,6 +72,16 @@ fn resources_get_the_labels_of_their_place_whatever_they_claim() {
 }
 
 #[test]
+fn unknown_fields_are_refused_unless_they_are_already_stored() {
+    let mesh = json!({"kind": "Mesh", "metadata": {"name": "default"}, "spec": {"mtls": {}}});
+    let mut request = request_of("UPDATE", "", mesh.clone());
+    let check = |request: &AdmissionRequest| in_cluster(|cluster| check_resource(request, &settings(false), cluster));
+    assert!(check(&request).unwrap_err().to_string().starts_with("spec.mtls: unknown field"));
+    request.old_object = mesh;
+    assert!(check(&request).unwrap().warnings[0].contains("MeshIdentity"));
+}
+
+#[test]
 fn a_generated_name_becomes_the_display_name() {
     let mut object = timeout(json!({}));
     let claimed = json!({"kuma.io/display-name": "other"});

@@ -7,7 +7,7 @@ use model::{Document, Form, Key, Labels, Scope, Spec, Violations, names, produce
 use super::resource_object::ResourceObject;
 use super::review::{AdmissionRequest, Allowance, Refusal, WriteOperation};
 use super::settings::{AdmissionSettings, ClusterState};
-use super::writers;
+use super::{fields, writers};
 
 /// Whether a resource may be written or deleted like this.
 ///
@@ -24,12 +24,15 @@ pub fn check_resource(
             settings.system_namespace
         )));
     }
-    let Some(resource) = ResourceObject::read(request)? else { return Ok(Allowance::default()) };
+    let Some(resource) = ResourceObject::read(request)? else {
+        return Ok(Allowance { warnings: fields::check(request)?, patch: Vec::new() });
+    };
     writers::check(request, &resource, settings)?;
     if request.operation == WriteOperation::Delete {
         return if settings.allows_unsafe_delete { Ok(()) } else { check_unused(&resource, cluster) }
             .map(|()| Allowance::default());
     }
+    let mut warnings = fields::check(request)?;
     let is_privileged = settings.is_privileged(&request.user_info.username);
     let invalid =
         |faults| Refusal::Invalid { name: resource.meta.name.clone(), kind: resource.kind.name.to_owned(), faults };
@@ -59,7 +62,7 @@ pub fn check_resource(
     if needs_mesh(request, settings) && !cluster.meshes.contains_key(&resource.mesh) {
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
     }
-    let mut warnings = (resource.kind.codec.warn)(&document);
+    warnings.extend((resource.kind.codec.warn)(&document));
     if is_for_clients
         && producer::stays_in_zone(resource.kind)
         && matches!(settings.site, labels::Site::Zone { federated: true, .. })

@@ -45,7 +45,7 @@ fn the_environment_wins_over_the_file_and_keys_match_in_any_case() {
         ],
     )
     .unwrap();
-    assert!(warnings.is_empty(), "{warnings:?}");
+    assert!(matches!(&warnings[..], [only] if only.contains("serviceVipPort has no effect")), "{warnings:?}");
     assert_eq!((settings.mode, settings.store), (Mode::Global, StoreSettings::Memory));
     assert_eq!(settings.api.http.map(|l| l.port), Some(2));
     assert_eq!(settings.access.view_config_dump.groups, ["a", "b"]);

@@ -71,6 +71,7 @@ fn tls_versions(tree: &SettingsTree, section: &str, faults: &mut Faults) {
 fn top_level(tree: &SettingsTree) -> Faults {
     let mut faults = Vec::new();
     let (mode, environment) = (tree.text("mode"), tree.text("environment"));
+    check(&mut faults, mode != "standalone", "mode standalone was removed in Kuma 3.0: use zone");
     check(
         &mut faults,
         ["zone", "global"].contains(&mode),

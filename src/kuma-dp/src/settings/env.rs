@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use model::go::boolean;
+use model::input;
 
 use super::Settings;
 use crate::go_duration;
@@ -21,7 +22,7 @@ enum Target {
 
 use Target::{Number, Size, Span, Switch, Text};
 
-/// Kuma's variables. Unknown ones are ignored; one that is set but empty counts as set.
+/// Kuma's variables. One that is set but empty counts as set.
 const VARIABLES: &[(&str, Target)] = &[
     ("KUMA_CONTROL_PLANE_URL", Text(|s| &mut s.control_plane.url)),
     ("KUMA_CONTROL_PLANE_CA_CERT", Text(|s| &mut s.control_plane.ca_cert)),
@@ -66,6 +67,12 @@ const VARIABLES: &[(&str, Target)] = &[
     ("KUMA_APPLICATION_PROBE_PROXY_PORT", Number(|s| &mut s.application_probe_proxy_port)),
     ("KUMA_APPLICATION_PROBES", Text(|s| &mut s.application_probes)),
 ];
+
+/// A warning for each `KUMA_*` variable of this process that is not a setting.
+pub(crate) fn unknown_variables() -> Vec<String> {
+    let known: Vec<_> = VARIABLES.iter().map(|(name, _)| *name).collect();
+    input::unknown_variables(&input::variable_names(std::env::vars_os()), &known, super::removed::REMOVED)
+}
 
 /// Lays the environment over the settings.
 ///

@@ -85,6 +85,9 @@ impl TransparentProxy {
             };
             let layer: Value = serde_saphyr::from_str(&text)
                 .with_context(|| format!("transparent proxy configuration {file} is not valid YAML"))?;
+            if let Err(unknown) = transparent_proxy::unknown_keys(&layer).into_result() {
+                tracing::warn!(file, "transparent proxy settings have no effect: {unknown}");
+            }
             merge(&mut merged, layer);
         }
         serde_json::from_value(merged).context("transparent proxy configuration has a field of the wrong type")

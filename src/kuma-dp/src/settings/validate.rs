@@ -10,6 +10,9 @@ impl Settings {
     /// # Errors
     /// Every fault, joined by `; `.
     pub(crate) fn validate(&self) -> Result<()> {
+        if let removed @ ("ingress" | "egress") = self.dataplane.proxy_type.as_str() {
+            bail!("invalid proxy type {removed:?}{}", model::input::kind_hint(&format!("zone-{removed}")));
+        }
         let mut faults = Vec::new();
         let mut group = |name: &str, found: Vec<String>| {
             faults.extend(found.into_iter().map(|fault| format!(".{name} is not valid: {fault}")));

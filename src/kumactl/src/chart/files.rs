@@ -18,6 +18,7 @@ pub(super) const PARTIALS: &[(&str, &str)] = templates![
     "_control_plane_pod.tpl",
     "_crds.tpl",
     "_names.tpl",
+    "_values.tpl",
     "_webhooks.tpl",
 ];
 

@@ -127,7 +127,7 @@ pub(crate) struct ControlPlaneFlags {
     pub(crate) dump_values: bool,
     /// ignored, accepted for scripts that were written for Kuma: a connection is never needed
     #[arg(long, hide = true)]
-    without_kubernetes_connection: bool,
+    pub(crate) without_kubernetes_connection: bool,
 }
 
 impl ControlPlaneFlags {

@@ -33,6 +33,12 @@ const OF_HELM: [&str; 3] = ["helm.sh/chart", "app.kubernetes.io/version", "app.k
 /// `install control-plane`.
 pub(crate) fn print_control_plane(flags: &ControlPlaneFlags) -> Result<()> {
     let values = flags.chart_values()?;
+    if flags.without_kubernetes_connection {
+        eprintln!("Warning: --without-kubernetes-connection has no effect: this command never connects");
+    }
+    for warning in warnings(&values)? {
+        eprintln!("{warning}");
+    }
     if flags.dump_values {
         print!("{}", model::yaml::to_string(&values));
         return Ok(());
@@ -44,6 +50,12 @@ pub(crate) fn print_control_plane(flags: &ControlPlaneFlags) -> Result<()> {
     manifests.sort_by_key(|manifest| ORDER.iter().position(|kind| manifest["kind"] == **kind).unwrap_or(ORDER.len()));
     print!("{}", model::yaml::to_string_multiple(&manifests));
     Ok(())
+}
+
+/// The warnings of the chart about values without effect.
+pub(super) fn warnings(values: &Value) -> Result<Vec<String>> {
+    let text = templates::render("warnings", r#"{{ include "kuma.warnings" . }}"#, &json!({"Values": values}))?;
+    Ok(text.lines().filter_map(|line| line.strip_prefix("# ")).map(str::to_owned).collect())
 }
 
 /// `install crds`.

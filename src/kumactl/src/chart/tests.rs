@@ -131,6 +131,8 @@ fn the_control_plane_knows_the_allowed_namespaces() {
 fn values_that_cannot_work_are_refused() {
     for (args, reason) in [
         ("--mode sideways", "controlPlane.mode: expected zone or global, got \"sideways\""),
+        ("--mode standalone", "use zone"),
+        ("--set ingress.enabled=true", "meshes[].ingress.enabled"),
         ("--mode global", "set controlPlane.environment to universal"),
         ("--kds-global-address x:1 --zone a", "expected grpcs://HOST:PORT"),
         ("--kds-global-address grpcs://x:1", "controlPlane.zone: "),
@@ -142,6 +144,27 @@ fn values_that_cannot_work_are_refused() {
     ] {
         let error = render(&args.split(' ').collect::<Vec<_>>()).unwrap_err();
         assert!(error.contains(reason), "{args}: {error}");
+    }
+}
+
+#[test]
+fn values_without_effect_get_a_warning() {
+    let warnings = |setting: &str| {
+        manifests::warnings(&values::read(&[], &json!({}), &[setting.to_owned()]).unwrap()).unwrap().concat()
+    };
+    assert_eq!(warnings("controlPlane.envVars.A=1,cni.image.registry=a,cni.resources.limits.cpu=1"), "");
+    let mut all =
+        json!({"global": {"image": {}}, "transparentProxy": {"configMap": {"config": transparent_proxy::defaults()}}});
+    assert_eq!(manifests::warnings(&all).unwrap().concat(), "");
+    all["global"]["image"]["registry"] = "docker.io/kumahq".into();
+    assert!(manifests::warnings(&all).unwrap().concat().contains("Kuma's images"));
+    for (setting, expected) in [
+        ("controlPlane.replica=3", "controlPlane.replica has no effect (did you mean replicas?)"),
+        ("meshes[0].ingress.enable=true", "meshes[0].ingress.enable has no effect (did you mean enabled?)"),
+        ("egress.replicas=2", "meshes[].egress"),
+        ("postgres.port=1", "controlPlane.raft"),
+    ] {
+        assert!(warnings(setting).contains(expected), "{setting}: {}", warnings(setting));
     }
 }
 

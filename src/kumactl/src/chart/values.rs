@@ -15,7 +15,7 @@ pub(super) fn read(files: &[PathBuf], flags: &Value, settings: &[String]) -> Res
     let mut given = Value::Object(serde_json::Map::new());
     for file in files {
         let text = fs::read_to_string(file).with_context(|| format!("could not read {}", file.display()))?;
-        let over = model::yaml::read(&text).with_context(|| format!("{} is no YAML", file.display()))?;
+        let over = model::yaml::read_strict(&text).with_context(|| format!("{} is no YAML", file.display()))?;
         if !(over.is_object() || over.is_null()) {
             bail!("{}: expected a map of values", file.display());
         }

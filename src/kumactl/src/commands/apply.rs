@@ -1,16 +1,10 @@
 //! `kumactl apply`.
 
-use std::collections::BTreeMap;
-use std::io::Read;
-use std::path::Path;
-use std::time::Duration;
+use std::collections::BTreeSet;
 
-use anyhow::{Context, Result, anyhow, bail};
-use identity::client_tls::{Trust, client_config};
-use model::codec::DecodeError;
-use model::document::{Submission, render};
-use model::registry::by_name;
-use model::{Document, Form, Key, Kind, Meta, Resource, Scope, Timestamp};
+use anyhow::{Result, anyhow, bail};
+use model::document::render;
+use model::{Document, Form, Resource};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
@@ -18,30 +12,33 @@ use serde_json::Value;
 use crate::cli::ApplyFlags;
 use crate::client::{ApiError, Client};
 use crate::key_values;
+use crate::manifests::{self, Manifest};
 use crate::output::resource_yaml;
 use crate::resources::item_path;
-
-/// Timeout for fetching a URL.
-const URL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates or replaces the resources in a file. If one of them is invalid, none is applied.
 ///
 /// # Errors
 /// If a resource cannot be read, is invalid, or is refused by the control plane.
 pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()> {
-    let text = read(&flags.file).await?;
-    if text.trim().is_empty() {
-        bail!("no resource(s) passed to apply");
-    }
-    let resources = parse_all(&text, &key_values::parse(&flags.vars)?)?;
+    let text = manifests::read(&flags.file).await?;
+    let resources = to_apply(manifests::parse_all(&text, &key_values::parse(&flags.vars)?)?)?;
     if flags.dry_run {
+        for resource in &resources {
+            let Resource { key, meta, spec, .. } = resource;
+            for warning in
+                (key.kind.codec.warn)(&Document { mesh: &key.mesh, name: &key.name, labels: &meta.labels, spec })
+            {
+                eprintln!("Warning: {}: {warning}", describe(resource));
+            }
+        }
         let shown: Vec<_> = resources.iter().map(show).collect::<Result<_>>()?;
         print!("{}", shown.join("---\n"));
         return Ok(());
     }
     let client = client?;
     crate::version::check(&client).await;
-    for resource in &resources {
+    for (i, resource) in resources.iter().enumerate() {
         let outcome = apply(resource, &client).await;
         let described = describe(resource);
         match outcome {
@@ -51,141 +48,41 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
                     eprintln!("Warning: {warning}");
                 }
             }
-            Err(error) => bail!("{described}: failed server side: {}", refusal(&error)),
+            Err(error) => {
+                if resources.len() > 1 {
+                    eprintln!("{i} of {} resources were applied", resources.len());
+                }
+                bail!("{described}: failed server side: {}", refusal(&error));
+            }
         }
     }
     Ok(())
 }
 
-/// Reads a file, a folder, a URL or standard input.
-pub(crate) async fn read(source: &str) -> Result<String> {
-    if source == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).context("error while reading standard input")?;
-        return Ok(text);
-    }
-    if source.starts_with("http://") || source.starts_with("https://") {
-        return fetch(source).await;
-    }
-    let path = Path::new(source);
-    if path.is_dir() {
-        return read_folder(path);
-    }
-    std::fs::read_to_string(path).with_context(|| format!("error while reading provided file: {source}"))
-}
-
-async fn fetch(url: &str) -> Result<String> {
-    let tls = client_config(&Trust::System, None)?;
-    let client = reqwest::Client::builder().tls_backend_preconfigured(tls).timeout(URL_TIMEOUT).build()?;
-    let response = client.get(url).send().await.with_context(|| format!("error while retrieving URL {url}"))?;
-    if response.status().as_u16() != 200 {
-        bail!("error while retrieving URL {url}: it answered {}", response.status());
-    }
-    response.text().await.with_context(|| format!("error while retrieving URL {url}"))
-}
-
-/// All YAML and JSON files in a folder, sorted by path, as one text.
-fn read_folder(path: &Path) -> Result<String> {
-    let entries =
-        std::fs::read_dir(path).with_context(|| format!("error while reading provided file: {}", path.display()))?;
-    let mut files: Vec<_> = entries
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|file| file.is_file())
-        .filter(|file| {
-            let extension = file.extension().and_then(|e| e.to_str()).unwrap_or_default().to_ascii_lowercase();
-            matches!(extension.as_str(), "yaml" | "yml" | "json")
-        })
-        .collect();
-    files.sort();
-    let texts: Vec<_> = files
-        .iter()
-        .map(|file| {
-            std::fs::read_to_string(file)
-                .with_context(|| format!("error while reading provided file: {}", file.display()))
-        })
-        .collect::<Result<_>>()?;
-    Ok(texts.join("\n---\n"))
-}
-
-/// Parses all documents, and prints all errors to standard error.
-pub(crate) fn parse_all(text: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Resource>> {
-    let mut resources = Vec::new();
-    let mut failed = false;
-    for (i, document) in split(text).into_iter().enumerate() {
-        let rendered = if variables.is_empty() { Ok(document) } else { model::mustache::render(&document, variables) };
-        match rendered.map_err(|e| format!("failed to parse resource: {e}")).and_then(|text| parse(&text)) {
-            Ok(resource) => resources.push(resource),
-            Err(reason) => {
-                eprintln!("resource[{i}]: {reason}");
-                failed = true;
+/// The resources to write. The REST API has no namespaces, so a policy must not depend on its namespace.
+fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
+    let (mut resources, mut keys) = (Vec::new(), BTreeSet::new());
+    for Manifest { resource, namespace, mut warnings } in manifests {
+        let is_system = resource.label(model::labels::POLICY_ROLE) == Some("system");
+        if let Some(namespace) = namespace.filter(|namespace| namespace != manifests::SYSTEM_NAMESPACE && !is_system) {
+            if resource.key.kind.is_policy {
+                bail!(
+                    "{}: metadata.namespace: the policy would apply to the whole mesh, not only to namespace {namespace:?}; \
+                     use kubectl, or remove the namespace and select proxies with spec.targetRef",
+                    describe(&resource)
+                );
             }
+            warnings.push(format!("metadata.namespace {namespace:?} has no effect outside Kubernetes"));
         }
-    }
-    if failed {
-        bail!("failed to validate some resources");
-    }
-    if resources.is_empty() {
-        bail!("no resource(s) passed to apply");
+        if !keys.insert(resource.key.clone()) {
+            warnings.push("it is defined more than once; the last definition is kept".to_owned());
+        }
+        for warning in warnings {
+            eprintln!("Warning: {}: {warning}", describe(&resource));
+        }
+        resources.push(resource);
     }
     Ok(resources)
-}
-
-/// Splits at lines that start with `---`. Empty documents and documents with only a comment are dropped.
-fn split(text: &str) -> Vec<String> {
-    let mut documents = vec![String::new()];
-    for line in text.lines() {
-        if line.starts_with("---") {
-            documents.push(String::new());
-        } else if let Some(document) = documents.last_mut() {
-            document.push_str(line);
-            document.push('\n');
-        }
-    }
-    documents.retain(|document| {
-        let trimmed = document.trim();
-        !(trimmed.is_empty() || trimmed.starts_with('#') && trimmed.lines().count() == 1)
-    });
-    documents
-}
-
-fn parse(text: &str) -> Result<Resource, String> {
-    let unparsable = |reason: &dyn std::fmt::Display| format!("failed to parse resource: {reason}");
-    let document = model::yaml::read(text).map_err(|e| unparsable(&e))?;
-    let ty = document.get("type").and_then(Value::as_str).unwrap_or_default();
-    let Some(kind) = by_name(ty) else {
-        return Err(unparsable(&format!("invalid meta type: {ty:?}, expected the type of a Kuma resource")));
-    };
-    let submission = Submission::read(kind, document).map_err(|error| match error {
-        DecodeError::Malformed(reason) => unparsable(&reason),
-        DecodeError::Invalid(violations) => unparsable(&violations),
-    })?;
-    check(kind, &submission)?;
-    let mut meta = Meta::new(zero_time());
-    meta.labels = submission.labels;
-    let key = Key::new(kind, &submission.mesh, &submission.name);
-    Ok(Resource { key, meta, spec: submission.spec, status: None })
-}
-
-fn check(kind: Kind, submission: &Submission) -> Result<(), String> {
-    let mut faults = model::names::check_name(&submission.name);
-    if kind.scope == Scope::Mesh {
-        faults.append(model::names::check_mesh(&submission.mesh));
-    }
-    if !faults.is_empty() {
-        return Err(format!("failed to read meta: {faults}"));
-    }
-    let faults = (kind.codec.validate)(&Document {
-        mesh: &submission.mesh,
-        name: &submission.name,
-        labels: &submission.labels,
-        spec: &submission.spec,
-    });
-    if faults.is_empty() { Ok(()) } else { Err(format!("failed to parse resource: {faults}")) }
-}
-
-/// Go's zero time, used where a resource has no time yet.
-fn zero_time() -> Timestamp {
-    Timestamp::from_second(-62_135_596_800).unwrap_or(Timestamp::MIN)
 }
 
 fn show(resource: &Resource) -> Result<String> {
@@ -240,17 +137,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_are_split_and_comments_dropped() {
-        assert_eq!(split("a: 1\n--- # x\nb: 2\n---\n# only\n---\n\n"), ["a: 1\n", "b: 2\n"]);
-    }
-
-    #[test]
     fn variables_are_filled_in_and_the_result_is_shown_as_kuma_does() {
         let template = "type: Dataplane\nmesh: default\nname: {{ name }}\nnetworking: {address: 2.2.2.2, inbound: \
                         [{port: 80}]}\n";
         let variables = [("name".to_owned(), "sample".to_owned())].into();
-        let resources = parse_all(template, &variables).unwrap();
-        let shown = show(&resources[0]).unwrap();
+        let resources = manifests::parse_all(template, &variables).unwrap();
+        let shown = show(&resources[0].resource).unwrap();
         assert_eq!(
             shown,
             "creationTime: \"0001-01-01T00:00:00Z\"\nkri: kri_dp_default___sample_\nmesh: default\nmodificationTime: \
@@ -260,8 +152,14 @@ mod tests {
     }
 
     #[test]
-    fn unknown_types_and_invalid_fields_are_refused() {
-        assert!(parse("type: Nothing\nname: a").unwrap_err().contains("invalid meta type: \"Nothing\""));
-        assert!(parse("type: Mesh\nname: A").unwrap_err().starts_with("failed to read meta: name: invalid"));
+    fn a_policy_of_a_namespace_is_not_widened_to_the_mesh() {
+        let applied = |namespace: &str| {
+            let text = format!(
+                "apiVersion: kuma.io/v1alpha1\nkind: MeshPassthrough\nmetadata: {{name: a, namespace: {namespace}}}\nspec: {{default: {{passthroughMode: All}}}}"
+            );
+            to_apply(manifests::parse_all(&text, &[].into()).unwrap())
+        };
+        assert_eq!(&*applied("kuma-system").unwrap()[0].key.name, "a");
+        assert!(applied("shop").unwrap_err().to_string().contains("metadata.namespace"));
     }
 }

@@ -5,7 +5,7 @@ use reqwest::Method;
 
 use crate::cli::DeleteFlags;
 use crate::client::{ApiError, Client};
-use crate::resources::{by_argument, item_path, named};
+use crate::resources::{by_argument, item_path, named, successor};
 
 /// Deletes a resource.
 ///
@@ -15,7 +15,7 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     let Some(kind) = by_argument(&flags.kind) else {
         let mut allowed: Vec<_> = named().map(|kind| kind.kumactl_arg).chain(["global-secret"]).collect();
         allowed.sort_unstable();
-        bail!("unknown TYPE: {}. Allowed values: {}", flags.kind, allowed.join(", "));
+        bail!("unknown TYPE: {}{}. Allowed values: {}", flags.kind, successor(&flags.kind), allowed.join(", "));
     };
     if kind.read_only {
         bail!("TYPE: {} is readOnly, can't use it for write action", flags.kind);

@@ -27,9 +27,15 @@ pub(crate) async fn run(command: GenerateCommand, client: Result<Client>) -> Res
     let generated = match command {
         GenerateCommand::DataplaneToken { valid_for, name, mesh, tag, proxy_type, workload, offline } => {
             if !matches!(proxy_type.as_str(), "" | "dataplane") {
-                bail!("{proxy_type} is not a valid proxy type");
+                bail!(
+                    "{proxy_type} is not a valid proxy type{}",
+                    crate::resources::successor(&format!("zone-{proxy_type}"))
+                );
             }
             let tags = key_values::parse(&tag)?;
+            if tags.contains_key("kuma.io/service") {
+                eprintln!("Warning: inbounds have no tag kuma.io/service since Kuma 3.0: use --workload");
+            }
             let tags = tags.into_iter().map(|(key, values)| (key, sorted(values.split(',')))).collect();
             let claims = DataplaneClaims { name, mesh, tags, proxy_type, workload };
             dataplane_token(claims, valid_for, &offline, client)

@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::commands::zones::ZoneStates;
 use crate::output::{ago, indent, resource_yaml, table, time};
 use crate::pages::{self, Page};
-use crate::resources::{by_argument, by_list_argument, item_path, list_path};
+use crate::resources::{by_argument, by_list_argument, item_path, list_path, successor};
 
 /// Prints a resource or a list.
 ///
@@ -22,12 +22,12 @@ pub(crate) async fn run(flags: &GetFlags, client: &Client, now: Timestamp) -> Re
     let text = match &flags.name {
         Some(name) => match by_argument(&flags.kind) {
             Some(kind) => item(flags, kind, name, client, now).await?,
-            None => bail!("unknown command {:?} for \"kumactl get\"", flags.kind),
+            None => bail!("unknown command {:?} for \"kumactl get\"{}", flags.kind, successor(&flags.kind)),
         },
         None => match (by_list_argument(&flags.kind), by_argument(&flags.kind)) {
             (Some(kind), _) => list(flags, kind, client, now).await?,
             (None, Some(_)) => bail!("accepts 1 arg(s), received 0"),
-            (None, None) => bail!("unknown command {:?} for \"kumactl get\"", flags.kind),
+            (None, None) => bail!("unknown command {:?} for \"kumactl get\"{}", flags.kind, successor(&flags.kind)),
         },
     };
     print!("{text}");

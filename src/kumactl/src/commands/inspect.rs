@@ -11,7 +11,7 @@ use crate::commands::wait::unheard;
 use crate::commands::zones::{COLUMNS, ZoneStates};
 use crate::output::{ago, date, indent, table, time};
 use crate::pages;
-use crate::resources::by_argument;
+use crate::resources::{by_argument, successor};
 
 /// Prints the state of dataplanes, zones, meshes and policies.
 ///
@@ -28,7 +28,7 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
         (what, name) => match (by_argument(what).filter(|kind| kind.is_policy), name) {
             (Some(kind), Some(name)) => policy(flags, kind.path, name, client).await?,
             (Some(_), None) => bail!("accepts 1 arg(s), received 0"),
-            (None, _) => bail!("unknown command {what:?} for \"kumactl inspect\""),
+            (None, _) => bail!("unknown command {what:?} for \"kumactl inspect\"{}", successor(what)),
         },
     };
     print!("{text}");

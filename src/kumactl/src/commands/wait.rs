@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use crate::cli::WaitFlags;
 use crate::client::Client;
-use crate::commands::apply;
 use crate::resources::item_path;
 
 /// The header with the revision of a write, or of a resource that is read.
@@ -159,10 +158,8 @@ fn text<'a>(value: &'a Value, field: &str) -> &'a str {
 
 /// The revisions of the resources in a file, oldest first.
 async fn revisions_of(file: &str, client: &Client) -> Result<BTreeSet<u64>> {
-    let text = apply::read(file).await?;
     let mut revisions = BTreeSet::new();
-    for resource in apply::parse_all(&text, &std::collections::BTreeMap::new())? {
-        let key = &resource.key;
+    for key in crate::manifests::stored_keys(file, client).await? {
         let path = item_path(key.kind, &key.mesh, &key.name);
         let answer = client.send(reqwest::Method::GET, &path, None).await?;
         let revision = answer.headers.get(REVISION_HEADER).and_then(|v| v.to_str().ok()?.parse().ok());

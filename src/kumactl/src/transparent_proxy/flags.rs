@@ -219,7 +219,8 @@ fn merge_files(settings: &mut Value, files: &[String], read: impl Fn(&str) -> st
                 "unable to access configuration file '{file}', please check if the file exists and has the correct permissions"
             )
         })?;
-        let document = model::yaml::read(&text).context("failed to load configuration from provided input")?;
+        let document = model::yaml::read_strict(&text).context("failed to load configuration from provided input")?;
+        config::unknown_keys(&document).into_result().with_context(|| format!("invalid configuration in {file}"))?;
         config::merge(settings, document);
     }
     Ok(())

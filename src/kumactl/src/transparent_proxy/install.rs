@@ -18,6 +18,9 @@ pub(crate) fn install(flags: &InstallFlags) -> Result<()> {
     machine::check_rights(config.dry_run)?;
     let uid = machine::uid(&config.kuma_dp_user).context("failed to initialize config")?;
     let warn = |warning: &str| eprintln!("# [WARNING]: {warning}");
+    for warning in transparent_proxy::unknown_variables(model::input::variable_names(std::env::vars_os())) {
+        warn(&warning);
+    }
     let programs = match iptables::find(&config.iptables_executables) {
         Ok(programs) => Some(programs),
         Err(error) if config.dry_run => {

@@ -53,6 +53,18 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     let error = post(&of_namespace("shop", "meshtimeouts"), timeout("-1h")).await.unwrap_err();
     assert!(error.contains("spec.to[0].default.idleTimeout: "), "{error}");
 
+    // The API server does not prune unknown fields, and the successor of a removed value is named.
+    for (field, value, expected) in [
+        ("spec", json!({"to": [{"default": {"idelTimeout": "1s"}}]}), "spec.to[0].default.idelTimeout: unknown field"),
+        ("spec", json!({"targetRef": {"kind": "MeshSubset"}}), "use kind Dataplane"),
+        ("mesh", json!("other"), "use the label kuma.io/mesh"),
+    ] {
+        let mut policy = timeout("1h");
+        policy[field] = value;
+        let error = post(&of_namespace("shop", "meshtimeouts?fieldValidation=Ignore"), policy).await.unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+
     // Sidecars.
     let injected = post(&pods_of("shop"), pod("web", json!({}))).await.unwrap();
     let names: Vec<_> = injected["spec"]["initContainers"].as_array().unwrap().iter().map(|c| &c["name"]).collect();

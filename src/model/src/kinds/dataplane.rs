@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::proto_json::{self, is_default, proto_enum};
@@ -20,7 +21,7 @@ pub use registration::{Registration, registering_token};
 pub use transparent_proxying::{IpFamilyMode, ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Spec of a Dataplane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Dataplane {
     /// What it listens on and calls; required.
@@ -66,7 +67,7 @@ impl Dataplane {
 }
 
 /// What a proxy listens on and calls.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Networking {
     /// Address of the proxy: an IP address or a name.
@@ -117,7 +118,7 @@ impl Networking {
 }
 
 /// A destination with an address of its own.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Outbound {
     /// Address on which the workload reaches it; empty means loopback.
@@ -139,7 +140,7 @@ impl Outbound {
 }
 
 /// The destination of an outbound.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OutboundRef {
     /// Its kind.
@@ -166,7 +167,7 @@ proto_enum! {
 }
 
 /// A gateway that is no part of the mesh.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Gateway {
     /// Its tags.
@@ -178,7 +179,7 @@ pub struct Gateway {
 }
 
 /// Envoy's admin API.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EnvoyAdminPort {
     /// Its port.

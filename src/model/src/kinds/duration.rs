@@ -222,6 +222,8 @@ impl Serialize for ProtoDuration {
     }
 }
 
+crate::schema::same_schema!(ProtoDuration, String);
+
 impl<'de> Deserialize<'de> for ProtoDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         read(deserializer)

@@ -1,12 +1,13 @@
 //! Mesh: a namespace of dataplanes, services and policies that trust one another.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
 /// Spec of a Mesh. The removed fields of older versions are ignored.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Mesh {
     /// Type names of default policies that are not created with the mesh, or `*` for none at all.
@@ -14,6 +15,10 @@ pub struct Mesh {
     pub skip_creating_initial_policies: Vec<String>,
 }
 
-impl SpecType for Mesh {}
+impl SpecType for Mesh {
+    fn schema() -> Option<&'static crate::schema::Schema> {
+        Some(crate::schema::derived!(Mesh))
+    }
+}
 
 pub(crate) const CODEC: Codec = proto::<Mesh>();

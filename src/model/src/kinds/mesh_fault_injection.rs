@@ -10,7 +10,7 @@ use super::policy_parts::{self, Rule, To};
 use super::registered::{SpecType, plain};
 use super::rules::{MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, not_negative, percentage};
 use super::target_ref::{self, RefKind, TargetRef};
-use crate::codec::Codec;
+use crate::codec::{Codec, Document};
 use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
@@ -111,6 +111,10 @@ impl SpecType for MeshFaultInjection {
             ])
         });
         Some(&SCHEMA)
+    }
+
+    fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
+        policy_parts::ignored_to(&self.to).into_iter().collect()
     }
 
     fn check(&self, faults: &mut Violations) {

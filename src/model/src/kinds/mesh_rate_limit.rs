@@ -159,7 +159,7 @@ impl SpecType for MeshRateLimit {
                     "'spec.{path}.default.local.http.requestRate.status' must be 400 or higher. Please update your configuration."
                 )
             })
-            .collect()
+            .chain(policy_parts::ignored_to(&self.to)).collect()
     }
 }
 

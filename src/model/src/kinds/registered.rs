@@ -11,7 +11,7 @@ use crate::violation::Violations;
 
 /// The spec of a kind: its schema and its rules.
 pub(crate) trait SpecType: DeserializeOwned + Serialize + Send + Sync + 'static {
-    /// The schema of a plugin kind; protobuf-born kinds have none.
+    /// Its schema; `None` for kinds that users cannot write.
     fn schema() -> Option<&'static Schema> {
         None
     }
@@ -59,9 +59,9 @@ where
     Codec { decode_status: |raw| decode_field::<S>("status", raw), restore_status: restore::<S>, ..plain::<T>() }
 }
 
-/// A codec of a protobuf-born kind: `null` means absent.
+/// A codec of a protobuf-born kind: `null` means absent, and the schema only says which fields exist.
 pub(crate) const fn proto<T: SpecType>() -> Codec {
-    Codec { decode: decode_proto::<T>, ..plain::<T>() }
+    Codec { decode: decode_proto::<T>, default: |_| {}, schema: |_| Violations::new(), ..plain::<T>() }
 }
 
 fn decode_proto<T: SpecType>(mut raw: Value) -> Result<Spec, DecodeError> {

@@ -12,11 +12,12 @@ use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
 /// Spec of a Secret or a GlobalSecret.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct Secret {
     /// The value; absent when the secret has none.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
     pub data: Option<SecretBytes>,
 }
 
@@ -88,6 +89,10 @@ impl<'de> Deserialize<'de> for SecretBytes {
     }
 }
 
-impl SpecType for Secret {}
+impl SpecType for Secret {
+    fn schema() -> Option<&'static crate::schema::Schema> {
+        Some(crate::schema::derived!(Secret))
+    }
+}
 
 pub(crate) const CODEC: Codec = proto::<Secret>();

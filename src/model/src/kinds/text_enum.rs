@@ -47,6 +47,8 @@ macro_rules! text_enum {
             }
         }
 
+        $crate::schema::same_schema!($name, String);
+
         impl ::serde::Serialize for $name {
             fn serialize<S: ::serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.serialize_str(self.as_str())

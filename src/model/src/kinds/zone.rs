@@ -1,12 +1,13 @@
 //! Zone: a zone control plane that a global control plane knows.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
 /// Spec of a Zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Zone {
     /// Whether its resources are passed on to other zones; absent means yes.
@@ -21,6 +22,10 @@ impl Zone {
     }
 }
 
-impl SpecType for Zone {}
+impl SpecType for Zone {
+    fn schema() -> Option<&'static crate::schema::Schema> {
+        Some(crate::schema::derived!(Zone))
+    }
+}
 
 pub(crate) const CODEC: Codec = proto::<Zone>();

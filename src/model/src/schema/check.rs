@@ -144,7 +144,7 @@ impl Schema {
             }
         }
         for (name, schema) in &self.properties {
-            if let Some(field) = fields.get(*name) {
+            if let Some(field) = fields.get(name) {
                 schema.check(&below(name), field, faults);
             }
         }

@@ -5,8 +5,8 @@ use serde_json::{Map, Value, json};
 use super::Schema;
 
 impl Schema {
-    /// The schema as a structural schema of Kubernetes (OpenAPI 3.0). Kubernetes removes the fields that it does not
-    /// name.
+    /// The schema as a structural schema of Kubernetes (OpenAPI 3.0). It preserves unknown fields, because
+    /// Kubernetes would otherwise remove them before the webhooks can refuse them.
     pub fn openapi(&self) -> Value {
         if self.int_or_string {
             return json!({"anyOf": [{"type": "integer"}, {"type": "string"}], "x-kubernetes-int-or-string": true});
@@ -17,7 +17,10 @@ impl Schema {
                 out.insert(name.to_owned(), value);
             }
         };
-        set("x-kubernetes-preserve-unknown-fields", self.kind.is_none().then_some(Value::Bool(true)));
+        set(
+            "x-kubernetes-preserve-unknown-fields",
+            (self.kind.is_none() || self.is_struct()).then_some(Value::Bool(true)),
+        );
         set("type", self.kind.map(|kind| kind.name().into()));
         set("format", self.format.map(Value::from));
         set("enum", (!self.choices.is_empty()).then(|| self.choices.clone().into()));
@@ -30,7 +33,7 @@ impl Schema {
         set("maxItems", self.items_max.map(Value::from));
         set("pattern", self.pattern.as_ref().map(|pattern| pattern.as_str().into()));
         let properties: Map<_, _> =
-            self.properties.iter().map(|(name, schema)| ((*name).to_owned(), schema.openapi())).collect();
+            self.properties.iter().map(|(name, schema)| (name.clone(), schema.openapi())).collect();
         set("properties", (!properties.is_empty()).then(|| properties.into()));
         set("required", (!self.required.is_empty()).then(|| self.required.clone().into()));
         set("items", self.items.as_ref().map(|schema| schema.openapi()));

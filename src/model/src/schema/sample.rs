@@ -53,7 +53,7 @@ impl Schema {
         match (value, &self.items) {
             (Value::Object(fields), _) if !self.properties.is_empty() => {
                 let (name, property) = &self.properties[draw.below(self.properties.len())];
-                property.mutate(fields.entry(*name).or_insert(Value::Null), &format!("{path}.{name}"), draw);
+                property.mutate(fields.entry(name).or_insert(Value::Null), &format!("{path}.{name}"), draw);
             }
             (Value::Array(items), Some(schema)) => {
                 if items.is_empty() || items.len() < ITEMS_MAX && draw.below(6) == 0 {
@@ -80,8 +80,8 @@ impl Schema {
             // The field that a type is about: `urlRewrite` for `URLRewrite`.
             let is_branch =
                 fields.get("type").and_then(Value::as_str).is_some_and(|chosen| chosen.eq_ignore_ascii_case(name));
-            if is_branch || self.required.contains(name) || draw.below(3) == 0 {
-                fields.insert((*name).to_owned(), property.sample(&format!("{path}.{name}"), draw));
+            if is_branch || self.required.contains(&name.as_str()) || draw.below(3) == 0 {
+                fields.insert(name.clone(), property.sample(&format!("{path}.{name}"), draw));
             }
         }
         Value::Object(fields)

@@ -169,7 +169,7 @@ async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
     store.commit(Txn::new().put(model::Key::new(kind, "default", "slow.shop"), labels, spec)).await.unwrap();
     let one_object = Quota::new(|count| usize::from(count == "objects"));
     let quotas = QuotaTracker::new(&settings.admission.site, one_object, Quota::default());
-    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_quotas(Some((quotas, store)));
+    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some((quotas, store)));
     for (operation, namespace, name, is_refused) in [
         ("CREATE", "shop", "new", true),
         ("UPDATE", "shop", "slow", false),

@@ -1,5 +1,6 @@
 //! The inbounds of a Dataplane: the ports of its workload.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kinds::duration::ProtoDuration;
@@ -21,7 +22,7 @@ proto_enum! {
 }
 
 /// A port of the workload.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Inbound {
     /// Port of the proxy.
@@ -94,7 +95,7 @@ impl Inbound {
 }
 
 /// Health of an inbound.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct InboundHealth {
     /// Whether the workload is ready.
@@ -103,7 +104,7 @@ pub struct InboundHealth {
 }
 
 /// How the proxy checks the workload.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ServiceProbe {
     /// Time between checks.
@@ -132,5 +133,5 @@ pub struct ServiceProbe {
 }
 
 /// A check that opens a connection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TcpProbe {}

@@ -1,5 +1,6 @@
 //! The listeners of a zone proxy.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kinds::proto_json::{self, is_default, proto_enum};
@@ -29,7 +30,7 @@ proto_enum! {
 }
 
 /// A listener of a zone proxy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Listener {
     /// What it does.

@@ -34,6 +34,10 @@ fn check_searches<'a>(faults: &mut Violations, field: &str, all: impl Iterator<I
 }
 
 impl SpecType for Dataplane {
+    fn schema() -> Option<&'static crate::schema::Schema> {
+        Some(crate::schema::derived!(Dataplane))
+    }
+
     fn check(&self, faults: &mut Violations) {
         match &self.networking {
             None => faults.add("networking", MUST_BE_DEFINED),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kinds::proto_json::{self, is_default, proto_enum};
@@ -22,7 +23,7 @@ proto_enum! {
 }
 
 /// Redirection of the workload's traffic.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TransparentProxying {
     /// Port to which inbound traffic is redirected.
@@ -47,7 +48,7 @@ pub struct TransparentProxying {
 }
 
 /// The only destinations that are configured; none when empty.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReachableBackendRefs {
     /// References to them.
@@ -56,7 +57,7 @@ pub struct ReachableBackendRefs {
 }
 
 /// A reference to a reachable destination.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReachableBackendRef {
     /// Its kind.

@@ -1,0 +1,11 @@
+//! Resources in files, in the form of the REST API or of Kubernetes.
+
+mod kubernetes;
+mod parse;
+mod source;
+mod stored;
+
+pub(crate) use kubernetes::SYSTEM_NAMESPACE;
+pub(crate) use parse::{Manifest, parse_all};
+pub(crate) use source::read;
+pub(crate) use stored::stored_keys;

@@ -1,0 +1,113 @@
+//! Warnings for the author of a policy that is valid, but has no effect on the mesh as it is now.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::kinds::mesh_identity::{MeshIdentity, best_match};
+use model::kinds::target_ref::{RefKind, TargetRef};
+use model::kri::display_name;
+use model::labels::{DISPLAY_NAME, NAMESPACE};
+use model::{Kind, Resource, VIOLATIONS_MAX, registry, shortened};
+
+use crate::backend::{self, Referrer};
+use crate::destinations::PolicyTargets;
+use crate::outbound::selects_nothing;
+use crate::policy::{Policy, PolicyRole};
+use crate::selection::{ProxySubject, Selection, select};
+use crate::target_ref::section_of;
+
+/// The warnings for a policy that is being written. `in_mesh` lists the resources of a kind in its mesh.
+pub fn for_write<'a, I>(policy: Resource, in_mesh: impl Fn(Kind) -> I) -> Vec<String>
+where
+    I: Iterator<Item = &'a Arc<Resource>>,
+{
+    let Ok(policy) = Policy::read(&Arc::new(policy)) else { return Vec::new() };
+    let mut warnings = Vec::new();
+    if [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&policy.resource.key.kind) {
+        let identities: Vec<_> = in_mesh(registry::MESH_IDENTITY).collect();
+        warnings.extend(missing_identity(&policy, &identities, in_mesh(registry::DATAPLANE)));
+    }
+    // A policy for a whole mesh cannot have a wrong selector, and is often written before the first proxy starts.
+    let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
+    if (target.kind != RefKind::Mesh || namespace.is_some())
+        && !in_mesh(registry::DATAPLANE).any(|dataplane| selects(&policy, dataplane))
+    {
+        let place = namespace.map(|name| format!(" and namespace {name:?}")).unwrap_or_default();
+        let mesh = &policy.resource.key.mesh;
+        warnings.push(format!("spec.targetRef selects no proxy in mesh {mesh:?}{place}: {}", describe(target)));
+    }
+    warnings.extend(missing_destinations(&policy, &destinations(&policy, in_mesh)).take(VIOLATIONS_MAX));
+    warnings
+}
+
+/// The namespace to whose proxies a policy is restricted.
+fn own_namespace(policy: &Policy) -> Option<&str> {
+    policy.resource.label(NAMESPACE).filter(|_| matches!(policy.role, PolicyRole::Consumer | PolicyRole::WorkloadOwner))
+}
+
+/// Compares labels first, so that most Dataplanes are not decoded.
+fn selects(policy: &Policy, dataplane: &Resource) -> bool {
+    let label = |key: &str| if key == DISPLAY_NAME { Some(display_name(dataplane)) } else { dataplane.label(key) };
+    policy.spec.target_ref.labels.iter().flatten().all(|(key, value)| label(key) == Some(value.as_str()))
+        && own_namespace(policy).is_none_or(|namespace| label(NAMESPACE) == Some(namespace))
+        && ProxySubject::read(dataplane).is_ok_and(|subject| select(policy, &subject) != Selection::None)
+}
+
+fn missing_identity<'a>(
+    policy: &Policy,
+    identities: &[&'a Arc<Resource>],
+    mut dataplanes: impl Iterator<Item = &'a Arc<Resource>>,
+) -> Option<String> {
+    const EFFECT: &str = "traffic is plain text and every client is allowed";
+    let issues = |identity: &Arc<Resource>| identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some());
+    let (kind, mesh) = (policy.resource.key.kind, &policy.resource.key.mesh);
+    if !identities.iter().copied().any(issues) {
+        return Some(format!(
+            "this {kind} has no effect until mesh {mesh:?} has a MeshIdentity with a provider: {EFFECT}"
+        ));
+    }
+    let has_identity =
+        |dataplane: &Resource| best_match(identities.iter().copied(), &dataplane.meta.labels).is_some_and(issues);
+    let name = &dataplanes.find(|dataplane| !has_identity(dataplane) && selects(policy, dataplane))?.key.name;
+    Some(format!("this {kind} has no effect on proxies that no MeshIdentity selects, such as {name:?}: their {EFFECT}"))
+}
+
+/// The destinations that have a kind and a name which the policy refers to.
+fn destinations<'a, I>(policy: &Policy, in_mesh: impl Fn(Kind) -> I) -> PolicyTargets
+where
+    I: Iterator<Item = &'a Arc<Resource>>,
+{
+    let backends: Vec<_> = policy.spec.to.iter().flat_map(|item| backend::of_route(&item.conf)).collect();
+    let targets = policy.spec.to.iter().map(|item| &item.target_ref).chain(backends.iter().map(|one| &one.target));
+    let wanted: BTreeSet<_> = targets.map(|target| (target.kind.as_str(), target.label(DISPLAY_NAME))).collect();
+    let kinds: BTreeSet<_> = wanted.iter().filter_map(|(kind, _)| registry::by_name(kind)).collect();
+    PolicyTargets::new(kinds.into_iter().flat_map(in_mesh).filter(|resource| {
+        [None, Some(display_name(resource))].iter().any(|name| wanted.contains(&(resource.key.kind.name, *name)))
+    }))
+}
+
+fn missing_destinations(policy: &Policy, destinations: &PolicyTargets) -> impl Iterator<Item = String> {
+    let referrer = Referrer { namespace: &policy.kri.namespace, called: None, anywhere: true };
+    policy.spec.to.iter().enumerate().flat_map(move |(i, item)| {
+        let target = selects_nothing(policy, &item.target_ref, destinations)
+            .then(|| format!("spec.to[{i}].targetRef selects no destination: {}", describe(&item.target_ref)));
+        let backends = backend::of_route(&item.conf).filter_map(move |backend| {
+            let section = section_of(&backend);
+            let problem = match referrer.resolve(&backend, destinations) {
+                Ok(found) if section.is_empty() || found.destination.port_of_backend(&section).is_some() => {
+                    return None;
+                }
+                Ok(_) => format!("has no port {section}"),
+                Err(_) => "selects no destination".to_owned(),
+            };
+            Some(format!("a backend of spec.to[{i}] {problem}: {}", describe(&backend.target)))
+        });
+        target.into_iter().chain(backends)
+    })
+}
+
+fn describe(target: &TargetRef) -> String {
+    let labels: String = target.labels.iter().flatten().map(|(key, value)| format!(", {key}={value}")).collect();
+    let section = target.section().map(|name| format!(", sectionName {name}")).unwrap_or_default();
+    shortened(format!("kind {}{labels}{section}", target.kind))
+}

@@ -1,0 +1,104 @@
+//! Warnings for settings that are unknown, were removed, or have no effect.
+
+use std::collections::BTreeSet;
+
+use model::input::{self, Successors};
+
+use crate::table::{OTHER_SPELLINGS, keys};
+use crate::tree::SettingsTree;
+
+/// Settings of Kuma 2.x.
+#[rustfmt::skip]
+const REMOVED: Successors = Successors(&[
+    ("experimental.autoReachableServices", "use a MeshScope"),
+    ("experimental.deltaXds experimental.sidecarContainers experimental.gatewayAPI experimental.kds* *unifiedResourceNamingEnabled *builtinDNS.experimentalProxy *injector.otelPipeEnabled", "this is always on"),
+    ("experimental.ingressTagFilters multizone.zone.ingressUpdateInterval", "zones exchange MeshServices and MeshZoneAddresses"),
+    ("dnsServer.CIDR", "use ipam.meshService.cidr"),
+    ("dnsServer.serviceVipEnabled experimental.useTagFirstVirtualOutboundModel experimental.skipPersistedVIPs runtime.universal.vipRefreshInterval", "MeshServices have the virtual IPs, and HostnameGenerators name them"),
+    ("defaults.createMeshRoutingResources", "traffic needs no default route; allow it with a MeshTrafficPermission"),
+    ("runtime.universal.zoneResourceCleanupAge", "use runtime.universal.dataplaneCleanupAge"),
+    ("*virtualProbesEnabled *virtualProbesPort", "use runtime.kubernetes.injector.applicationProbeProxyPort"),
+    ("*sidecarContainer.adminPort", "use bootstrapServer.params.adminPort"),
+    ("*sidecarContainer.redirectPortInboundV6", "use runtime.kubernetes.injector.sidecarContainer.ipFamilyMode"),
+    ("runtime.kubernetes.injector.ebpf*", "traffic is redirected with iptables"),
+    ("runtime.kubernetes.serviceAccountName", "use runtime.kubernetes.allowedUsers"),
+    ("*corefileTemplatePath *builtinDNS.logging", "kuma-dp has its own DNS server instead of CoreDNS"),
+    ("*supportGatewaySecretsInAllNamespaces proxy proxy.gateway*", "there is no built-in gateway"),
+    ("*kds.refreshInterval metrics.mesh.minResyncTimeout metrics.mesh.maxResyncTimeout", NO_POLLING),
+    ("dpServer.auth dpServer.auth.type", "use dpServer.authn.dpProxy.type"),
+    ("apiServer.auth apiServer.auth.clientCertsDir", "use user tokens"),
+]);
+
+const NO_POLLING: &str = "changes are processed when they happen";
+
+/// Settings of Kuma 3.0 that are accepted but not read, with the reason.
+#[rustfmt::skip]
+const WITHOUT_EFFECT: Successors = Successors(&[
+    ("store.postgres.*", "there is no Postgres store, see store.raft"),
+    ("store.cache.* *marshalingCacheExpirationTime xdsServer.policyMatchingCacheSize", "caches are updated with each change"),
+    ("xdsServer.dataplaneConfigurationRefreshInterval dpServer.hds.refreshInterval coreResources.status.* ipam.allocationInterval *.generationInterval metrics.mesh.* eventBus.*", NO_POLLING),
+    ("multizone.global.kds.eventBasedWatchdog.* multizone.zone.kds.eventBasedWatchdog.*", NO_POLLING),
+    ("store.upsert.* *.nackBackoff *.responseBackoff *.msgSendTimeout multizone.global.kds.zoneHealthCheck.* general.resilientComponentMaxBackoff general.certGenerationCircuitBreakerMinProxies", "these retries and timeouts are not configurable"),
+    ("runtime.kubernetes.clientConfig.*", "use runtime.kubernetes.controllersConcurrency.podController"),
+    ("policies.pluginPoliciesEnabled coreResources.enabled", "all kinds are always enabled"),
+    ("dnsServer.*", "use a HostnameGenerator; services keep their own ports"),
+    ("dpServer.authn.zoneProxy.type dpServer.authn.zoneProxy.zoneToken.validator.*", "zone proxies authenticate as set in dpServer.authn.dpProxy"),
+    ("reports.enabled", "no usage reports are sent"),
+    ("tracing.* *kds.tracing.enabled metrics.openTelemetry.enabled", "the control plane does not export to OpenTelemetry"),
+    ("diagnostics.debugEndpoints *kds.logPayloads interCp.catalog.instanceVersion interCp.catalog.writerInterval", "it is not implemented"),
+    ("metrics.dataplane.subscriptionLimit metrics.zone.compactFinishedSubscriptions metrics.controlPlane.*", "it is not configurable"),
+]);
+
+/// A warning for each `KUMA_*` variable of this process that is not a setting.
+pub fn unknown_variables() -> Vec<String> {
+    unknown_among(&input::variable_names(std::env::vars_os()))
+}
+
+fn unknown_among(names: &BTreeSet<String>) -> Vec<String> {
+    let known = keys().map(|entry| entry.env).chain(OTHER_SPELLINGS.iter().map(|(_, other)| *other));
+    let known: Vec<_> = known.filter(|name| !name.is_empty()).map(|name| format!("KUMA_{name}")).collect();
+    input::unknown_variables(names, &known, REMOVED)
+}
+
+/// The successor of an unknown key, or the nearest key in its section.
+pub(crate) fn key_hint(path: &str) -> String {
+    let (section, name) = path.split_at(path.rfind('.').map_or(0, |dot| dot + 1));
+    let siblings = keys().filter_map(|entry| entry.path.strip_prefix(section)?.split('.').next());
+    input::hint(name, REMOVED.of(path), siblings)
+}
+
+/// A warning for each setting that differs from its default, but is not read.
+pub(crate) fn without_effect(tree: &SettingsTree) -> Vec<String> {
+    let defaults = SettingsTree::defaults();
+    let changed = keys().filter(|entry| tree.get(entry.path) != defaults.get(entry.path));
+    let unread = changed
+        .filter_map(|entry| Some(format!("setting {} has no effect: {}", entry.path, WITHOUT_EFFECT.of(entry.path)?)));
+    let experiments = tree.get("experimental").as_object().into_iter().flatten().map(|(name, _)| {
+        let path = format!("experimental.{name}");
+        format!("setting {path} has no effect{}", key_hint(&path))
+    });
+    unread.chain(experiments).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_and_variables_name_their_successor_or_the_nearest_name() {
+        assert_eq!(key_hint("store.tpye"), " (did you mean \"type\"?)");
+        assert!(key_hint("dnsServer.CIDR").contains("ipam.meshService.cidr"));
+        let of = |name: &str| unknown_among(&[name.to_owned()].into()).concat();
+        assert!(of("KUMA_DNS_SERVER_CIDR").contains("ipam.meshService.cidr"));
+        assert!(of("KUMA_STORE_TPYE").contains("KUMA_STORE_TYPE"));
+        assert_eq!(of("KUMA_API_SERVER_HTTPS_CLIENT_CERTS_CA_FILE"), "");
+    }
+
+    #[test]
+    fn a_changed_setting_that_is_not_read_gets_a_warning() {
+        let mut tree = SettingsTree::defaults();
+        tree.set("mode", "global".into());
+        tree.set("reports.enabled", true.into());
+        assert_eq!(without_effect(&tree), ["setting reports.enabled has no effect: no usage reports are sent"]);
+    }
+}
