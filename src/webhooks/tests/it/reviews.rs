@@ -184,3 +184,15 @@ async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
         assert_eq!(names_quota, is_refused.then_some(true), "{operation} {namespace}: {refusal:?}");
     }
 }
+
+#[tokio::test]
+async fn a_policy_in_a_namespace_without_proxies_gets_a_warning() {
+    let (settings, store) = (crate::serving::settings(), Arc::new(MemoryStore::new()) as Arc<dyn Store>);
+    let quotas = QuotaTracker::new(&settings.admission.site, Quota::default(), Quota::default());
+    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some((quotas, store)));
+    let mut policy = timeout("1h");
+    policy["metadata"]["labels"] = json!({"k8s.kuma.io/namespace": "shop", "kuma.io/policy-role": "consumer"});
+    let request = serde_json::from_value(review("CREATE", "shop", policy)["request"].take()).unwrap();
+    let warnings = webhooks.review(Webhook::Validator, &request).await.unwrap().warnings;
+    assert_eq!(warnings, [r#"spec.targetRef selects no proxy in mesh "default" and namespace "shop": kind Mesh"#]);
+}
