@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kubernetes::controllers::{
-    DataplaneFacts, DataplaneFault, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshServices,
-    MeshZoneAddressFacts, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address,
-    missing_annotations, workload,
+    DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshServices, MeshZoneAddressFacts,
+    WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address, missing_annotations, workload,
 };
 use kubernetes::objects::ObjectMeta;
 use model::kinds::dataplane::Dataplane;
@@ -214,7 +213,8 @@ impl Planner<'_> {
             Ok(Derived::Exactly(wanted)) => {
                 let finished = stored.iter().filter(|_| is_only_sidecar_left(pod));
                 let actions = finished.map(|own| Action::EndSidecar(Arc::clone(own))).collect();
-                Plan { source, actions, ..self.exactly(wanted, &stored) }
+                let fault = stored.is_empty().then(|| Report::ignored_annotations(&pod.metadata)).flatten();
+                Plan { source, actions, fault, ..self.exactly(wanted, &stored) }
             }
             Err(fault) => Plan { fault: Some(no_dataplane(&pod.metadata, &fault)), ..Plan::default() },
         }

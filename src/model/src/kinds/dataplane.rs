@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::proto_json::{self, is_default};
@@ -20,7 +21,7 @@ pub use registration::{Registration, registering_token};
 pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Spec of a Dataplane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Dataplane {
     /// What it listens on and calls; required.
@@ -61,7 +62,7 @@ impl Dataplane {
 }
 
 /// What a proxy listens on and calls.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Networking {
     /// Address of the proxy: an IP address or a name.
@@ -109,7 +110,7 @@ impl Networking {
 }
 
 /// A destination with an address of its own.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Outbound {
     /// Address on which the workload reaches it; empty means loopback.
@@ -131,7 +132,7 @@ impl Outbound {
 }
 
 /// The destination of an outbound.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OutboundRef {
     /// Its kind.
@@ -149,7 +150,7 @@ pub struct OutboundRef {
 }
 
 /// Envoy's admin API.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EnvoyAdminPort {
     /// Its port.

@@ -1,5 +1,6 @@
 //! Mesh: a namespace of dataplanes, services and policies that trust one another.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::proto_json::{is_default, proto_enum};
@@ -8,7 +9,7 @@ use crate::codec::{Codec, Document};
 use crate::violation::Violations;
 
 /// Spec of a Mesh. The removed fields of older versions are ignored.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Mesh {
     /// Deprecated. Zones that run Kuma 2 delete their generated MeshServices without it.
@@ -20,7 +21,7 @@ pub struct Mesh {
 }
 
 /// How zones that run Kuma 2 use MeshServices.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshServicesUse {
     /// Only `Exclusive` is valid.
@@ -44,6 +45,10 @@ proto_enum! {
 }
 
 impl SpecType for Mesh {
+    fn schema() -> Option<&'static crate::schema::Schema> {
+        Some(crate::schema::derived!(Mesh))
+    }
+
     fn check(&self, faults: &mut Violations) {
         if self.mesh_services.is_some_and(|services| services.mode != MeshServicesMode::Exclusive) {
             faults.add("meshServices.mode", "must be Exclusive: Kuma 3 has no other mode");
