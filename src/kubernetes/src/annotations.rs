@@ -13,8 +13,6 @@ pub const SIDECAR_INJECTED: &str = "kuma.io/sidecar-injected";
 pub const TRANSPARENT_PROXY_CONFIG: &str = "traffic.kuma.io/transparent-proxy-config";
 /// Type of the zone proxy behind a Service: `ingress` or `egress`. A label.
 pub const ZONE_PROXY_TYPE: &str = "k8s.kuma.io/zone-proxy-type";
-/// Marked a delegated gateway in Kuma 2. It has no effect.
-pub const GATEWAY: &str = "kuma.io/gateway";
 /// Ports of a Pod whose traffic bypasses its proxy.
 pub const EXCLUDE_INBOUND_PORTS: &str = "traffic.kuma.io/exclude-inbound-ports";
 /// Whether a Service is left alone.

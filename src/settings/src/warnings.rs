@@ -25,6 +25,9 @@ const REMOVED: Successors = Successors(&[
     ("*corefileTemplatePath *builtinDNS.logging", "kuma-dp has its own DNS server instead of CoreDNS"),
     ("*supportGatewaySecretsInAllNamespaces proxy proxy.gateway*", "there is no built-in gateway"),
     ("*kds.refreshInterval metrics.mesh.minResyncTimeout metrics.mesh.maxResyncTimeout", NO_POLLING),
+    ("dpServer.authn.zoneProxy*", "zone proxies use dpServer.authn.dpProxy, and zone tokens multizone.global.kds.auth.zoneToken"),
+    ("multizone.zone.disableOriginLabelValidation", "a missing label kuma.io/origin is filled in"),
+    ("store.cache.enabled", "this is always on"),
     ("dpServer.auth dpServer.auth.type", "use dpServer.authn.dpProxy.type"),
     ("apiServer.auth apiServer.auth.clientCertsDir", "use user tokens"),
 ]);
@@ -42,7 +45,6 @@ const WITHOUT_EFFECT: Successors = Successors(&[
     ("runtime.kubernetes.clientConfig.*", "use runtime.kubernetes.controllersConcurrency.podController"),
     ("policies.pluginPoliciesEnabled coreResources.enabled", "all kinds are always enabled"),
     ("dnsServer.*", "use a HostnameGenerator; services keep their own ports"),
-    ("dpServer.authn.zoneProxy.type dpServer.authn.zoneProxy.zoneToken.validator.*", "zone proxies authenticate as set in dpServer.authn.dpProxy"),
     ("reports.enabled", "no usage reports are sent"),
     ("tracing.* *kds.tracing.enabled metrics.openTelemetry.enabled", "the control plane does not export to OpenTelemetry"),
     ("diagnostics.debugEndpoints *kds.logPayloads interCp.catalog.instanceVersion interCp.catalog.writerInterval", "it is not implemented"),

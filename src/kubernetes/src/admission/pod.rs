@@ -6,7 +6,7 @@ use model::labels;
 
 use super::review::{AdmissionRequest, Allowance, Refusal, WriteOperation};
 use super::settings::{AdmissionSettings, ClusterState};
-use crate::annotations::{EXCLUDE_INBOUND_PORTS, GATEWAY, IGNORE, mesh_of};
+use crate::annotations::mesh_of;
 use crate::objects::{MetadataView, read};
 
 /// Whether a Pod may be written like this. It is in the mesh of its own label, or in that of its namespace.
@@ -35,11 +35,5 @@ pub fn check_pod(
             "pod is in mesh {mesh:?} but namespace {namespace:?} already contains dataplanes in mesh {other:?}; only one mesh per namespace is allowed when runtime.kubernetes.disallowMultipleMeshesPerNamespace is enabled"
         )));
     }
-    let gateway = pod.annotations.contains_key(GATEWAY).then(|| {
-        format!(
-            "the annotation {GATEWAY} has no effect in Kuma 3: list the ports of the gateway in {EXCLUDE_INBOUND_PORTS}, and \
-             annotate its Service with {IGNORE}: \"true\""
-        )
-    });
-    Ok(Allowance { warnings: gateway.into_iter().collect(), patch: Vec::new() })
+    Ok(Allowance::default())
 }
