@@ -14,6 +14,7 @@ use xds::view::Mode;
 use crate::control_plane::{EnvoyAdmin, RunningControlPlane};
 use crate::replicas::replica_admin::Group;
 use crate::replicas::replica_question::ReplicaPeers;
+use crate::request::queues::Queues;
 use crate::status::list::UnappliedSource;
 use crate::zones::zone_question::ZoneConnections;
 
@@ -56,10 +57,8 @@ pub struct Settings {
     pub issue_user_tokens: bool,
     /// `dpServer.authn.dpProxy.dpToken.enableIssuer`.
     pub issue_dataplane_tokens: bool,
-    /// `dpServer.authn.zoneProxy.zoneToken.enableIssuer`.
+    /// `multizone.global.kds.auth.zoneToken.enableIssuer`.
     pub issue_zone_tokens: bool,
-    /// `multizone.zone.disableOriginLabelValidation`.
-    pub disable_origin_label_validation: bool,
     /// `store.unsafeDelete`: meshes with dataplanes and connected zones can be deleted.
     pub unsafe_delete: bool,
     /// `store.type`, shown by `/gui`.
@@ -94,7 +93,6 @@ impl Default for Settings {
             issue_user_tokens: true,
             issue_dataplane_tokens: true,
             issue_zone_tokens: true,
-            disable_origin_label_validation: false,
             unsafe_delete: false,
             store_type: "raft".to_owned(),
             system_namespace: "kuma-system".to_owned(),
@@ -146,6 +144,7 @@ pub struct ApiState {
     pub peers: Option<Arc<dyn ReplicaPeers>>,
     /// Further components that know of resources that are not in effect.
     pub unapplied_sources: Vec<UnappliedSource>,
+    pub(crate) queues: Queues,
 }
 
 impl ApiState {
@@ -168,6 +167,7 @@ impl ApiState {
             group: None,
             peers: None,
             unapplied_sources: Vec::new(),
+            queues: Queues::default(),
         }
     }
 }

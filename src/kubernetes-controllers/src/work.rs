@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use kubernetes::annotations::{GATEWAY, ZONE_PROXY_TYPE};
+use kubernetes::annotations::ZONE_PROXY_TYPE;
 use kubernetes::controllers::CniPods;
 use kubernetes::objects::{EndpointSliceView, PodView, ServiceView};
+use limits::QueueItem;
 use model::Resource;
 use model::labels::SERVICE_NAME;
 use model::registry::{DATAPLANE, WORKLOAD};
 
-use crate::queue::OfNamespace;
 use crate::view::NamespaceView;
 
 /// So many changes of each kind wait for their search. Beyond that, everything in the namespace is looked at.
@@ -43,8 +43,14 @@ impl Work {
     }
 }
 
-impl OfNamespace for Work {
-    fn namespace(&self) -> &str {
+impl QueueItem for Work {
+    fn queue_key(&self) -> &str {
+        self.namespace()
+    }
+}
+
+impl Work {
+    pub(crate) fn namespace(&self) -> &str {
         match self {
             Self::Pod { namespace, .. }
             | Self::Service { namespace, .. }
@@ -94,9 +100,8 @@ pub(crate) fn of_pod(
     let Some(pod) = new.or(old) else { return };
     let (namespace, name) = (&pod.metadata.namespace, &pod.metadata.name);
     work.insert(Work::pod(namespace, name));
-    let is_gateway = |pod: &PodView| pod.metadata.annotations.contains_key(GATEWAY);
     let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
-    if old.map(is_gateway) != new.map(is_gateway) || old.map(addresses) != new.map(addresses) {
+    if old.map(addresses) != new.map(addresses) {
         if view.unsearched.pods.len() < UNSEARCHED_MAX {
             view.unsearched.pods.insert(name.clone());
         } else {

@@ -52,6 +52,9 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
     let mut settings = Settings::default();
     let (transparent, files) = (flags.transparent_proxy, flags.transparent_proxy_config.clone());
     flags.apply(&mut settings)?;
+    for warning in env::unknown_variables() {
+        tracing::warn!("{warning}");
+    }
     env::apply(&mut settings, lookup)?;
     if !settings.has_resource() {
         settings.complete_name(lookup);
@@ -202,7 +205,7 @@ async fn request(
         version: json!({"kumaDp": version::build_info(), "envoy": envoy_version}),
         ca_cert: settings.control_plane.ca_cert.clone(),
         dynamic_metadata,
-        otel_env: Some(json!({"pipeEnabled": runtime.otel_pipe_enabled})),
+        otel_env: Some(json!({"pipeEnabled": true})),
         dns_port: settings.dns.proxy_port,
         readiness_port: settings.dataplane.readiness_port,
         app_probe_proxy_disabled: settings.application_probe_proxy_port > 0,

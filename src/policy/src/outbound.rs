@@ -241,6 +241,11 @@ pub fn targets_of(policy: &Policy, target: &TargetRef, all: &PolicyTargets) -> O
     }
 }
 
+/// Whether an item of `to` refers to no existing destination.
+pub(crate) fn selects_nothing(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> bool {
+    targets_of(policy, target, destinations).is_some_and(|found| found.is_empty())
+}
+
 fn resolve(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> Resolved {
     let section: Arc<str> = target.section().unwrap_or_default().into();
     let kind = match &target.kind {

@@ -34,7 +34,6 @@ impl WebhookSettings {
             ca_cert: String::new(),
             admin_port: port("bootstrapServer.params.adminPort"),
             readiness_port: port("bootstrapServer.params.readinessPort"),
-            has_admin_socket: tree.flag("bootstrapServer.params.envoyAdminUnixSocket"),
             has_native_sidecars: true,
         };
         Ok(Self {
@@ -42,7 +41,6 @@ impl WebhookSettings {
                 site,
                 system_namespace,
                 allowed_users: tree.list(&of_kubernetes("allowedUsers")),
-                checks_origin: !tree.flag("multizone.zone.disableOriginLabelValidation"),
                 allows_unsafe_delete: tree.flag("store.unsafeDelete"),
                 allows_user_addresses: tree.flag(&of_kubernetes("allowUserAddresses")),
                 trusts_producers: tree.flag("policies.trustProducers"),

@@ -16,7 +16,6 @@ pub(crate) fn review(data: &[u8]) {
         site: Site::Zone { name: "east".to_owned(), federated: true, kubernetes: true },
         system_namespace: "kuma-system".to_owned(),
         allowed_users: Vec::new(),
-        checks_origin: true,
         allows_unsafe_delete: false,
         trusts_producers: false,
         allows_user_addresses: false,
@@ -51,7 +50,6 @@ pub(crate) fn review(data: &[u8]) {
         ca_cert: String::new(),
         admin_port: 9901,
         readiness_port: 9902,
-        has_admin_socket: true,
         has_native_sidecars: data.len().is_multiple_of(2),
     };
     drop(inject(&request.object, &facts, &InjectorSettings::default(), &proxies));

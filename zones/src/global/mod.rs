@@ -17,7 +17,7 @@ mod subscription;
 mod unanswered;
 mod zone_actor;
 
-pub use admission::{ZoneAuthentication, ZoneRefused};
+pub use admission::{ZoneAuthentication, ZoneRefused, ZoneTokenKeys};
 pub use connected_zones::{ConnectedZones, ZoneStatus};
 pub use insight::{GlobalInstances, GoneInstances, LiveInstances};
 pub use questions::QuestionError;
@@ -26,5 +26,5 @@ pub use settings::GlobalSettings;
 #[cfg(test)]
 pub(crate) use {
     context::GlobalContext,
-    services::{all_services, caller, kds_services},
+    services::{all_services, kds_services},
 };

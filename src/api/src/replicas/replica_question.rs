@@ -13,7 +13,7 @@ use crate::replicas::replica_admin::ReplicaReply;
 use crate::response::silent::not_understood;
 use crate::settings::ApiState;
 use crate::status::list::UnappliedList;
-use crate::zones::list_memory::ask_here;
+use crate::zones::response_size::ask_here;
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
 
 /// The other replicas of this control plane. They answer with [`answer_replica`].

@@ -4,6 +4,7 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Registration};
+use model::kinds::mesh_identity;
 use model::kinds::references::{authority_secrets, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
@@ -44,9 +45,11 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|faults| Problem::invalid(title, faults))?;
-    let spec = prepare(key, body.spec.clone(), stored.is_none(), site).map_err(|e| Problem::internal(title, e))?;
+    let spec = prepare(key, body.spec.clone(), stored.is_none()).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     let mut warnings = (key.kind.codec.warn)(&document);
+    warnings.extend(body.mesh_warning(key.kind));
+    warnings.extend(policy_warnings(&state, key, &labels, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;
     sources::restrict_authority(call, &mut labels, &spec, stored);
@@ -56,6 +59,16 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let txn = transaction(call, put, stored).await.map_err(|why| Problem::internal(title, why))?;
     let txn = namesakes.into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key));
     Ok(Checked { txn, title, warnings, existed: stored.is_some() })
+}
+
+/// Warns of a policy that has no effect on its mesh.
+fn policy_warnings(state: &State, key: &Key, labels: &Labels, spec: &Spec) -> Vec<String> {
+    if !key.kind.is_policy {
+        return Vec::new();
+    }
+    let meta = model::Meta { labels: labels.clone(), ..model::Meta::new(model::Timestamp::UNIX_EPOCH) };
+    let policy = Resource { key: key.clone(), meta, spec: spec.clone(), status: None };
+    policy::warnings::for_write(policy, |kind| state.in_mesh(kind, &key.mesh))
 }
 
 /// Adds the revision of the write, or of the last write to the resource that was read.
@@ -74,6 +87,9 @@ fn check(call: &Call, key: &Key, body: &Submission, stored: Option<&Resource>) -
     {
         faults.add("labels[\"kuma.io/origin\"]", fault);
     }
+    if let Some(stored) = stored {
+        faults.append(mesh_identity::check_update(&stored.spec, &body.spec));
+    }
     faults.into_result().map_err(|faults| Problem::invalid(admission::TITLE, faults))?;
     match rules::workload_fault(key.kind, labels, call.settings()) {
         Some(fault) => Err(Problem::bad_request(fault)),
@@ -82,28 +98,22 @@ fn check(call: &Call, key: &Key, body: &Submission, stored: Option<&Resource>) -
 }
 
 fn compute_labels(key: &Key, body: &Submission, stored: Option<&Resource>, site: &Site) -> Result<Labels, Problem> {
-    let compute = |labels: &Labels, spec: &Spec| {
-        labels::compute(labels, &LabelSubject::new(key.kind, spec, &key.mesh, &key.name), site)
-            .map_err(|error| Problem::invalid_because("Could not compute labels for a resource", error.to_string()))
-    };
-    let labels = compute(&body.labels, &body.spec)?;
-    if let Some(stored) = stored {
-        let kept = labels::check_update(&compute(&stored.meta.labels, &stored.spec)?, &labels);
-        kept.into_result().map_err(|faults| Problem::invalid("Could not update a resource", faults))?;
-    }
+    let mut own = body.labels.clone();
+    own.retain(|key, _| !labels::COMPUTED.contains(&key.as_str()));
+    let labels = labels::compute(&own, &LabelSubject::new(key.kind, &body.spec, &key.mesh, &key.name), site)
+        .map_err(|error| Problem::invalid_because("Could not compute labels for a resource", error.to_string()))?;
+    let violations = labels::check_owned(&body.labels, &labels, stored.map(|stored| &stored.meta.labels));
+    violations.into_result().map_err(|violations| Problem::invalid(admission::TITLE, violations))?;
     Ok(labels)
 }
 
 /// Fields of a spec that the control plane sets.
-fn prepare(key: &Key, spec: Spec, creates: bool, site: &Site) -> Result<Spec, serde_json::Error> {
+fn prepare(key: &Key, spec: Spec, creates: bool) -> Result<Spec, serde_json::Error> {
     let Some(dataplane) = spec.get::<Dataplane>().filter(|_| key.kind == registry::DATAPLANE) else {
         return Ok(spec);
     };
     let mut dataplane = dataplane.clone();
     if let Some(networking) = &mut dataplane.networking {
-        if let (Some(gateway), Site::Zone { name, .. }) = (&mut networking.gateway, site) {
-            gateway.tags.insert(labels::ZONE.to_owned(), name.clone());
-        }
         // An inbound with a probe receives no traffic before the first successful probe.
         for inbound in networking.inbound.iter_mut().filter(|inbound| creates && inbound.service_probe.is_some()) {
             inbound.state = InboundState::NotReady;

@@ -75,7 +75,7 @@ fn zones(state: &State, key: Option<&Key>) -> Vec<String> {
 async fn of_zone(api: &ApiState, zone: &str) -> UnappliedList {
     let mut list = UnappliedList::default();
     match ask::<UnappliedList>(api, zone, ZoneQuestion::Faults, ZONE_TIMEOUT).await {
-        Ok(answer) => list = answer.map(|(list, _)| list).unwrap_or_default(),
+        Ok(answer) => list = answer.unwrap_or_default(),
         Err(why) => list.unknown.push(Silent::Zone { zone: zone.to_owned(), why: why.to_string() }),
     }
     // The global control plane lists these itself.

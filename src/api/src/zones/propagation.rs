@@ -84,7 +84,7 @@ async fn of_zone(
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
     let question = ZoneQuestion::Propagation { revision: asked.0, newest: revision.is_none(), wait_ms };
     match ask(api, zone, question, wait + TELL_MAX).await {
-        Ok(Some((total, _))) => Ok(total),
+        Ok(Some(total)) => Ok(total),
         Ok(None) => Ok(PropagationTotal::empty(asked, current)),
         Err(why) => Err(why.to_string()),
     }

@@ -4,11 +4,13 @@
 
 mod access;
 mod admin;
+mod input;
 mod negotiation;
 mod races;
 mod raft_routes;
 mod reading;
 mod revoked_tokens;
 mod server;
+mod updates;
 mod writing;
 mod zones;

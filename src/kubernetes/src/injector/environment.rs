@@ -25,6 +25,7 @@ pub(super) fn variables(
     set("KUMA_CONTROL_PLANE_URL", &defaults.control_plane_url);
     set("KUMA_CONTROL_PLANE_CA_CERT", &defaults.ca_cert);
     set("KUMA_DATAPLANE_MESH", mesh);
+    set("KUMA_READINESS_PORT", &defaults.readiness_port.to_string());
     set("KUMA_DATAPLANE_DRAIN_TIME", &options.drain_time.to_string());
     set("KUMA_DATAPLANE_RUNTIME_TOKEN_PATH", &format!("{TOKEN_DIR}/token"));
     set("KUMA_APPLICATION_PROBE_PROXY_PORT", &options.probe_proxy_port.to_string());
@@ -35,9 +36,6 @@ pub(super) fn variables(
     set("KUMA_DNS_ENABLED", if settings.builtin_dns.enabled { "true" } else { "false" });
     if settings.builtin_dns.enabled {
         set("KUMA_DNS_PROXY_PORT", &settings.builtin_dns.port.to_string());
-    }
-    if !settings.otel_pipe_enabled {
-        set("KUMA_DATAPLANE_RUNTIME_OTEL_PIPE_ENABLED", "false");
     }
     if options.has_spire {
         set("KUMA_DATAPLANE_RUNTIME_SPIRE_SUPPORTED", "true");
@@ -55,9 +53,7 @@ pub(super) fn variables(
     refer("POD_NAME", "metadata.name");
     refer("POD_NAMESPACE", "metadata.namespace");
     refer("INSTANCE_IP", "status.podIP");
-    if settings.otel_pipe_enabled {
-        refer("HOST_IP", "status.hostIP");
-    }
+    refer("HOST_IP", "status.hostIP");
     for (name, value) in settings.sidecar_container.env_vars.iter().chain(&options.env_vars) {
         variables.insert(name.clone(), json!({"name": name, "value": value}));
     }

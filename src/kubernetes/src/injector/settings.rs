@@ -29,8 +29,6 @@ pub struct InjectorSettings {
     /// The name server in the sidecar.
     #[serde(rename = "builtinDNS")]
     pub builtin_dns: BuiltinDnsSettings,
-    /// Whether the sidecar forwards telemetry to a collector.
-    pub otel_pipe_enabled: bool,
     /// Identities of SPIRE.
     pub spire: SpireSettings,
 }
@@ -47,7 +45,6 @@ impl Default for InjectorSettings {
             validation_container: ValidationContainerSettings::default(),
             sidecar_traffic: SidecarTrafficSettings::default(),
             builtin_dns: BuiltinDnsSettings::default(),
-            otel_pipe_enabled: true,
             spire: SpireSettings::default(),
         }
     }
@@ -304,8 +301,6 @@ pub struct ProxyDefaults {
     pub admin_port: u16,
     /// Port on which the sidecar tells whether it is ready.
     pub readiness_port: u16,
-    /// Whether Envoy's admin API listens on a Unix socket instead.
-    pub has_admin_socket: bool,
     /// Whether the cluster runs native sidecars: from Kubernetes 1.29 on.
     pub has_native_sidecars: bool,
 }

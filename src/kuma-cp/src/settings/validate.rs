@@ -71,6 +71,7 @@ fn tls_versions(tree: &SettingsTree, section: &str, faults: &mut Faults) {
 fn top_level(tree: &SettingsTree) -> Faults {
     let mut faults = Vec::new();
     let (mode, environment) = (tree.text("mode"), tree.text("environment"));
+    check(&mut faults, mode != "standalone", "mode standalone was removed in Kuma 3.0: use zone");
     check(
         &mut faults,
         ["zone", "global"].contains(&mode),
@@ -109,6 +110,7 @@ fn global(tree: &SettingsTree) -> Faults {
     let authentication = tree.text(&at("auth.type"));
     let known = ["zoneToken", "none"].contains(&authentication);
     check(&mut faults, known, format!("auth.type: expected zoneToken or none, got {authentication:?}"));
+    faults.extend(public_keys(tree, &at("auth.zoneToken.validator.publicKeys")));
     faults
 }
 
@@ -161,6 +163,11 @@ fn bootstrap_server(tree: &SettingsTree) -> Faults {
     for (key, name) in [("adminPort", "AdminPort"), ("readinessPort", "ReadinessPort"), ("xdsPort", "XdsPort")] {
         check(&mut faults, is_port(tree.number(&at(key))), format!("{name} must be in the range [0, 65535]"));
     }
+    check(
+        &mut faults,
+        tree.number(&at("readinessPort")) != 0,
+        "ReadinessPort must not be 0: probes of sidecars use it",
+    );
     let log = tree.text(&at("adminAccessLogPath"));
     check(&mut faults, !log.is_empty(), "AdminAccessLogPath cannot be empty");
     let negative = tree.time(&at("xdsConnectTimeout")).is_negative();

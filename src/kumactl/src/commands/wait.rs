@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use crate::cli::WaitFlags;
 use crate::client::Client;
-use crate::commands::apply;
 use crate::commands::unapplied::{SETTLE_TIME, first_lines, list, summary};
 
 /// Maximum wait of one request. Load balancers close connections that are idle for longer.
@@ -201,10 +200,9 @@ fn text<'a>(value: &'a Value, field: &str) -> &'a str {
 
 /// The query for each resource of a file. It names no revision, because on Kubernetes each replica counts its own.
 async fn queries_of(file: &str, client: &Client) -> Result<Vec<String>> {
-    let text = apply::read(file).await?;
     let mut queries = Vec::new();
-    for resource in apply::parse_all(&text, &std::collections::BTreeMap::new())? {
-        let (key, mut url) = (&resource.key, client.url("/")?);
+    for key in crate::manifests::stored_keys(file, client).await? {
+        let mut url = client.url("/")?;
         url.query_pairs_mut().extend_pairs([("type", key.kind.name), ("mesh", &*key.mesh), ("name", &*key.name)]);
         queries.extend(url.query().map(str::to_owned));
     }

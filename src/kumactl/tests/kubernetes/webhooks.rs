@@ -53,6 +53,18 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     let error = post(&of_namespace("shop", "meshtimeouts"), timeout("-1h")).await.unwrap_err();
     assert!(error.contains("spec.to[0].default.idleTimeout: "), "{error}");
 
+    // The API server does not prune unknown fields, and the successor of a removed value is named.
+    for (field, value, expected) in [
+        ("spec", json!({"to": [{"default": {"idelTimeout": "1s"}}]}), "spec.to[0].default.idelTimeout: unknown field"),
+        ("spec", json!({"targetRef": {"kind": "MeshSubset"}}), "use kind Dataplane"),
+        ("mesh", json!("other"), "use the label kuma.io/mesh"),
+    ] {
+        let mut policy = timeout("1h");
+        policy[field] = value;
+        let error = post(&of_namespace("shop", "meshtimeouts?fieldValidation=Ignore"), policy).await.unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+
     // Sidecars.
     let injected = post(&pods_of("shop"), pod("web", json!({}))).await.unwrap();
     let names: Vec<_> = injected["spec"]["initContainers"].as_array().unwrap().iter().map(|c| &c["name"]).collect();
@@ -60,9 +72,9 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     let env = injected["spec"]["initContainers"][1]["env"].as_array().unwrap();
     let ca = env.iter().find(|variable| variable["name"] == "KUMA_CONTROL_PLANE_CA_CERT").unwrap();
     assert!(ca["value"].as_str().unwrap().starts_with("-----BEGIN CERTIFICATE-----"));
-    let wrong = pod("wrong", json!({"annotations": {"kuma.io/gateway": "maybe"}}));
+    let wrong = pod("wrong", json!({"annotations": {"kuma.io/init-first": "maybe"}}));
     let error = post(&pods_of("shop"), wrong).await.unwrap_err();
-    assert!(error.contains("annotation \"kuma.io/gateway\" has wrong value \"maybe\""), "{error}");
+    assert!(error.contains("annotation \"kuma.io/init-first\" has wrong value \"maybe\""), "{error}");
     let plain = post(&pods_of("bank"), pod("web", json!({}))).await.unwrap();
     assert_eq!(plain["spec"]["initContainers"], Value::Null);
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::proto_json::{self, is_default, proto_enum};
+use super::proto_json::{self, is_default};
 use super::registered::proto;
 use crate::codec::{Codec, restore};
 
@@ -17,10 +18,10 @@ mod transparent_proxying;
 pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
 pub use listener::{Listener, ListenerState, ListenerType};
 pub use registration::{Registration, registering_token};
-pub use transparent_proxying::{IpFamilyMode, ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
+pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Spec of a Dataplane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Dataplane {
     /// What it listens on and calls; required.
@@ -49,11 +50,6 @@ impl Dataplane {
         self.networking.as_ref().map_or(&[], |networking| &networking.listeners)
     }
 
-    /// Whether another proxy stands in front of it, which does not belong to the mesh.
-    pub fn is_delegated_gateway(&self) -> bool {
-        self.networking.as_ref().is_some_and(|networking| networking.gateway.is_some())
-    }
-
     /// Whether it has a listener of this type.
     pub fn has_listener(&self, kind: ListenerType) -> bool {
         self.listeners().iter().any(|listener| listener.kind == kind)
@@ -66,15 +62,12 @@ impl Dataplane {
 }
 
 /// What a proxy listens on and calls.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Networking {
     /// Address of the proxy: an IP address or a name.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// Present on a delegated gateway.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gateway: Option<Gateway>,
     /// Ports of the workload.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inbound: Vec<Inbound>,
@@ -117,7 +110,7 @@ impl Networking {
 }
 
 /// A destination with an address of its own.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Outbound {
     /// Address on which the workload reaches it; empty means loopback.
@@ -139,7 +132,7 @@ impl Outbound {
 }
 
 /// The destination of an outbound.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OutboundRef {
     /// Its kind.
@@ -156,29 +149,8 @@ pub struct OutboundRef {
     pub labels: BTreeMap<String, String>,
 }
 
-proto_enum! {
-    /// Types of gateways.
-    pub enum GatewayType {
-        /// A proxy outside of the mesh.
-        #[default]
-        Delegated = "DELEGATED" 0,
-    }
-}
-
-/// A gateway that is no part of the mesh.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Gateway {
-    /// Its tags.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub tags: BTreeMap<String, String>,
-    /// Its type.
-    #[serde(rename = "type", skip_serializing_if = "is_default")]
-    pub kind: GatewayType,
-}
-
 /// Envoy's admin API.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EnvoyAdminPort {
     /// Its port.

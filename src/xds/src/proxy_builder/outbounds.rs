@@ -15,7 +15,6 @@ use prost::Message;
 
 use self::affinity::Affinity;
 use self::route_inputs::RouteInputs;
-use super::apply_policies::is_eds;
 use super::context::ProxyContext;
 use super::mesh_cache::{Count, InputsHash, digest};
 use super::usable_endpoints::UsableEndpoints;
@@ -227,7 +226,7 @@ impl ProxyContext<'_> {
         });
         let listeners = listeners.collect();
         let clusters = set.clusters.into_values().map(|cluster| {
-            let destination = cluster.destination.clone().filter(|_| is_eds(&cluster.cluster));
+            let destination = cluster.destination.clone().filter(|_| cluster.needs_endpoints());
             let message = cluster.pack();
             (self.encoded(ResourceType::Cluster, &message.name, &message), destination)
         });
@@ -298,12 +297,7 @@ impl ProxyContext<'_> {
                 endpoints: destinations.load_assignment(cluster, destination),
             });
             // An invalid policy is already reported with the cluster.
-            self.edit_as(
-                &ProxyTraits { labels, gateway_tags: &Labels::new(), ..self.traits() },
-                Part::Endpoints,
-                &mut set,
-                &mut Vec::new(),
-            );
+            self.edit_as(&ProxyTraits { labels, ..self.traits() }, Part::Endpoints, &mut set, &mut Vec::new());
             let made = set.endpoints.into_values().next().map(|resource| resource.endpoints).unwrap_or_default();
             self.encoded(ResourceType::Endpoint, cluster, &*made)
         })

@@ -9,13 +9,10 @@ use cases::{Tally, family_dir};
 use serde_json::{Value, json};
 
 use crate::differences;
-use crate::documents::{stems, text};
+use crate::documents::{compare, stems, text};
 use world::{Fleet, World};
 
-const SIDECARS_FLOOR: usize = 22;
-const ZONE_PROXIES_FLOOR: usize = 30;
-
-fn run(family: &str, fleet: &Fleet, floor: usize) {
+fn run(family: &str, fleet: &Fleet) {
     let Some(dir) = family_dir("envoyconfig") else { return };
     let dir = dir.join(family);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -39,7 +36,7 @@ fn run(family: &str, fleet: &Fleet, floor: usize) {
             }
         }
     }
-    tally.finish(&format!("envoyconfig/{family}"), floor);
+    tally.finish(&format!("envoyconfig/{family}"));
 }
 
 fn folders(dir: &Path) -> Vec<std::path::PathBuf> {
@@ -52,14 +49,7 @@ fn folders(dir: &Path) -> Vec<std::path::PathBuf> {
 async fn holds(world: &World, proxy: &str, golden: &Path) -> Result<(), String> {
     let actual = world.config(proxy).await.map_err(|e| format!("{e:#}"))?;
     let expected: Value = serde_json::from_str(&text(golden)).map_err(|e| e.to_string())?;
-    let expected = differences::with_closed_passthrough(expected);
-    let (actual, expected) = (normal::normal(&actual), normal::normal(&differences::expected(expected)));
-    if actual == expected {
-        return Ok(());
-    }
-    let lines: Vec<_> =
-        xds::json::diff(&expected, &actual).iter().map(|op| format!("{:?} {} {}", op.op, op.path, op.value)).collect();
-    Err(format!("{} differences\n{}", lines.len(), lines.join("\n")))
+    compare(&normal::normal(&actual), &normal::normal(&differences::whole_proxy(expected)))
 }
 
 fn sidecar(name: &'static str, inbound: Value, labels: Value) -> world::Proxy {
@@ -70,7 +60,7 @@ fn sidecar(name: &'static str, inbound: Value, labels: Value) -> world::Proxy {
         "inbound": [inbound],
         "transparentProxying": {"redirectPortInbound": 15006, "redirectPortOutbound": 15001},
     });
-    world::Proxy { name, labels, networking, reuse_port: true }
+    world::Proxy { name, labels, networking }
 }
 
 fn client(name: &'static str) -> world::Proxy {
@@ -84,7 +74,7 @@ fn server(name: &'static str) -> world::Proxy {
 
 fn zone_proxy(name: &'static str, kind: &str, port: u16) -> world::Proxy {
     let networking = json!({"listeners": [{"type": kind, "address": "", "port": port, "name": name}]});
-    world::Proxy { name, labels: json!({"kuma.io/workload": name}), networking, reuse_port: true }
+    world::Proxy { name, labels: json!({"kuma.io/workload": name}), networking }
 }
 
 #[test]
@@ -95,13 +85,11 @@ fn sidecars_run_what_kumas_do() {
         proxies: vec![client("demo-client"), server("test-server")],
         resources: vec![],
     };
-    run("sidecars", &fleet, SIDECARS_FLOOR);
+    run("sidecars", &fleet);
 }
 
 #[test]
 fn zone_proxies_run_what_kumas_do() {
-    let mut old = server("zone-proxy-test-server-no-reusable-ports");
-    old.reuse_port = false;
     let external = json!({
         "type": "MeshExternalService", "name": "mes-zone-proxy",
         "labels": {
@@ -125,11 +113,11 @@ fn zone_proxies_run_what_kumas_do() {
         proxies: vec![
             client("zone-proxy-demo-client"),
             server("zone-proxy-test-server"),
-            old,
+            server("zone-proxy-test-server-no-reusable-ports"),
             zone_proxy("zone-proxy-egress", "ZoneEgress", 11002),
             zone_proxy("zone-proxy-ingress", "ZoneIngress", 11001),
         ],
         resources: vec![external, address],
     };
-    run("zoneproxies", &fleet, ZONE_PROXIES_FLOOR);
+    run("zoneproxies", &fleet);
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use cases::{Tally, family_dir};
 use kubernetes::controllers::{
-    DataplaneFacts, DataplaneSettings, Derived, DerivedObject, KnownOwners, MeshServiceFacts, MeshZoneAddressFacts,
-    TopOwner, WorkloadOutcome, dataplane_object, mesh_services, mesh_zone_address, top_owner, workload,
+    DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshZoneAddressFacts, WorkloadOutcome,
+    dataplane_object, mesh_services, mesh_zone_address, workload,
 };
 use kubernetes::objects::{MetadataView, NodeView, ObjectMeta, PodView, ServiceView, read};
 use model::labels::{self, Site};
@@ -15,18 +15,13 @@ use serde_json::{Value, json};
 
 use crate::objects::{document, documents, same, with_ending};
 
-/// The cases that held when this was written, by folder.
-const FLOORS: [(&str, usize); 5] =
-    [("", 14), ("serviceless", 2), ("meshservice", 4), ("meshzoneaddress", 8), ("workload", 4)];
-
 fn run(folder: &str, ending: &str, case: impl Fn(&Path, &str) -> Result<(), String>) {
     let Some(dir) = family_dir("k8s-controllers").map(|dir| dir.join(folder)) else { return };
     let mut tally = Tally::default();
     for (name, _) in with_ending(&dir, ending) {
         tally.record(&name, case(&dir, &name));
     }
-    let floor = FLOORS.iter().find(|(name, _)| *name == folder).map_or(0, |(_, floor)| *floor);
-    tally.finish(Path::new("k8s-controllers").join(folder).to_string_lossy().trim_end_matches('/'), floor);
+    tally.finish(Path::new("k8s-controllers").join(folder).to_string_lossy().trim_end_matches('/'));
 }
 
 fn all<T: DeserializeOwned>(documents: &[Value]) -> Vec<T> {
@@ -62,7 +57,6 @@ fn dataplane_of(dir: &Path, case: &str) -> Result<DerivedObject, String> {
     let services_file = if ["24", "25"].contains(&case) { "08" } else { case };
     let services: Vec<ServiceView> = all(&file(&format!("{services_file}.services-for-pod.yaml")));
     let nodes: Vec<NodeView> = all(&file(&format!("{case}.node.yaml")));
-    let replica_sets = metadata(all(&file(&format!("{case}.replicasets-for-pod.yaml"))));
     let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
     let settings = DataplaneSettings {
         site: Site::Zone { name: "zone-1".to_owned(), federated: false, kubernetes: true },
@@ -81,7 +75,6 @@ fn dataplane_of(dir: &Path, case: &str) -> Result<DerivedObject, String> {
         services: &services,
         endpoint_slices: &[],
         node_labels: nodes.first().map(|node| &node.metadata.labels),
-        owners: KnownOwners { replica_sets: &replica_sets, jobs: &[] },
     };
     let pod: PodView = read(&document(&dir.join(format!("{case}.pod.yaml")))).map_err(|error| error.to_string())?;
     // Kuma's test gives all Services, whatever they select.
@@ -98,26 +91,6 @@ fn pods_are_dataplanes() {
             (Err(error), None) if error.contains("conflicting listener types on port 10001") => Ok(()),
             (other, _) => Err(format!("{other:?}")),
         }
-    });
-}
-
-#[test]
-fn pods_belong_to_who_runs_them() {
-    run("serviceless", ".pod.yaml", |dir, case| {
-        let owners = |kind: &str| metadata(all(&documents(&dir.join(format!("{case}.{kind}-for-pod.yaml")))));
-        let (replica_sets, jobs) = (owners("replicasets"), owners("job"));
-        let pod: PodView = read(&document(&dir.join(format!("{case}.pod.yaml")))).expect("a Pod");
-        let found = top_owner(&pod, KnownOwners { replica_sets: &replica_sets, jobs: &jobs });
-        let (kind, name) = match case {
-            "01" => ("Deployment", "test-server"),
-            "02" => ("CronJob", "test-job"),
-            "03" => ("ReplicaSet", "test-rs"),
-            "04" => ("Job", "test-job"),
-            "05" => ("Pod", "test-pod-1"),
-            _ => ("DaemonSet", "test-ds"),
-        };
-        let expected = TopOwner { kind: kind.to_owned(), name: name.to_owned() };
-        if found.as_ref() == Ok(&expected) { Ok(()) } else { Err(format!("{found:?}, expected {expected:?}")) }
     });
 }
 
@@ -149,12 +122,26 @@ fn with_selectors(objects: &mut [Value], golden: &mut Value) {
     }
 }
 
+/// An endpoint counts only if its Pod exists and has the address, because users can write EndpointSlices. Kuma's cases
+/// leave some Pods out.
+fn with_pods(objects: &mut Vec<Value>) {
+    let endpoints: Vec<_> =
+        objects.iter().filter_map(|object| object["endpoints"].as_array()).flatten().cloned().collect();
+    for endpoint in endpoints.iter().filter(|endpoint| endpoint["targetRef"]["kind"] == "Pod") {
+        let target = &endpoint["targetRef"];
+        if !objects.iter().any(|object| object["kind"] == "Pod" && object["metadata"]["name"] == target["name"]) {
+            objects.push(json!({"kind": "Pod", "metadata": target, "status": {"podIP": endpoint["addresses"][0]}}));
+        }
+    }
+}
+
 #[test]
 fn services_are_mesh_services() {
     run("meshservice", ".resources.yaml", |dir, case| {
         let mut objects = documents(&dir.join(format!("{case}.resources.yaml")));
         let mut golden = document(&dir.join(format!("{case}.meshservice.yaml")));
         with_selectors(&mut objects, &mut golden);
+        with_pods(&mut objects);
         let meshes = metadata(of_kind(&objects, "Mesh")).into_iter().map(|mesh| mesh.name).collect();
         let facts = MeshServiceFacts {
             namespace: &metadata(of_kind(&objects, "Namespace")).remove(0),

@@ -2,27 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kinds::proto_json::{self, is_default, proto_enum};
-
-proto_enum! {
-    /// Address families that are redirected.
-    pub enum IpFamilyMode {
-        /// Not said.
-        #[default]
-        UnSpecified = "UnSpecified" 0,
-        /// IPv4 and IPv6.
-        DualStack = "DualStack" 1,
-        /// IPv4 only.
-        IPv4 = "IPv4" 2,
-        /// IPv6 only.
-        IPv6 = "IPv6" 3,
-    }
-}
+use crate::kinds::proto_json::{self, is_default};
 
 /// Redirection of the workload's traffic.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TransparentProxying {
     /// Port to which inbound traffic is redirected.
@@ -38,16 +24,13 @@ pub struct TransparentProxying {
     /// Services that are reached by the addresses of their proxies; `*` for all.
     #[serde(alias = "direct_access_services", skip_serializing_if = "Vec::is_empty")]
     pub direct_access_services: Vec<String>,
-    /// Address families.
-    #[serde(alias = "ip_family_mode", skip_serializing_if = "is_default")]
-    pub ip_family_mode: IpFamilyMode,
     /// The only destinations that are configured; absent means all.
     #[serde(alias = "reachable_backends", skip_serializing_if = "Option::is_none")]
     pub reachable_backends: Option<ReachableBackendRefs>,
 }
 
 /// The only destinations that are configured; none when empty.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReachableBackendRefs {
     /// References to them.
@@ -56,7 +39,7 @@ pub struct ReachableBackendRefs {
 }
 
 /// A reference to a reachable destination.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReachableBackendRef {
     /// Its kind.

@@ -13,7 +13,6 @@ use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::{Resource, Unapplied, UnappliedReason, registry};
 
-use crate::bootstrap::Feature;
 use crate::envoy::canonical_ip;
 use crate::generators::dataplane::zone_listeners;
 use crate::generators::outbound::{Endpoint, load_assignment};
@@ -88,7 +87,7 @@ impl ProxyContext<'_> {
             message,
         }));
         for listener in &listeners {
-            set.append(ingress::generate(listener, self.has(Feature::ReusePort), &destinations));
+            set.append(ingress::generate(listener, &destinations));
         }
     }
 
