@@ -61,14 +61,14 @@ reasons! {
     RefusedByZoneSync,
     /// The zone is not connected to its global control plane.
     ZoneDisconnected,
+    /// A stored producer policy has unsafe fields, so it applies only to the clients in its namespace.
+    ConfinedToNamespace,
     /// Warning: a selector matches nothing. That is normal until the workload is deployed.
     NoMatch,
     /// Warning: a service did not get one of its hostnames, but has another one.
     HostnameSkipped,
     /// Warning: the services of another zone cannot be called from this one.
     ZoneUnreachable,
-    /// Warning: the policy of a service owner applies only to the clients in its namespace.
-    ConfinedToNamespace,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
     /// A reason of a newer control plane.
@@ -80,14 +80,7 @@ reasons! {
 impl UnappliedReason {
     /// Whether it can also occur in a working mesh, so that no command fails because of it.
     pub fn is_warning(self) -> bool {
-        matches!(
-            self,
-            Self::NoMatch
-                | Self::HostnameSkipped
-                | Self::ZoneUnreachable
-                | Self::ConfinedToNamespace
-                | Self::HighMemoryUse
-        )
+        matches!(self, Self::NoMatch | Self::HostnameSkipped | Self::ZoneUnreachable | Self::HighMemoryUse)
     }
 
     /// Whether the proxy gets no changes at all.

@@ -40,11 +40,19 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
             found.extend(without_identity(view, policy, &plaintext));
         }
         if policy.is_confined && !view.settings().trusts_producers {
-            found.push(Unapplied::new(key, ConfinedToNamespace, "it applies only to clients in its own namespace"));
+            found.extend(unsafe_producer_field(policy));
         }
         found.extend(missing_telemetry_backend(view, policy));
         check_targets(view, policy, found);
     }
+}
+
+/// The webhook refuses such a policy, but Kuma may have stored it.
+fn unsafe_producer_field(policy: &Policy) -> Option<Unapplied> {
+    let Resource { key, spec, .. } = &*policy.resource;
+    let first = model::producer::validate(key.kind, spec, &policy.kri.namespace).0.into_iter().next()?;
+    let message = format!("it applies only to clients in its own namespace: {}: {}", first.field, first.message);
+    Some(Unapplied::new(key, ConfinedToNamespace, message))
 }
 
 fn has_provider(identity: &Arc<Resource>) -> bool {
