@@ -277,6 +277,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_match_without_a_port_counts_for_each_port() {
+        for (count, is_accepted) in [(100, true), (400, false)] {
+            let item = |n: u32| json!({"type": "IP", "value": "10.0.0.1", "port": (n > count / 2).then_some(n)});
+            let items: Vec<PassthroughMatch> = serde_json::from_value((0..count).map(item).collect()).unwrap();
+            let mut violations = Violations::new();
+            check_size(&mut violations, &items);
+            assert_eq!(violations.is_empty(), is_accepted, "{count}");
+        }
+    }
+
+    #[test]
     fn matches_need_distinct_filter_chains_and_domains_a_port() {
         for (matches, refused) in [
             (["Domain *.a.test tls", "Domain a.test tls"], "port"),

@@ -141,3 +141,16 @@ fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
         assert_eq!(route["route"]["retryPolicy"]["numRetries"], expected, "{path}");
     }
 }
+
+#[test]
+fn a_stored_producer_policy_with_an_unsafe_field_is_reported() {
+    let own_clients = in_namespace("shop", json!({"kind": "Dataplane"}));
+    for (target, expected) in [(json!({"kind": "Mesh"}), Some(true)), (own_clients, None)] {
+        let policy = json!({"type": "MeshHealthCheck", "name": "p", "labels": {"kuma.io/policy-role": "producer"},
+            "spec": {"targetRef": target, "to": [{"targetRef": named("api"), "default": {"eventLogPath": "/log"}}]}});
+        let documents = [dataplane("web", "10.0.0.1"), service("api", "api", "241.0.0.1"), policy];
+        let unapplied = World::new(&documents.map(|document| in_namespace("shop", document))).view.unapplied();
+        let error = unapplied.iter().find(|item| &*item.key.name == "p" && !item.reason.is_warning());
+        assert_eq!(error.map(|error| error.message.contains("spec.to[0].default.eventLogPath")), expected);
+    }
+}
