@@ -13,7 +13,7 @@ use crate::admission::Authentication;
 use crate::dns_resolver::{DnsResolver, SystemResolver};
 use crate::local_sources::LocalSources;
 
-/// Settings of the part that serves proxies. `Default` has Kuma's defaults.
+/// Settings of the part that serves proxies. `Default` has the shipped defaults.
 #[derive(Clone, Debug)]
 pub struct ActorSettings {
     /// Identifier of this process, shown to proxies and in insights.
@@ -25,6 +25,9 @@ pub struct ActorSettings {
     pub internal_addresses: InternalAddresses,
     /// The ranges of virtual addresses, at which no endpoint may be.
     pub virtual_ranges: Vec<ipnet::IpNet>,
+    /// `defaults.restrictOutbound`: whether proxies without a scope reach no service, and those without a MeshPassthrough
+    /// no other address.
+    pub restricts_outbound: bool,
     /// Socket of the SPIRE agent, unless a proxy sets its own.
     pub spire_socket_path: String,
     /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
@@ -79,18 +82,20 @@ impl ActorSettings {
 
 impl Default for ActorSettings {
     fn default() -> Self {
+        let view = ViewSettings::default();
         Self {
             instance_id: "kuma-cp".into(),
             zone: "default".into(),
             kubernetes: false,
-            internal_addresses: InternalAddresses::default(),
-            virtual_ranges: Vec::new(),
+            internal_addresses: view.internal_addresses,
+            virtual_ranges: view.virtual_ranges,
+            restricts_outbound: view.restricts_outbound,
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,
             ports_of_namespace_max: None,
             keeps_budgets: true,
-            spire_socket_path: ViewSettings::default().spire_socket_path,
+            spire_socket_path: view.spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
             trust_inline_dataplanes: false,
             expired_token_grace_period: Some(Duration::from_hours(7 * 24)),

@@ -19,6 +19,8 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         kubernetes: settings.kubernetes,
         internal_addresses: settings.internal_addresses.clone(),
         virtual_ranges: settings.virtual_ranges.clone(),
+        reserved_ranges: Vec::new(),
+        restricts_outbound: settings.restricts_outbound,
         trusts_producers: settings.trusts_producers,
         resolves_backends_anywhere: settings.resolves_backends_anywhere,
         ports_of_namespace_max: settings.ports_of_namespace_max,

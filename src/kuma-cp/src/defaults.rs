@@ -5,6 +5,7 @@
 
 mod keys;
 mod missing;
+mod virtual_ranges;
 
 pub(crate) use keys::Keys;
 pub(crate) use missing::CLUSTER_ID;
@@ -69,6 +70,7 @@ pub(crate) async fn run(
             tokio::select! {
                 changed = leadership.changed() => changed.is_ok(),
                 event = changes.next(), if follows_empty => event.is_some(),
+                () = virtual_ranges::release_later(&*store, &settings, now), if now.leads => true,
             }
         };
         if stop.run_until_cancelled(next).await != Some(true) {
@@ -94,7 +96,8 @@ async fn ensure(
         zones.iter().for_each(|zone| tracing::info!(%zone, "deleting a former zone: this zone was renamed"));
         store.commit(zones.iter().cloned().fold(txn(), Txn::delete)).await?;
     }
-    let needed = write(store, settings, ahead, txn(), missing::that_is_needed).await?;
+    let with_ranges = virtual_ranges::record(txn(), &store.snapshot(), settings)?;
+    let needed = write(store, settings, ahead, with_ranges, missing::that_is_needed).await?;
     ready.set(true);
     Ok(needed + write(store, settings, ahead, txn(), missing::that_may_wait).await?)
 }
@@ -206,6 +209,22 @@ mod tests {
         let settings = load(None, &variable).unwrap().settings;
         let made = missing::that_is_needed(&State::default(), &settings, &Arc::default()).unwrap();
         assert!(made.iter().any(|put| *put.key.name == *"zone-token-signing-key-1"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_old_virtual_range_stays_reserved_for_a_grace_period() {
+        let (store, _) = ensured(&[]).await;
+        let variable = |name: &str| (name == "KUMA_IPAM_MESH_SERVICE_CIDR").then(|| "244.0.0.0/8".to_owned());
+        let settings = Arc::new(load(None, &variable).unwrap().settings);
+        let leadership = Leadership { term: 1, leads: true };
+        let reserved =
+            || ["241.0.0.0/8", "244.0.0.0/8"].map(|range| virtual_ranges::recorded(&store.snapshot()).contains(range));
+        ensure(&store, &settings, &Arc::default(), leadership, &part()).await.unwrap();
+        assert_eq!(reserved(), [true, true]);
+        let start = tokio::time::Instant::now();
+        virtual_ranges::release_later(&*store, &settings, leadership).await;
+        assert!(start.elapsed() >= virtual_ranges::GRACE_PERIOD);
+        assert_eq!(reserved(), [false, true]);
     }
 
     #[tokio::test]

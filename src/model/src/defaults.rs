@@ -2,6 +2,7 @@
 //! default hostname generators.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use crate::descriptor::Kind;
 use crate::kinds::duration::GoDuration;
@@ -9,28 +10,45 @@ use crate::kinds::hostname_generator::{GeneratorSelector, HostnameGenerator};
 use crate::kinds::selector::LabelSelector;
 use crate::labels::{self, Site};
 use crate::registry;
-use crate::resource::Spec;
+use crate::resource::{Resource, Spec};
 
 /// Text in `skipCreatingInitialPolicies` that stands for all policies.
 pub const SKIP_ALL: &str = "*";
 
+/// The default policies: kind, name without the mesh, and spec.
+static POLICIES: LazyLock<Vec<(Kind, &str, Spec)>> = LazyLock::new(|| {
+    let for_mesh = |conf| serde_json::json!({"targetRef": {"kind": "Mesh"}, "default": conf});
+    let all = [
+        (registry::MESH_TIMEOUT, "mesh-timeout-all-", inbound_timeouts()),
+        (registry::MESH_TIMEOUT, "mesh-timeout-to-all-", outbound_timeouts()),
+        (registry::MESH_CIRCUIT_BREAKER, "mesh-circuit-breaker-all-", circuit_breakers()),
+        (registry::MESH_RETRY, "mesh-retry-all-", retries()),
+        (registry::MESH_SCOPE, "mesh-scope-all-", for_mesh(serde_json::json!({"mode": "All"}))),
+        (registry::MESH_PASSTHROUGH, "mesh-passthrough-all-", for_mesh(serde_json::json!({"passthroughMode": "All"}))),
+    ];
+    all.into_iter().filter_map(|(kind, prefix, raw)| Some((kind, prefix, (kind.codec.decode)(raw).ok()?))).collect()
+});
+
+/// What a user must know about a mesh that was imported from another control plane.
+pub const IMPORT_NOTICE: &str = "an imported mesh gets no default policies. Its proxies reach services only with \
+    reachableBackends or a MeshScope, and other addresses only with a MeshPassthrough (defaults.restrictOutbound)";
+
 /// The default policies of a mesh: kind, name and spec. `skip` holds the type names of those that
 /// are not wanted, or [`SKIP_ALL`].
 pub fn mesh_policies(mesh_name: &str, skip: &[String]) -> Vec<(Kind, String, Spec)> {
-    let all = [
-        (registry::MESH_TIMEOUT, "mesh-timeout-all", inbound_timeouts()),
-        (registry::MESH_TIMEOUT, "mesh-timeout-to-all", outbound_timeouts()),
-        (registry::MESH_CIRCUIT_BREAKER, "mesh-circuit-breaker-all", circuit_breakers()),
-        (registry::MESH_RETRY, "mesh-retry-all", retries()),
-    ];
     let is_skipped = |kind: Kind| skip.iter().any(|name| name == SKIP_ALL || name == kind.name);
-    all.into_iter()
-        .filter(|(kind, ..)| !is_skipped(*kind))
-        .filter_map(|(kind, name, raw)| {
-            let spec = (kind.codec.decode)(raw).ok()?;
-            Some((kind, format!("{name}-{mesh_name}"), spec))
-        })
-        .collect()
+    let wanted = POLICIES.iter().filter(|(kind, ..)| !is_skipped(*kind));
+    wanted.map(|(kind, prefix, spec)| (*kind, format!("{prefix}{mesh_name}"), spec.clone())).collect()
+}
+
+/// Whether a resource is a default policy that nobody has edited. All other policies take precedence over it.
+pub fn is_default_policy(resource: &Resource) -> bool {
+    POLICIES.iter().any(|(kind, prefix, spec)| {
+        resource.key.kind == *kind
+            && crate::kri::display_name(resource).strip_prefix(prefix) == Some(&*resource.key.mesh)
+            && matches!(resource.label(labels::POLICY_ROLE), None | Some("system"))
+            && resource.spec == *spec
+    })
 }
 
 fn to_mesh(conf: serde_json::Value) -> serde_json::Value {
@@ -188,11 +206,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn meshes_get_four_policies_that_pass_admission() {
+    fn meshes_get_six_policies_that_pass_admission() {
         let policies = mesh_policies("m", &[]);
         let names: Vec<_> = policies.iter().map(|(_, name, _)| name.as_str()).collect();
-        let expected =
-            ["mesh-timeout-all-m", "mesh-timeout-to-all-m", "mesh-circuit-breaker-all-m", "mesh-retry-all-m"];
+        let expected = [
+            "mesh-timeout-all-m",
+            "mesh-timeout-to-all-m",
+            "mesh-circuit-breaker-all-m",
+            "mesh-retry-all-m",
+            "mesh-scope-all-m",
+            "mesh-passthrough-all-m",
+        ];
         assert_eq!(names, expected);
         for (kind, name, spec) in policies {
             let raw = serde_json::from_str(spec.json()).expect("JSON");
@@ -210,7 +234,7 @@ mod tests {
             let skip: Vec<_> = skip.iter().map(|name| (*name).to_owned()).collect();
             mesh_policies("m", &skip).len()
         };
-        assert_eq!((left(&["MeshTimeout"]), left(&["*"]), left(&["MeshTrace"])), (2, 0, 4));
+        assert_eq!((left(&["MeshTimeout"]), left(&["*"]), left(&["MeshTrace"])), (4, 0, 6));
     }
 
     #[test]

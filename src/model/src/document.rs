@@ -27,6 +27,8 @@ pub struct Submission {
     pub labels: Labels,
     /// Its spec.
     pub spec: Spec,
+    /// The `creationTime` of a Mesh. Only a document that was read from a control plane has one.
+    pub creation_time: Option<crate::Timestamp>,
 }
 
 /// Fields of documents that are no part of a protobuf-born spec.
@@ -98,7 +100,14 @@ fn read_spec_form(kind: Kind, fields: Map<String, Value>) -> Result<Submission, 
     let text = |name: &str| document.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
     let labels = document.get("labels").and_then(Value::as_object).into_iter().flatten();
     let labels = labels.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect();
-    Ok(Submission { type_name: text("type"), mesh: text("mesh"), name: text("name"), labels, spec })
+    Ok(Submission {
+        type_name: text("type"),
+        mesh: text("mesh"),
+        name: text("name"),
+        labels,
+        spec,
+        creation_time: None,
+    })
 }
 
 fn read_proto_form(kind: Kind, mut fields: Map<String, Value>) -> Result<Submission, DecodeError> {
@@ -121,9 +130,12 @@ fn read_proto_form(kind: Kind, mut fields: Map<String, Value>) -> Result<Submiss
         }
         Some(other) => return Err(bad_metadata(&other, "labels", "map[string]string")),
     }
+    let creation_time = fields.get("creationTime").and_then(|time| time.as_str()?.parse::<crate::Timestamp>().ok());
+    // Clients send Go's zero time for a resource that has none.
+    let creation_time = creation_time.filter(|time| kind == crate::registry::MESH && time.as_second() > 0);
     fields.retain(|name, _| !METADATA_FIELDS.contains(&name.as_str()));
     let spec = (kind.codec.decode)(Value::Object(fields))?;
-    Ok(Submission { type_name, mesh, name, labels, spec })
+    Ok(Submission { type_name, mesh, name, labels, spec, creation_time })
 }
 
 /// The type of a value in the words of Go's decoder.

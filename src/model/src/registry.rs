@@ -136,6 +136,8 @@ kinds! {
     MESH_RATE_LIMIT = policy(900, "MeshRateLimit", "mrl", ["meshratelimit", "meshratelimits", "Mesh Rate Limit", "Mesh Rate Limits"], Parts::ToAndRules, kinds::mesh_rate_limit::CODEC);
     /// `MeshRetry`.
     MESH_RETRY = policy(1400, "MeshRetry", "mr", ["meshretry", "meshretries", "Mesh Retry", "Mesh Retries"], Parts::To, kinds::mesh_retry::CODEC);
+    /// `MeshScope`: the services that proxies can call. Kuma does not have this kind.
+    MESH_SCOPE = policy(50, "MeshScope", "mscope", ["meshscope", "meshscopes", "Mesh Scope", "Mesh Scopes"], Parts::Default, kinds::mesh_scope::CODEC);
     /// `MeshService`: a destination inside the mesh.
     MESH_SERVICE = Descriptor { name: "MeshService", kds: Z2G.and(ACROSS), path: "meshservices", short: "msvc", kumactl_arg: "meshservice", kumactl_list_arg: "meshservices", singular: "Mesh Service", plural: "Mesh Services", is_destination: true, has_status: true, codec: kinds::mesh_service::CODEC, ..BASE };
     /// `MeshTCPRoute`.

@@ -181,7 +181,11 @@ impl MeshRules {
 
 /// The merged `default` of the policies, lowest precedence first; `None` if no policy has one.
 fn proxy_conf(kind: Kind, policies: &[Arc<Policy>]) -> Option<ProxyConf> {
-    let origin: Vec<_> = policies.iter().filter(|policy| policy.spec.default.is_some()).cloned().collect();
+    let mut origin: Vec<_> = policies.iter().filter(|policy| policy.spec.default.is_some()).cloned().collect();
+    // A MeshPassthrough that only lists matches must not inherit the mode `All` from the default policy.
+    if origin.iter().any(|policy| !policy.is_default) {
+        origin.retain(|policy| !policy.is_default);
+    }
     if origin.is_empty() {
         return None;
     }

@@ -85,6 +85,8 @@ pub struct Policy {
     pub(crate) item_memory: Vec<usize>,
     /// Whether it is only evaluated and never applied (label `kuma.io/effect: shadow`).
     pub shadow: bool,
+    /// Whether it is an unedited default policy of its mesh. These have the lowest precedence.
+    pub is_default: bool,
 }
 
 /// An invalid policy, and why it is invalid.
@@ -129,6 +131,7 @@ impl Policy {
             role,
             is_confined: role == PolicyRole::Producer && producer::is_confined(resource),
             shadow: resource.label("kuma.io/effect") == Some("shadow"),
+            is_default: model::defaults::is_default_policy(resource),
             resource: Arc::clone(resource),
         }
     }
@@ -163,8 +166,8 @@ impl Policy {
     }
 
     /// The part of the sort key before the kind in `to`.
-    fn head(&self) -> (u8, bool, PolicyOrigin, PolicyRole) {
-        (rank(&self.spec.target_ref.kind), self.has_section(), self.origin, self.role)
+    fn head(&self) -> (bool, u8, bool, PolicyOrigin, PolicyRole) {
+        (!self.is_default, rank(&self.spec.target_ref.kind), self.has_section(), self.origin, self.role)
     }
 
     /// The part of the sort key after it. The smaller name wins. Identifier and key make the order total.

@@ -89,6 +89,14 @@ pub(crate) fn trust(name: &str) -> Value {
     })
 }
 
+/// The default MeshScope and MeshPassthrough of a new mesh.
+pub(crate) fn open_defaults() -> Vec<Value> {
+    let all = model::defaults::mesh_policies(MESH, &[]).into_iter();
+    let opening = all.filter(|(kind, ..)| [registry::MESH_SCOPE, registry::MESH_PASSTHROUGH].contains(kind));
+    let spec = |spec: &model::Spec| serde_json::from_str::<Value>(spec.json()).unwrap();
+    opening.map(|(kind, name, own)| json!({"type": kind.name, "name": name, "spec": spec(&own)})).collect()
+}
+
 /// A mesh with the inputs and caches of its proxies.
 pub(crate) struct World {
     pub(crate) view: MeshView,
@@ -103,7 +111,7 @@ impl World {
     pub(crate) fn with_settings(documents: &[Value], settings: ViewSettings) -> Self {
         let settings = Arc::new(ViewSettings { zone: "east".into(), ..settings });
         let mesh = json!({"type": "Mesh", "name": MESH, "spec": {}});
-        let resources: Vec<_> = std::iter::once(&mesh).chain(documents).map(resource).collect();
+        let resources: Vec<_> = std::iter::once(&mesh).chain(&open_defaults()).chain(documents).map(resource).collect();
         Self { view: MeshView::build(MESH, &resources, &settings), caches: BTreeMap::new() }
     }
 

@@ -139,7 +139,9 @@ pub(crate) fn address(number: usize) -> String {
 pub(crate) fn dataplane(name: &str, service: usize, address: &str, reachable: Option<usize>) -> Value {
     let mut transparent = json!({"redirectPortInbound": 15006, "redirectPortOutbound": 15001});
     if let Some(reachable) = reachable {
-        let refs: Vec<_> = (0..reachable).map(|i| json!({"kind": "MeshService", "name": workload(i)})).collect();
+        let refs: Vec<_> = (0..reachable)
+            .map(|i| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": workload(i)}}))
+            .collect();
         transparent["reachableBackends"] = json!({"refs": refs});
     }
     json!({

@@ -59,9 +59,9 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(error.to_string())
 }
 
-/// Whether resources of the kind can be exchanged at all.
+/// Whether resources of the kind can be exchanged at all. Kuma does not know MeshScope.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
-    kind.form == Form::Spec || message(kind).is_some()
+    kind != model::registry::MESH_SCOPE && (kind.form == Form::Spec || message(kind).is_some())
 }
 
 /// The message of a spec in protobuf.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::registry::SECRET;
+use model::registry::{MESH_PASSTHROUGH, SECRET};
 use model::{Key, Kind, Resource};
 use store::{Snapshot, State};
 
@@ -56,7 +56,13 @@ impl View {
 
     /// Everything of a kind, as it is stored and as it is sent.
     pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = (&Resource, ResourceCopy)> {
-        self.state.of_kind(kind).filter_map(|resource| Some((&**resource, self.receiver.copy(resource)?)))
+        self.state.of_kind(kind).filter_map(|resource| Some((&**resource, self.copy(resource)?)))
+    }
+
+    /// The default MeshPassthrough is not sent. Kuma would merge it with the policies of users, and open what they close.
+    fn copy(&self, resource: &Resource) -> Option<ResourceCopy> {
+        let is_withheld = resource.key.kind == MESH_PASSTHROUGH && model::defaults::is_default_policy(resource);
+        if is_withheld { None } else { self.receiver.copy(resource) }
     }
 
     /// What leads from an earlier view of the same receiver to this one.
@@ -64,7 +70,7 @@ impl View {
         let mut changed = BTreeMap::new();
         let mut removed = BTreeSet::new();
         for key in self.touched_since(earlier, kind) {
-            let copy = |view: &Self| view.state.get(&key).and_then(|resource| view.receiver.copy(resource));
+            let copy = |view: &Self| view.state.get(&key).and_then(|resource| view.copy(resource));
             let (before, after) = (copy(earlier), copy(self));
             if before == after {
                 continue;

@@ -78,6 +78,7 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshproxypatches
 - meshratelimits
 - meshretries
+- meshscopes
 - meshservices
 - meshtcproutes
 - meshtimeouts

@@ -7,7 +7,6 @@ use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::registry;
 use serde_json::{Map, Value, json};
-use xds::view::{Destination, Port};
 
 use super::dataplane_view::DataplaneView;
 use crate::request::call::Call;
@@ -77,19 +76,9 @@ fn listeners(view: &DataplaneView) -> Value {
 
 /// The ports of all destinations that the proxy can call, by identifier.
 fn outbounds(view: &DataplaneView) -> Value {
-    let mut shown = BTreeMap::new();
-    let mut show = |destination: &Destination, ports: &[Port]| {
-        shown.extend(ports.iter().map(|port| (destination.port_kri(port).to_string(), port.clone())));
-    };
-    let reach = &view.entry.reach;
-    if reach.all && reach.refs.is_empty() {
-        view.mesh.destinations().for_each(|destination| show(destination, &destination.ports));
-    }
-    for reference in &reach.refs {
-        for destination in view.mesh.selected_by(reference) {
-            show(destination, reference.ports(destination));
-        }
-    }
+    let ports = view.mesh.reachable_ports(&view.entry).into_iter();
+    let shown: BTreeMap<_, _> =
+        ports.map(|(destination, port)| (destination.port_kri(port).to_string(), port)).collect();
     let shown = shown.into_iter().map(|(kri, port)| {
         json!({ "kri": kri, "port": port.number, "protocol": port.protocol.as_str(), "proxyResourceName": kri })
     });

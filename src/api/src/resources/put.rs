@@ -53,9 +53,13 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     let namesakes = sources::namesakes(key, &labels, &spec);
     let status = status(stored).map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(key), times: None };
-    let txn = transaction(call, put, stored).await.map_err(|why| Problem::internal(title, why))?;
+    let txn = transaction(call, put, stored);
     let txn = namesakes.into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key));
-    Ok(Checked { txn, title, warnings, existed: stored.is_some() })
+    let checked = Checked { txn, title, warnings, existed: stored.is_some() };
+    if key.kind != registry::MESH {
+        return Ok(checked);
+    }
+    mesh_defaults::add(call, key, body, &state, checked).await.map_err(|why| Problem::internal(title, why))
 }
 
 /// Adds the revision of the write, or of the last write to the resource that was read.
@@ -158,25 +162,17 @@ fn replaces_generated(stored: &Resource, spec: &Spec) -> bool {
     stored.key.kind == registry::SECRET && is_of_identity && stored.spec != *spec
 }
 
-/// The transaction of a write. A new mesh is created together with its default resources.
-async fn transaction(call: &Call, put: Put, stored: Option<&Resource>) -> Result<Txn, String> {
+/// The transaction of a write.
+fn transaction(call: &Call, put: Put, stored: Option<&Resource>) -> Txn {
     let (key, site, mut txn) = (put.key.clone(), &call.settings().site, Txn::new());
     if !key.mesh.is_empty() {
         txn = txn.require_present(Key::global(registry::MESH, &key.mesh));
     }
-    let creates_mesh = stored.is_none() && call.if_match.is_none() && key.kind == registry::MESH;
-    let spec = put.spec.clone();
     // It belongs to its writer now, and only a new resource gets an owner. On Kubernetes only the operator writes identities.
-    if stored.is_some_and(|stored| replaces_generated(stored, &spec))
+    if stored.is_some_and(|stored| replaces_generated(stored, &put.spec))
         && !matches!(site, Site::Zone { kubernetes: true, .. })
     {
-        txn = txn.delete(key.clone());
+        txn = txn.delete(key);
     }
-    txn = txn.put_with(put);
-    if creates_mesh {
-        for put in mesh_defaults::of(call, &key, &spec).await? {
-            txn = txn.put_with(put);
-        }
-    }
-    Ok(txn)
+    txn.put_with(put)
 }

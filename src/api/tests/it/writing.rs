@@ -36,7 +36,9 @@ async fn a_mesh_comes_with_its_policies_and_key_at_one_revision() {
         [
             "Mesh/shop",
             "MeshCircuitBreaker/shop/mesh-circuit-breaker-all-shop",
+            "MeshPassthrough/shop/mesh-passthrough-all-shop",
             "MeshRetry/shop/mesh-retry-all-shop",
+            "MeshScope/shop/mesh-scope-all-shop",
             "MeshTimeout/shop/mesh-timeout-all-shop",
             "MeshTimeout/shop/mesh-timeout-to-all-shop",
             "Secret/shop/dataplane-token-signing-key-shop-1",
@@ -46,6 +48,31 @@ async fn a_mesh_comes_with_its_policies_and_key_at_one_revision() {
     assert_eq!((deleted.status, deleted.revision()), (200, 2));
     assert!(server.store.snapshot().is_empty(), "a mesh takes with it all that it owns");
     assert_eq!(server.local("DELETE /meshes/shop", None).await.status, 404);
+}
+
+#[tokio::test]
+async fn an_imported_mesh_has_no_default_policies() {
+    let plain = json!({"type": "Mesh", "name": "m", "creationTime": "0001-01-01T00:00:00Z"});
+    let exported = json!({"type": "Mesh", "name": "m", "creationTime": "2020-01-01T00:00:00Z"});
+    let opening = |server: &Server| {
+        [registry::MESH_SCOPE, registry::MESH_PASSTHROUGH].map(|kind| server.store.snapshot().count(kind))
+    };
+    for (exists, has_proxies) in [(false, false), (true, false), (true, true)] {
+        let server = Server::new();
+        if exists {
+            server.local("PUT /meshes/m", Some(plain.clone())).await;
+            let own = server.local("GET /meshes/m", None).await.json();
+            server.local("PUT /meshes/m", Some(own)).await;
+            assert_eq!(opening(&server), [1, 1], "an edit is not an import");
+        }
+        if has_proxies {
+            server.dataplane("m", "dp-1").await;
+        }
+        let answer = server.local("PUT /meshes/m", Some(exported.clone())).await;
+        assert!(answer.json()["warnings"].to_string().contains("default policies"));
+        server.local("PUT /meshes/m", Some(plain.clone())).await;
+        assert_eq!(opening(&server), [usize::from(has_proxies); 2]);
+    }
 }
 
 #[tokio::test]

@@ -52,8 +52,12 @@ pub(super) fn that_is_needed(state: &State, settings: &Settings, ahead: &Arc<Key
         missing.put(Key::global(CONFIG, CLUSTER_ID), || {
             Ok(Spec::of(Config { config: uuid::Uuid::new_v4().to_string() })?)
         })?;
-        // On Kubernetes, somebody else makes the policies of every mesh, see `kubernetes::mesh_defaults`.
-        missing.meshes(settings.skip_mesh_creation, settings.own_namespace().is_none())?;
+        if settings.own_namespace().is_none() {
+            missing.meshes(settings.skip_mesh_creation)?;
+        } else if !settings.skip_mesh_creation {
+            // On Kubernetes, `kubernetes::mesh_defaults` creates the resources of every mesh.
+            missing.put(Key::global(MESH, DEFAULT_MESH), || Ok(Spec::of(Mesh::default())?))?;
+        }
     }
     if !settings.skip_hostname_generators {
         for generator in hostname_generators(&missing.site.clone()) {
@@ -147,13 +151,12 @@ impl<'a> Missing<'a> {
     }
 
     /// The default mesh and its resources, and a signing key for each mesh without one.
-    fn meshes(&mut self, skip_default: bool, with_policies: bool) -> Result<()> {
+    fn meshes(&mut self, skip_default: bool) -> Result<()> {
         let default = Key::global(MESH, DEFAULT_MESH);
         if !skip_default && self.state.get(&default).is_none() {
             self.put(default.clone(), || Ok(Spec::of(Mesh::default())?))?;
             self.mesh_key(&default);
-            let policies = if with_policies { mesh_policies(DEFAULT_MESH, &[]) } else { Vec::new() };
-            for (kind, name, spec) in policies {
+            for (kind, name, spec) in mesh_policies(DEFAULT_MESH, &[]) {
                 self.labelled(Key::new(kind, DEFAULT_MESH, &name), Labels::new(), spec, Some(default.clone()))?;
             }
         }

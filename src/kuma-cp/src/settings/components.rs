@@ -101,6 +101,7 @@ impl Settings {
             kubernetes: self.kubernetes,
             internal_addresses: self.internal_addresses(),
             virtual_ranges: self.virtual_ranges(),
+            restricts_outbound: self.tree.flag("defaults.restrictOutbound"),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
@@ -153,6 +154,7 @@ impl Settings {
         ViewSettings {
             internal_addresses: self.internal_addresses(),
             virtual_ranges: self.virtual_ranges(),
+            restricts_outbound: self.tree.flag("defaults.restrictOutbound"),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
@@ -170,7 +172,7 @@ impl Settings {
     }
 
     /// Invalid ones were refused when the settings were loaded.
-    fn virtual_ranges(&self) -> Vec<ipnet::IpNet> {
+    pub(crate) fn virtual_ranges(&self) -> Vec<ipnet::IpNet> {
         let kinds = ["meshService", "meshExternalService", "meshMultiZoneService"];
         kinds.iter().filter_map(|kind| self.tree.text(&format!("ipam.{kind}.cidr")).parse().ok()).collect()
     }

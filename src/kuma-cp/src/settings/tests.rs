@@ -141,6 +141,14 @@ fn a_bare_number_in_a_file_is_nanoseconds() {
 }
 
 #[test]
+fn the_defaults_that_tests_use_are_the_shipped_ones() {
+    let Loaded { settings, .. } = loaded("{}", &[]).unwrap();
+    assert_eq!(settings.view(&xds::ViewSettings::default()), xds::ViewSettings::default());
+    let shipped = settings.proxies("kuma-cp", None).unwrap();
+    assert_eq!(format!("{shipped:?}"), format!("{:?}", actors::ActorSettings::default()));
+}
+
+#[test]
 fn internal_addresses_and_the_spire_socket_reach_proxies_and_the_api_alike() {
     let yaml = "{ipam: {trustForwardedFor: true, knownInternalCIDRs: [100.64.0.0/10]},
         runtime: {universal: {spire: {socketPath: /run/spire}}}}";

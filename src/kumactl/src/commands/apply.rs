@@ -161,6 +161,8 @@ fn parse(text: &str) -> Result<Resource, String> {
     })?;
     check(kind, &submission)?;
     let mut meta = Meta::new(zero_time());
+    // By this time the control plane recognises a mesh that is imported.
+    meta.creation_time = submission.creation_time.unwrap_or(meta.creation_time);
     meta.labels = submission.labels;
     let key = Key::new(kind, &submission.mesh, &submission.name);
     Ok(Resource { key, meta, spec: submission.spec, status: None })

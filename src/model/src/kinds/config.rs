@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
+/// Name of the Config that lists the current and the recently replaced `ipam.*.cidr` ranges, separated by spaces.
+pub const VIRTUAL_RANGES: &str = "kuma-virtual-ranges";
+
 /// Spec of a Config.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -4,6 +4,7 @@ use super::{Entry, flag, list, number, text, time};
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[Entry] = &[
+    flag("defaults.restrictOutbound", "DEFAULTS_RESTRICT_OUTBOUND", true),
     flag("defaults.skipMeshCreation", "DEFAULTS_SKIP_MESH_CREATION", false),
     flag("defaults.skipTenantResources", "DEFAULTS_SKIP_TENANT_RESOURCES", false),
     flag("defaults.skipHostnameGenerators", "DEFAULTS_SKIP_HOSTNAME_GENERATORS", false),

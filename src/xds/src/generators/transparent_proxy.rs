@@ -83,9 +83,9 @@ pub fn prevent_loops(inputs: &TransparentProxyInputs, set: &mut ResourceSet) {
     let outbound = [4, 6].map(|version| (passthrough_outbound(version), inputs.redirect_port_outbound));
     let inbound = [4, 6].map(|version| (passthrough_inbound(version), inputs.redirect_port_inbound));
     for (name, port) in outbound.into_iter().chain(inbound).filter(|(_, port)| *port > 0) {
-        let Some(ListenerResource { chains, .. }) = set.listeners.get_mut(&name) else { continue };
+        let Some(ListenerResource { chains, listener, .. }) = set.listeners.get_mut(&name) else { continue };
         let has_chain_for = |port| chains.iter().any(|chain| port_of(chain) == port);
-        if has_chain_for(None) && !has_chain_for(Some(port.into())) {
+        if listener.filter_chain_matcher.is_none() && has_chain_for(None) && !has_chain_for(Some(port.into())) {
             chains.push(chain_for_port(port, Vec::new()));
         }
     }

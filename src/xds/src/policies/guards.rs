@@ -4,6 +4,7 @@ pub(crate) mod direct_access;
 pub(crate) mod duplicate_endpoints;
 pub(crate) mod health_checks;
 pub(crate) mod other_zones;
+pub(crate) mod out_of_scope;
 pub(crate) mod outbound_connections;
 
 use std::sync::LazyLock;

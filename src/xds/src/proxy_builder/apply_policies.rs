@@ -61,6 +61,9 @@ impl ProxyContext<'_> {
             guards::end_ingress_loops(set);
         }
         if let Some(inputs) = &self.passthrough {
+            if let Some(services) = self.refused_addresses() {
+                guards::out_of_scope::refuse(&services.by_port, inputs.redirect_port_outbound, set);
+            }
             transparent_proxy::prevent_loops(inputs, set);
             if !self.inputs.metadata.has_old_envoy() {
                 guards::direct_access::serve_only_outbound(inputs.redirect_port_outbound, set);

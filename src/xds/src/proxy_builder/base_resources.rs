@@ -24,6 +24,7 @@ use crate::generators::zone_proxy::egress::{self, EgressTraits};
 use crate::proxy_config::PolicyFault;
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
+use crate::view::scope::ServiceAddresses;
 
 impl ProxyContext<'_> {
     /// The base resources, before policies edit them.
@@ -31,11 +32,26 @@ impl ProxyContext<'_> {
         let mut set = self.admin(faults);
         if let Some(inputs) = &self.passthrough {
             set.append(transparent_proxy::generate(inputs));
+            if self.is_passthrough_closed_by_default() {
+                set.clusters.retain(|name, _| !name.starts_with(crate::names::PASSTHROUGH_OUTBOUND));
+            }
         }
         set.append(self.direct_access(faults));
         self.zone_ingress(&mut set, faults);
         self.zone_egress(&mut set, faults);
         set
+    }
+
+    /// Whether `defaults.restrictOutbound` closes the outbound passthrough, because no MeshPassthrough selects the proxy.
+    fn is_passthrough_closed_by_default(&self) -> bool {
+        self.view.settings().restricts_outbound
+            && self.rules.get(&registry::MESH_PASSTHROUGH).is_none_or(|rules| rules.proxy.is_none())
+    }
+
+    /// The addresses that the outbound passthrough must refuse; `None` if no call to a service can take it.
+    pub(super) fn refused_addresses(&self) -> Option<&ServiceAddresses> {
+        let is_open = self.passthrough.is_some() && !self.is_passthrough_closed_by_default();
+        (is_open && self.view.is_scoped(self.entry, self.inputs.shadow)).then(|| self.view.service_addresses())
     }
 
     /// Certificates and trust bundles. Policies cannot edit them.

@@ -74,9 +74,9 @@ impl<'a> ProxyContext<'a> {
         let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
         let gateway = networking.and_then(|n| n.gateway.as_ref());
-        let reachable = cache
-            .outbounds(view, inputs, entry)
-            .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds));
+        let reachable = cache.outbounds(view, inputs, entry).unwrap_or_else(|| {
+            reachable_destinations::outbounds(view, entry, inputs.shadow, is_transparent || binds_outbounds)
+        });
         let mut proxy = Self {
             outbounds: reachable.clone(),
             reachable,

@@ -38,6 +38,8 @@ struct Last {
     called: InputsHash,
     rules: Arc<BTreeMap<Kind, Rules>>,
     said: RulesHashes,
+    /// The hash of the addresses that the passthrough refuses.
+    refused: Option<InputsHash>,
     own: ProxyParts,
     /// Whether the base part depends on more of the mesh than the inputs stored here.
     depends_on_others: bool,
@@ -179,6 +181,7 @@ impl ProxyCache {
             called: proxy.outbounds.hash,
             rules: Arc::clone(&proxy.rules),
             said,
+            refused: proxy.refused_addresses().map(|addresses| addresses.hash),
             depends_on_others: proxy.depends_on_others(),
             own,
             class,
@@ -213,6 +216,7 @@ impl Last {
         let has_same_inbounds = is_same_proxy && self.said.inbounds == said.inbounds;
         let has_same_base = is_same_proxy
             && self.said.base == said.base
+            && self.refused == proxy.refused_addresses().map(|addresses| addresses.hash)
             && is_same(self.inputs.admin.as_ref(), proxy.inputs.admin.as_ref())
             && !proxy.depends_on_others();
         let has_same_names = Arc::ptr_eq(&self.vips, proxy.view.vips()) && self.called == proxy.outbounds.hash;

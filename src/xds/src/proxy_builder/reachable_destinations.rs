@@ -1,35 +1,26 @@
 //! Determines which destinations a proxy can call, and on which addresses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use model::labels::NAMESPACE;
+use policy::Shadow;
 use policy::backend::Unresolved;
 
 use crate::generators::outbound::OutboundListener;
 use crate::proxy_config::PolicyFault;
-use crate::view::vips::vip_outbounds;
-use crate::view::{DESTINATION_KINDS, DataplaneEntry, MeshView, Outbounds, reachable_backends};
+use crate::view::{DataplaneEntry, MeshView, Outbounds, reachable_backends};
 
 /// The outbounds of a proxy. `by_vip`: it listens on the virtual addresses of destinations, because it
 /// uses a transparent proxy or binds them.
-pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, by_vip: bool) -> Outbounds {
+pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow, by_vip: bool) -> Outbounds {
     if !by_vip {
         return named_outbounds(view, entry);
     }
     let own = view.own_addresses(entry);
-    if entry.reach.all || entry.spec.networking.as_ref().is_none_or(|n| n.transparent_proxying.is_none()) {
+    if !view.is_scoped(entry, shadow) {
         return view.vip_outbounds_without(entry, &own);
     }
-    let mut found: BTreeMap<_, OutboundListener> = BTreeMap::new();
-    for reference in &entry.reach.refs {
-        for destination in view.selected_by(reference) {
-            let kind = DESTINATION_KINDS.iter().position(|kind| *kind == destination.key.kind);
-            for outbound in vip_outbounds(destination, reference.ports(destination)) {
-                found.insert((kind, &destination.key, outbound.port, outbound.address.clone()), outbound);
-            }
-        }
-    }
-    view.one_for_each_address(found.into_values().collect()).without(&own)
+    view.scoped_outbounds(entry, shadow).without(&own)
 }
 
 /// The outbounds that a Dataplane lists itself. One whose destination is not there is left out.

@@ -9,6 +9,7 @@ mod outbounds;
 mod own_policies;
 mod policies;
 mod routes;
+mod scopes;
 mod zones;
 
 use serde_json::{Value, json};

@@ -8,11 +8,9 @@ use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
 use model::{Labels, Resource};
 use policy::selection::{Selection, select};
-use policy::target_ref::includes;
 use policy::{Policy, PolicyRole, ProxySubject};
 
-use super::destinations::Destination;
-use super::label_index::{LabelIndex, SelectorIndex};
+use super::label_index::LabelIndex;
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
 use crate::encode::OwnFields;
@@ -34,8 +32,8 @@ pub struct DataplaneEntry {
     pub subject: Arc<ProxySubject>,
     /// Its labels, including the display name.
     pub labels: Labels,
-    /// The destinations that it can call.
-    pub reach: ReachableBackends,
+    /// The destinations that it lists itself. They take precedence over MeshScopes.
+    pub(super) own_backends: Option<ReachableBackends>,
     /// Each inbound as an endpoint with its hash, once a service needs it. Changes of other instances do not repeat that work.
     pub(super) endpoints: Box<[OnceLock<Option<HashedEndpoint>>]>,
     /// Encoded when its proxy connects, and not again for each change of a policy.
@@ -62,14 +60,14 @@ impl DataplaneEntry {
         let subject = ProxySubject::read(resource).map_err(|e| e.to_string())?;
         let subject = Arc::new(subject.trusting_producers(settings.trusts_producers));
         let labels = labels_of(resource);
-        let reach = ReachableBackends::of(&spec, &labels);
+        let own_backends = ReachableBackends::of(&spec, &labels);
         let endpoints = spec.inbounds().iter().map(|_| OnceLock::new()).collect();
         Ok(Self {
             resource: Arc::clone(resource),
             spec,
             subject,
             labels,
-            reach,
+            own_backends,
             endpoints,
             inbound_fields: OnceLock::new(),
         })
@@ -107,10 +105,6 @@ pub(super) fn labels_of(resource: &Resource) -> Labels {
 pub(super) struct Dataplanes {
     by_name: OrdMap<Arc<str>, Arc<DataplaneEntry>>,
     by_label: LabelIndex<Arc<str>>,
-    /// Dataplanes that can call every destination.
-    unrestricted: OrdSet<Arc<str>>,
-    /// The others, by the destinations that they name.
-    by_reach: SelectorIndex<Arc<str>>,
     /// Dataplanes with direct access to others.
     direct_access: OrdSet<Arc<str>>,
     /// Zone ingresses and egresses.
@@ -126,10 +120,6 @@ impl Dataplanes {
         self.by_name.values()
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.by_name.len()
-    }
-
     pub(super) fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
         self.zone_proxies.iter().filter_map(|name| self.by_name.get(name))
     }
@@ -143,12 +133,6 @@ impl Dataplanes {
         self.remove(entry.name());
         let name = Arc::clone(entry.name());
         self.by_label.insert(&name, &entry.labels);
-        if entry.reach.all {
-            self.unrestricted.insert(Arc::clone(&name));
-        }
-        for reference in &entry.reach.refs {
-            self.by_reach.insert(&name, &reference.labels);
-        }
         if entry.has_direct_access() {
             self.direct_access.insert(Arc::clone(&name));
         }
@@ -161,35 +145,9 @@ impl Dataplanes {
     pub(super) fn remove(&mut self, name: &Arc<str>) -> Option<Arc<DataplaneEntry>> {
         let entry = self.by_name.remove(name)?;
         self.by_label.remove(name, &entry.labels);
-        self.unrestricted.remove(name);
-        for reference in &entry.reach.refs {
-            self.by_reach.remove(name, &reference.labels);
-        }
         self.direct_access.remove(name);
         self.zone_proxies.remove(name);
         Some(entry)
-    }
-
-    /// Marks all dataplanes that can call one of these destinations.
-    pub(super) fn touch_callers(&self, destinations: &[&Destination], touched: &mut Touched) {
-        if destinations.is_empty() {
-            return;
-        }
-        if self.unrestricted.len() == self.len() && self.len() > 0 {
-            *touched = Touched::All;
-            return;
-        }
-        self.unrestricted.iter().for_each(|name| touched.add(name));
-        for Destination { kri, labels, .. } in destinations {
-            let reaches = |entry: &Arc<DataplaneEntry>| {
-                entry.reach.refs.iter().any(|r| r.kind == kri.kind && includes(labels, &r.labels))
-            };
-            for name in self.by_reach.candidates(labels) {
-                if !touched.contains(name) && self.by_name.get(name).is_some_and(reaches) {
-                    touched.add(name);
-                }
-            }
-        }
     }
 
     /// Marks all dataplanes that the top-level `targetRef` of a policy selects.

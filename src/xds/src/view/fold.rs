@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use model::kinds::config::Config;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::references::authority_secrets;
 use model::{Change, Key, Kind, Kri, Resource, registry};
@@ -15,18 +16,35 @@ use super::destinations::{Destination, Details};
 use super::endpoints::{DestinationEndpoints, secrets_of};
 use super::identities::{Trust, identity_of, trusted_cas, zone_egresses};
 use super::policies::PolicyChanges;
+use super::scope::ScopeChanges;
 use super::vips::is_headless;
-use super::{MeshView, Touched};
+use super::{MeshView, Touched, ViewSettings};
 
 /// The callers of so many items of changed policies are searched. Beyond that, all proxies that a policy selects are affected.
 const SEARCHES_MAX: usize = 64;
 
 pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
+    if let Some(rebuilt) = with_reserved_ranges(before, changes) {
+        return (rebuilt.fold(changes).0, Touched::All);
+    }
     let mut fold = Fold::new(before);
     for change in changes.iter().filter(|change| MeshView::holds(&before.mesh, &change.key)) {
         fold.apply(&change.key, change.after.as_ref());
     }
     fold.finish()
+}
+
+/// The same view with the virtual ranges that the changes record; `None` if it has these already.
+fn with_reserved_ranges(view: &MeshView, changes: &[Change]) -> Option<MeshView> {
+    let is_record = |key: &Key| key.kind == registry::CONFIG && MeshView::holds(&view.mesh, key);
+    let record = changes.iter().rfind(|change| is_record(&change.key))?.after.as_ref();
+    let text = record.and_then(|record| record.spec::<Config>()).map_or("", |record| &record.config);
+    let ranges = text.split_whitespace().filter_map(|range| range.parse().ok());
+    let reserved_ranges: Vec<_> = ranges.filter(|range| !view.settings.virtual_ranges.contains(range)).collect();
+    (reserved_ranges != view.settings.reserved_ranges).then(|| {
+        let settings = Arc::new(ViewSettings { reserved_ranges, ..ViewSettings::clone(&view.settings) });
+        MeshView::build(&view.mesh, view.resources.values().filter(|resource| !is_record(&resource.key)), &settings)
+    })
 }
 
 /// The next view while it is built.
@@ -44,6 +62,7 @@ struct Fold<'a> {
     has_new_destinations: bool,
     /// Whether the zone egresses may have changed.
     are_egresses_stale: bool,
+    for_scopes: ScopeChanges,
 }
 
 impl<'a> Fold<'a> {
@@ -57,6 +76,7 @@ impl<'a> Fold<'a> {
             policies: BTreeMap::new(),
             has_new_destinations: false,
             are_egresses_stale: false,
+            for_scopes: ScopeChanges::default(),
         }
     }
 
@@ -75,6 +95,7 @@ impl<'a> Fold<'a> {
             kind if kind == registry::MESH_ZONE_ADDRESS => self.zone_address(key, after, stored.as_ref()),
             kind if kind == registry::SECRET => self.secret(key),
             kind if kind == registry::MESH => self.mesh(after, stored.as_ref()),
+            kind if kind == registry::CONFIG => {}
             // An OpenTelemetry backend. Any policy may refer to it.
             _ => self.touched = Touched::All,
         }
@@ -104,6 +125,7 @@ impl<'a> Fold<'a> {
         if is_same {
             return;
         }
+        self.for_scopes.dataplanes.insert(Arc::clone(&key.name));
         for entry in [&gone, &entry].into_iter().flatten() {
             self.stale.extend(self.view.destinations.candidates(&key.name, &entry.labels).cloned());
             self.are_egresses_stale |= entry.spec.is_zone_proxy();
@@ -137,6 +159,7 @@ impl<'a> Fold<'a> {
             self.view.destinations.put(Arc::clone(destination));
         }
         self.view.vips = Arc::default();
+        self.for_scopes.destinations.insert(key.clone());
         self.has_new_destinations = true;
         self.stale.insert(key.clone());
         for destination in [gone, read].into_iter().flatten() {
@@ -211,6 +234,7 @@ impl<'a> Fold<'a> {
             return;
         }
         self.are_egresses_stale = true;
+        self.for_scopes.identities = true;
         // Whether a Secret belongs to the control plane depends on the MeshIdentities.
         for secret in gone.iter().chain(after).flat_map(|identity| authority_secrets(identity)) {
             self.secret(&secret);
@@ -306,6 +330,7 @@ impl<'a> Fold<'a> {
         self.refresh_endpoints();
         self.has_new_destinations |= !self.before.policies.has_same_destinations(&self.view.policies);
         self.view.cache = self.before.cache.next(self.has_new_destinations);
+        self.for_scopes.apply(&policies, self.before, &mut self.view, &mut self.touched);
         self.touch_callers();
         self.touch_policies(&policies);
         (self.view, self.touched)
@@ -355,7 +380,7 @@ impl<'a> Fold<'a> {
         }
         let changed: Vec<&Destination> = self.changed.values().flatten().map(|destination| &**destination).collect();
         for view in [self.before, &self.view] {
-            view.dataplanes.touch_callers(&changed, &mut self.touched);
+            view.touch_callers(&changed, &mut self.touched);
             if self.touched == Touched::All {
                 return;
             }
@@ -407,7 +432,7 @@ impl<'a> Fold<'a> {
             if targets.iter().any(|target| view.policies.routes_to(&target.labels).next().is_some()) {
                 return None;
             }
-            view.dataplanes.touch_callers(&targets, &mut callers);
+            view.touch_callers(&targets, &mut callers);
             if !targets.is_empty() {
                 // A zone proxy has filter chains for these destinations, whether it calls them or not.
                 view.dataplanes.touch_zone_proxies(ListenerType::ZoneEgress, &mut callers);

@@ -13,6 +13,7 @@ use policy::PolicyTargets;
 
 use super::dataplanes::{DataplaneEntry, Dataplanes};
 use super::destinations::Destinations;
+use super::scope::{AccessTable, ScopeGroups, ServiceAddresses};
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, vips};
 use crate::redact::Redactor;
@@ -39,6 +40,11 @@ pub struct MeshView {
     pub(super) zone_addresses: OrdMap<Arc<str>, OrdMap<Arc<str>, Arc<Resource>>>,
     pub(super) zone_egresses: Arc<Vec<ZoneEgress>>,
     pub(super) policies: Arc<Policies>,
+    pub(super) scopes: ScopeGroups,
+    /// Who may call each destination; `None` unless a MeshScope has the mode `Permitted`.
+    pub(super) access: Option<AccessTable>,
+    /// Computed on first use.
+    pub(super) service_addresses: Arc<OnceLock<ServiceAddresses>>,
     /// Virtual addresses of all destinations, computed on first use.
     pub(super) vips: Arc<OnceLock<vips::Vips>>,
     /// The cache that all proxies of the mesh share.
@@ -76,6 +82,9 @@ impl MeshView {
             zone_addresses: OrdMap::new(),
             zone_egresses: Arc::default(),
             policies: Arc::default(),
+            scopes: ScopeGroups::default(),
+            access: None,
+            service_addresses: Arc::default(),
             vips: Arc::default(),
             cache: crate::proxy_builder::MeshCache::default(),
             faults: OrdMap::new(),
@@ -120,6 +129,9 @@ impl MeshView {
     pub fn holds(mesh: &str, key: &Key) -> bool {
         if key.kind == registry::MESH {
             return *key.name == *mesh;
+        }
+        if key.kind == registry::CONFIG {
+            return *key.name == *model::kinds::config::VIRTUAL_RANGES;
         }
         key.kind.scope == Scope::Mesh && *key.mesh == *mesh && (key.kind.is_policy || HELD_KINDS.contains(&key.kind))
     }
@@ -216,7 +228,7 @@ impl MeshView {
         &self.policies
     }
 
-    /// The virtual addresses and names of all destinations. The pointer changes when any of them changes.
+    /// The virtual addresses and names of all destinations. The pointer changes when any of them changes, or the scope of a proxy.
     pub(crate) fn vips(&self) -> &Arc<OnceLock<vips::Vips>> {
         &self.vips
     }
@@ -282,6 +294,8 @@ impl MeshView {
             ("identities", self.identities == other.identities),
             ("trusted CAs", self.trusted_cas == other.trusted_cas),
             ("zone egresses", self.zone_egresses == other.zone_egresses),
+            ("scopes", self.scopes.is_same(&other.scopes)),
+            ("permitted callers", self.access == other.access),
             ("policies", policies(self) == policies(other)),
             ("faults", self.faults == other.faults),
         ];

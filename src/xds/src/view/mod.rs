@@ -18,6 +18,7 @@ mod mesh_view;
 mod policies;
 mod port_limit;
 pub(crate) mod reachable_backends;
+pub(crate) mod scope;
 mod settings;
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@ use super::label_index::SelectorIndex;
 use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 
 /// Policies that send traffic to other destinations than their target.
-const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
+pub(super) const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
 
 /// Changed policies of one kind; `None` for a deleted one.
 pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;

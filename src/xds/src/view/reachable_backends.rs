@@ -1,12 +1,15 @@
-//! The destinations that a dataplane can call, according to its spec.
+//! The destinations that a dataplane can call, according to its spec or its MeshScopes.
 
 use std::collections::BTreeSet;
 
 use model::kinds::dataplane::{Dataplane, OutboundRef, ReachableBackendRef};
+use model::kinds::mesh_identity::{self, MeshIdentity};
+use model::kinds::mesh_scope::{ScopeConf, ScopeMode, ScopeRef};
 use model::{Kind, Labels, registry};
+use policy::Shadow;
 
-use super::MeshView;
 use super::destinations::{Destination, Port};
+use super::{DataplaneEntry, MeshView};
 
 /// Label with the display name of a resource.
 const DISPLAY_NAME: &str = "kuma.io/display-name";
@@ -14,7 +17,7 @@ const DISPLAY_NAME: &str = "kuma.io/display-name";
 const NAMESPACE: &str = "k8s.kuma.io/namespace";
 
 /// Selects destinations of a kind by labels.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BackendSelector {
     pub kind: Kind,
     pub labels: Labels,
@@ -32,41 +35,70 @@ impl BackendSelector {
     }
 }
 
-impl MeshView {
-    /// All destinations with the labels of a selector, ordered by key.
-    pub fn selected_by(&self, selector: &BackendSelector) -> impl Iterator<Item = &Destination> {
-        let selected = self.policies().destinations().select(selector.kind, &selector.labels);
-        selected.into_iter().filter_map(|found| self.destination(&found.kri)).map(AsRef::as_ref)
-    }
-}
-
 /// The destinations that a dataplane can call.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ReachableBackends {
-    /// Whether it can call all of them. This needs a transparent proxy, or a proxy that binds all
-    /// outbounds.
+    /// Whether it can call all of them.
     pub all: bool,
-    /// The selected destinations.
+    /// Destinations by labels.
     pub refs: Vec<BackendSelector>,
+    /// It can also call the destinations that permit one of these SPIFFE IDs.
+    pub spiffe_ids: Vec<String>,
 }
 
 impl ReachableBackends {
-    /// The destinations that a dataplane with these labels can call.
-    pub(super) fn of(spec: &Dataplane, labels: &Labels) -> Self {
-        let Some(networking) = &spec.networking else { return Self::default() };
+    /// The destinations that a Dataplane with these labels lists itself; `None` if it has no list.
+    pub(super) fn of(spec: &Dataplane, labels: &Labels) -> Option<Self> {
+        let networking = spec.networking.as_ref()?;
         let outbounds = networking.outbound.iter().filter_map(|outbound| outbound.backend_ref.as_ref());
-        let outbounds = distinct(outbounds.filter_map(|backend| of_outbound(backend, labels)));
-        let Some(redirection) = &networking.transparent_proxying else {
-            return Self { all: true, refs: outbounds };
-        };
-        if !outbounds.is_empty() {
-            return Self { all: false, refs: outbounds };
+        let mut refs = distinct(outbounds.filter_map(|backend| of_outbound(backend, labels)));
+        if refs.is_empty() {
+            let reachable = networking.transparent_proxying.as_ref()?.reachable_backends.as_ref()?;
+            refs = distinct(reachable.refs.iter().filter_map(of_reachable));
         }
-        match &redirection.reachable_backends {
-            None => Self { all: true, refs: Vec::new() },
-            Some(reachable) => Self { all: false, refs: distinct(reachable.refs.iter().filter_map(of_reachable)) },
-        }
+        Some(Self { refs, ..Self::default() })
     }
+}
+
+impl MeshView {
+    /// The destinations that a dataplane can call. Its own list comes first, then MeshScopes, then `defaults.restrictOutbound`.
+    pub(super) fn resolve_scope(&self, entry: &DataplaneEntry, shadow: Shadow) -> ReachableBackends {
+        if let Some(own) = &entry.own_backends {
+            return own.clone();
+        }
+        let rules = self.policies.book(registry::MESH_SCOPE).map(|book| book.rules(&entry.subject, shadow));
+        let Some(conf) = rules.and_then(|rules| rules.proxy?.conf.typed::<ScopeConf>().ok()) else {
+            return ReachableBackends { all: !self.settings.restricts_outbound, ..ReachableBackends::default() };
+        };
+        let spiffe_ids = match conf.mode {
+            Some(ScopeMode::All) => None,
+            Some(ScopeMode::Permitted) => self.possible_ids(entry),
+            Some(ScopeMode::Matched | ScopeMode::Unknown(_)) | None => Some(Vec::new()),
+        };
+        let Some(spiffe_ids) = spiffe_ids else {
+            return ReachableBackends { all: true, ..ReachableBackends::default() };
+        };
+        ReachableBackends { all: false, refs: distinct(conf.refs.iter().flatten().filter_map(of_scope)), spiffe_ids }
+    }
+
+    /// The SPIFFE IDs that a proxy may present; `None` if they are unknown. There can be several, because a proxy keeps its
+    /// certificate until a more specific MeshIdentity is ready.
+    fn possible_ids(&self, entry: &DataplaneEntry) -> Option<Vec<String>> {
+        let selecting = self.identities().filter(|identity| mesh_identity::selects(identity, &entry.labels));
+        let ids = selecting.map(|identity| mesh_identity::spiffe_id(identity, &entry.labels, &self.settings.zone).ok());
+        self.gets_certificate(entry).then(|| ids.collect())?
+    }
+
+    /// Whether the MeshIdentity of a dataplane issues certificates.
+    pub(super) fn gets_certificate(&self, entry: &DataplaneEntry) -> bool {
+        let identity = self.identity_of(entry).and_then(|identity| identity.spec::<MeshIdentity>());
+        identity.is_some_and(|identity| identity.provider.is_some())
+    }
+}
+
+fn of_scope(reference: &ScopeRef) -> Option<BackendSelector> {
+    let (kind, section) = (destination_kind(reference.kind.as_str())?, reference.port.map(|port| port.to_string()));
+    Some(BackendSelector { kind, labels: reference.labels.clone(), section })
 }
 
 fn distinct(selectors: impl Iterator<Item = BackendSelector>) -> Vec<BackendSelector> {
@@ -124,16 +156,16 @@ mod tests {
 
     use super::*;
 
-    fn reach(networking: serde_json::Value) -> ReachableBackends {
+    fn reach(networking: serde_json::Value) -> Option<ReachableBackends> {
         let spec: Dataplane = serde_json::from_value(json!({ "networking": networking })).unwrap();
         ReachableBackends::of(&spec, &Labels::from([(NAMESPACE.to_owned(), "shop".to_owned())]))
     }
 
     #[test]
-    fn absent_reachable_backends_mean_all_and_empty_ones_none() {
-        assert!(reach(json!({"transparentProxying": {}})).all);
+    fn empty_reachable_backends_differ_from_absent_ones() {
+        assert!(reach(json!({"transparentProxying": {}})).is_none());
         let none = reach(json!({"transparentProxying": {"reachableBackends": {}}}));
-        assert_eq!(none, ReachableBackends::default());
+        assert_eq!(none, Some(ReachableBackends::default()));
     }
 
     #[test]
@@ -144,7 +176,7 @@ mod tests {
         }));
         let labels = named("api", Some("shop"));
         let api = BackendSelector { kind: registry::MESH_SERVICE, labels, section: Some("80".to_owned()) };
-        assert_eq!(reach, ReachableBackends { all: false, refs: vec![api] });
+        assert_eq!(reach.unwrap().refs, [api]);
     }
 
     #[test]

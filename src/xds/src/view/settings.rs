@@ -21,8 +21,7 @@ pub enum Mode {
     Global,
 }
 
-/// Settings of the control plane that affect the configuration of proxies. They are constant while it
-/// runs.
+/// Settings of the control plane that affect the configuration of proxies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ViewSettings {
     pub zone: Arc<str>,
@@ -35,6 +34,11 @@ pub struct ViewSettings {
     pub spire_socket_path: String,
     /// `ipam.*.cidr`: the ranges of virtual addresses.
     pub virtual_ranges: Vec<IpNet>,
+    /// Other ranges on which proxies may listen while `ipam.*.cidr` changes. The view reads them from the store.
+    pub reserved_ranges: Vec<IpNet>,
+    /// `defaults.restrictOutbound`: whether proxies without a scope reach no service, and those without a MeshPassthrough
+    /// no other address.
+    pub restricts_outbound: bool,
     /// `policies.trustProducers`: whether all policies of a producer apply in the other namespaces of the zone.
     pub trusts_producers: bool,
     /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
@@ -57,18 +61,21 @@ impl ViewSettings {
 
     /// Whether an address is in one of the ranges of virtual addresses.
     pub fn is_virtual(&self, address: IpAddr) -> bool {
-        self.virtual_ranges.iter().any(|range| range.contains(&address.to_canonical()))
+        self.virtual_ranges.iter().chain(&self.reserved_ranges).any(|range| range.contains(&address.to_canonical()))
     }
 }
 
+/// The shipped defaults.
 impl Default for ViewSettings {
     fn default() -> Self {
         Self {
             zone: "default".into(),
             mode: Mode::Zone,
             kubernetes: false,
-            internal_addresses: InternalAddresses::default(),
-            virtual_ranges: Vec::new(),
+            internal_addresses: InternalAddresses::none(),
+            virtual_ranges: [241, 242, 243].map(|first| IpNet::new_assert([first, 0, 0, 0].into(), 8)).into(),
+            reserved_ranges: Vec::new(),
+            restricts_outbound: true,
             trusts_producers: false,
             resolves_backends_anywhere: false,
             hardens_listeners: true,

@@ -12,7 +12,7 @@ const PROXIES: [&str; 5] = ["web", "named", "narrow", "egress", "ingress"];
 
 /// The variants of each resource of the small mesh that tests play with; the first is how it begins.
 fn universe() -> Vec<Vec<Value>> {
-    [callers(), zone_proxies(), backends(), destinations(), trusts(), policies()].concat()
+    [callers(), zone_proxies(), backends(), destinations(), trusts(), policies(), scopes()].concat()
 }
 
 fn callers() -> Vec<Vec<Value>> {
@@ -158,6 +158,30 @@ fn policies() -> Vec<Vec<Value>> {
     ]
 }
 
+fn scopes() -> Vec<Vec<Value>> {
+    let policy = |kind: &str, name: &str, app: &str, mut spec: Value| {
+        spec["targetRef"] = json!({"kind": "Dataplane", "labels": {"app": app}});
+        json!({"type": kind, "name": name, "spec": spec})
+    };
+    let scope = |conf: Value| policy("MeshScope", "scope", "web", json!({"default": conf}));
+    let rule = |conf: Value| json!({"rules": [{"default": conf}]});
+    let all = json!([{"spiffeID": {"type": "Prefix", "value": "spiffe://m.east.mesh.local"}}]);
+    let for_servers = |kind: &str, name: &str, conf: Value| {
+        ["db", "backend", "egress"].map(|app| policy(kind, name, app, rule(conf.clone()))).to_vec()
+    };
+    let refs = json!([{"kind": "MeshService", "labels": {"kuma.io/display-name": "db"}}]);
+    vec![
+        vec![
+            scope(json!({"mode": "Permitted"})),
+            scope(json!({"mode": "Permitted", "refs": refs})),
+            scope(json!({"mode": "Matched", "refs": refs})),
+        ],
+        for_servers("MeshTrafficPermission", "allow", json!({"allow": all})),
+        for_servers("MeshTrafficPermission", "deny", json!({"deny": all})),
+        for_servers("MeshTLS", "servers", json!({"mode": "Permissive"})).into_iter().rev().collect(),
+    ]
+}
+
 /// One step: which resource, and which of its variants (beyond the last: it is deleted).
 fn step() -> impl Strategy<Value = (usize, usize)> {
     (0..universe().len(), 0_usize..5)
@@ -192,6 +216,7 @@ proptest! {
         for step in steps {
             let before: Vec<_> = PROXIES.iter().map(|name| world.config(name)).collect();
             let touched = take(&mut world, &universe, step);
+            prop_assert_eq!(world.view.difference(&world.view.rebuilt()), None);
             for (name, before) in PROXIES.iter().zip(before) {
                 let after = world.config(name);
                 prop_assert!(after == world.config_anew(name), "{} after {:?}: cached and anew", name, step);
@@ -199,6 +224,22 @@ proptest! {
                     prop_assert!(before == after, "{} is not touched by {:?}", name, step);
                 }
             }
+        }
+    }
+}
+
+#[test]
+fn every_single_change_gives_scoped_proxies_what_a_rebuild_gives() {
+    let universe = universe();
+    let first: Vec<_> = universe.iter().map(|variants| variants[0].clone()).collect();
+    let mut world = World::new(&first);
+    for (resource, variants) in universe.iter().enumerate() {
+        for step in (1..=variants.len()).flat_map(|variant| [(resource, variant), (resource, 0)]) {
+            let before = world.config("web");
+            let touched = take(&mut world, &universe, step);
+            assert_eq!(world.view.difference(&world.view.rebuilt()), None, "{step:?}");
+            assert!(world.config("web") == world.config_anew("web"), "{step:?}");
+            assert!(touched.contains("web") || world.config("web") == before, "{step:?}");
         }
     }
 }

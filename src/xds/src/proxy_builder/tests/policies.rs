@@ -61,6 +61,7 @@ fn for_all(kind: Kind) -> Value {
             json!({"appendModifications": [{"cluster": {"operation": "Add", "value": "name: patched"}}]})
         }
         "MeshRateLimit" => json!({"local": {"http": {"requestRate": {"num": 7, "interval": "1s"}}}}),
+        "MeshScope" => json!({"mode": "Matched", "refs": []}),
         "MeshTimeout" => json!({"http": {"requestTimeout": "7s"}}),
         "MeshTLS" => json!({"mode": "Permissive"}),
         "MeshTrace" => json!({"backends": [{"type": "Zipkin", "zipkin": {"url": "http://zipkin:9411/api"}}]}),

@@ -53,6 +53,15 @@ async fn a_control_plane_starts_on_an_empty_cluster_and_another_takes_over() {
     assert!(lost.log().contains("kumactl install crds | kubectl apply -f -"), "{}", lost.log_tail());
 
     cluster.install_definitions().await.unwrap();
+    let exported = json!({"metadata": {"creationTimestamp": "2020-01-01T00:00:00Z"}}).to_string();
+    for (name, annotations) in [
+        ("of-kuma", json!({"k8s.kuma.io/mesh-defaults-generated": "true"})),
+        ("exported", json!({"kubectl.kubernetes.io/last-applied-configuration": exported})),
+    ] {
+        let metadata = json!({"name": name, "annotations": annotations});
+        let mesh = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "metadata": metadata});
+        cluster.request(Method::POST, MESHES, &mesh).await.unwrap();
+    }
     let (mut first, api) = start(&sandbox, &cluster, "first");
     let has_defaults = async || total(&api, "/meshes/default/meshtimeouts").await == Some(2);
     first.wait_until("the default mesh has its policies", Duration::from_secs(60), has_defaults).await.unwrap();
@@ -67,12 +76,17 @@ async fn a_control_plane_starts_on_an_empty_cluster_and_another_takes_over() {
         mesh["metadata"]["annotations"]["k8s.kuma.io/mesh-defaults-generated"] == "true"
     });
     is_marked.await.unwrap();
+    for (mesh, expected) in [("default", 1), ("own", 1), ("of-kuma", 0), ("exported", 0)] {
+        for kind in ["meshscopes", "meshpassthroughs"] {
+            assert_eq!(total(&api, &format!("/meshes/{mesh}/{kind}")).await, Some(expected), "{kind} of {mesh}");
+        }
+    }
     let retry = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshretries/mesh-retry-all-own";
     cluster.request(Method::DELETE, retry, &Value::Null).await.unwrap();
 
     // The second one follows, and leads as soon as the first one has ended.
     let (mut second, api) = start(&sandbox, &cluster, "second");
-    let follows = async || total(&api, "/meshes").await == Some(2);
+    let follows = async || total(&api, "/meshes").await == Some(4);
     second.wait_until("it serves", Duration::from_secs(60), follows).await.unwrap();
     assert!(first.stop().await.unwrap().success());
     let mesh = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "metadata": {"name": "later"}});

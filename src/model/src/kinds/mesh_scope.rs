@@ -1,0 +1,137 @@
+//! MeshScope: which services a proxy can call. Kuma does not have this kind.
+
+use std::sync::LazyLock;
+
+use serde::{Deserialize, Serialize};
+
+use super::registered::{SpecType, plain};
+use super::target_ref::{self, TargetRef};
+use super::text_enum::text_enum;
+use crate::codec::Codec;
+use crate::meta::Labels;
+use crate::schema::{self, Schema};
+use crate::violation::Violations;
+
+/// Spec of a MeshScope.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MeshScope {
+    /// The proxies that it applies to; all by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target_ref: Option<TargetRef>,
+    /// The services that these proxies can call.
+    pub default: ScopeConf,
+}
+
+/// The services that a proxy can call, unless its Dataplane has `reachableBackends` or outbounds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ScopeConf {
+    /// How the services are chosen. Required.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<ScopeMode>,
+    /// Services by labels. Required for `Matched`. For `Permitted`, they are added to the permitted services.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refs: Option<Vec<ScopeRef>>,
+}
+
+text_enum! {
+    /// How the services of a scope are chosen.
+    pub enum ScopeMode {
+        /// All services of the mesh.
+        All = "All",
+        /// The services that `refs` selects.
+        Matched = "Matched",
+        /// The services that MeshTrafficPermissions allow the proxy to call, and those that `refs` selects.
+        Permitted = "Permitted",
+    }
+}
+
+text_enum! {
+    /// The kinds of services.
+    pub enum ScopeRefKind {
+        /// A service inside the mesh.
+        MeshService = "MeshService",
+        /// A service outside the mesh.
+        MeshExternalService = "MeshExternalService",
+        /// Services of several zones under one name.
+        MeshMultiZoneService = "MeshMultiZoneService",
+    }
+}
+
+/// Selects services by labels.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScopeRef {
+    /// The kind of the services.
+    pub kind: ScopeRefKind,
+    /// Labels that a service must have. `{}` selects all services of the kind.
+    pub labels: Labels,
+    /// One port of the services; all ports by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u32>,
+}
+
+impl SpecType for MeshScope {
+    fn schema() -> Option<&'static Schema> {
+        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
+            let reference = schema::object([
+                ("kind", schema::choice(ScopeRefKind::TEXTS)),
+                ("labels", schema::map(schema::string())),
+                ("port", schema::int32()),
+            ]);
+            let conf = schema::object([
+                ("mode", schema::choice(ScopeMode::TEXTS)),
+                ("refs", schema::array(reference.required(&["kind", "labels"]))),
+            ]);
+            schema::object([("targetRef", target_ref::top_schema()), ("default", conf)])
+        });
+        Some(&SCHEMA)
+    }
+
+    fn check(&self, faults: &mut Violations) {
+        target_ref::check_top(faults, self.target_ref.as_ref(), false);
+        match (&self.default.mode, &self.default.refs) {
+            (None | Some(ScopeMode::Unknown(_)), _) => {
+                faults.add("spec.default.mode", "must be All, Matched or Permitted");
+            }
+            (Some(ScopeMode::All), Some(_)) => {
+                faults.add("spec.default.refs", "has no effect with mode All: remove it, or use mode Matched");
+            }
+            (Some(ScopeMode::Matched), None) => {
+                faults.add("spec.default.refs", "must be set with mode Matched: use [] to select no service");
+            }
+            (Some(ScopeMode::All | ScopeMode::Matched | ScopeMode::Permitted), _) => {}
+        }
+        for (i, reference) in self.default.refs.iter().flatten().enumerate() {
+            if reference.port.is_some_and(|port| !(1..=65_535).contains(&port)) {
+                faults.add(format!("spec.default.refs[{i}].port"), "must be in the range [1, 65535]");
+            }
+        }
+    }
+}
+
+pub(crate) const CODEC: Codec = plain::<MeshScope>();
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_scope_with_missing_or_ineffective_fields_is_refused() {
+        let port_zero = json!([{"kind": "MeshService", "labels": {}, "port": 0}]);
+        for (conf, field) in [
+            (json!({"mode": "Permitted"}), ""),
+            (json!({"mode": "Matched", "refs": []}), ""),
+            (json!({"refs": []}), "spec.default.mode"),
+            (json!({"mode": "Matched"}), "spec.default.refs"),
+            (json!({"mode": "All", "refs": []}), "spec.default.refs"),
+            (json!({"mode": "Matched", "refs": port_zero}), "spec.default.refs[0].port"),
+        ] {
+            let mut faults = Violations::new();
+            serde_json::from_value::<MeshScope>(json!({"default": conf})).unwrap().check(&mut faults);
+            assert_eq!(faults.to_string().split(':').next(), Some(field), "{conf}");
+        }
+    }
+}

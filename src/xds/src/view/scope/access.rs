@@ -1,0 +1,149 @@
+//! Who may call each destination, for scopes with the mode `Permitted`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use model::kinds::dataplane::ListenerType;
+use model::registry::MESH_EXTERNAL_SERVICE;
+use model::{Key, sni};
+use policy::InboundKey;
+use policy::backend::of_route;
+use policy::target_ref::service_kind;
+
+use super::callers::{Callers, ListenerRules};
+use crate::view::policies::ROUTES;
+use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port};
+
+/// The permitted callers of all destinations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::view) struct AccessTable {
+    /// By dataplane. A new instance of a service does not match the policies of the others again.
+    listeners: OrdMap<Arc<str>, Arc<BTreeMap<InboundKey, ListenerRules>>>,
+    /// By destination and port number.
+    ports: OrdMap<Key, Arc<BTreeMap<u16, Callers>>>,
+    /// The destinations to which routes send the calls for a destination.
+    backends: Arc<BTreeMap<Key, BTreeSet<Key>>>,
+}
+
+impl AccessTable {
+    /// Evaluates these dataplanes and destinations again. Returns the destinations whose callers may have changed.
+    pub(super) fn update(
+        &mut self,
+        before: &MeshView,
+        view: &MeshView,
+        dataplanes: &BTreeSet<Arc<str>>,
+        mut stale: BTreeSet<Key>,
+    ) -> BTreeSet<Key> {
+        for name in dataplanes {
+            match view.dataplanes.get(name) {
+                Some(entry) => self.listeners.insert(Arc::clone(name), Arc::new(view.enforced_rules(entry))),
+                None => self.listeners.remove(name),
+            };
+            for entry in [before, view].into_iter().filter_map(|view| view.dataplanes.get(name)) {
+                stale.extend(view.destinations.candidates(name, &entry.labels).cloned());
+                if entry.spec.has_listener(ListenerType::ZoneEgress) {
+                    let external = view.destinations.of_kind(&view.mesh, MESH_EXTERNAL_SERVICE);
+                    stale.extend(external.map(|service| service.key.clone()));
+                }
+            }
+        }
+        let members = stale.iter().flat_map(|key| [before, view].map(|view| view.destinations.get(key))).flatten();
+        let multi_zone: Vec<_> =
+            members.flat_map(|member| view.destinations.with_member(&member.kri)).cloned().collect();
+        stale.extend(multi_zone);
+        stale.retain(|key| self.update_ports(view, key));
+
+        let has_same_routes = ROUTES.into_iter().all(|kind| before.policies.has_same_book(&view.policies, kind));
+        let old = Arc::clone(&self.backends);
+        if before.access.is_none() || !has_same_routes {
+            self.backends = Arc::new(route_backends(view));
+        } else if stale.is_empty() {
+            return stale;
+        }
+        let routed = old.iter().chain(self.backends.iter());
+        let routed =
+            routed.filter(|(key, backends)| old.get(key) != self.backends.get(key) || !backends.is_disjoint(&stale));
+        &routed.map(|(key, _)| key.clone()).collect::<BTreeSet<_>>() | &stale
+    }
+
+    /// Returns whether the callers of the destination have changed.
+    fn update_ports(&mut self, view: &MeshView, key: &Key) -> bool {
+        let Some(service) = view.destinations.get(key) else { return self.ports.remove(key).is_some() };
+        let callers = |port: &Port| {
+            let server_name =
+                (key.kind == MESH_EXTERNAL_SERVICE).then(|| sni::server_name(&service.port_kri(port)).ok());
+            (port.number, Callers::of(self.listeners_of(view, service, port).into_iter(), server_name.flatten()))
+        };
+        let ports = Arc::new(service.ports.iter().map(callers).collect());
+        self.ports.insert(key.clone(), Arc::clone(&ports)) != Some(ports)
+    }
+
+    /// The rules of the listeners behind a port, ready or not; `None` where they are unknown or not enforced.
+    fn listeners_of(&self, view: &MeshView, service: &Destination, port: &Port) -> Vec<Option<&ListenerRules>> {
+        let rules = |entry: &DataplaneEntry, address: &str, port: u32| {
+            let address = if address.is_empty() { entry.spec.address() } else { address };
+            self.listeners.get(entry.name())?.get(&InboundKey { address: address.into(), port })
+        };
+        let mut found = Vec::new();
+        match (&service.details, &port.target) {
+            (Details::Service { selector, tls_ready: true, .. }, Some(target)) if service.is_local => {
+                for entry in view.selected_dataplanes(selector) {
+                    let inbounds = entry.spec.inbounds().iter().filter(|inbound| inbound.is_target_port(target));
+                    found.extend(inbounds.map(|inbound| rules(entry, &inbound.address, inbound.port)));
+                }
+            }
+            (Details::Service { .. }, _) => found.push(None),
+            (Details::External(_), _) => {
+                for entry in view.zone_proxies() {
+                    let egresses =
+                        entry.spec.listeners().iter().filter(|listener| listener.kind == ListenerType::ZoneEgress);
+                    found.extend(egresses.map(|listener| rules(entry, &listener.address, listener.port)));
+                }
+            }
+            (Details::MultiZone(members), _) => {
+                for member in members.iter().filter_map(|member| view.destination(member)) {
+                    found.extend(member.ports.iter().flat_map(|port| self.listeners_of(view, member, port)));
+                }
+            }
+        }
+        found
+    }
+}
+
+/// The backends of each destination with a route, whichever proxies the route selects.
+fn route_backends(view: &MeshView) -> BTreeMap<Key, BTreeSet<Key>> {
+    let (targets, mut all) = (view.policies.destinations(), BTreeMap::<_, BTreeSet<_>>::new());
+    let routes = ROUTES.into_iter().filter_map(|kind| view.policies.of_kind(kind)).flat_map(|set| set.policies());
+    for (route, item) in routes.flat_map(|route| route.spec.to.iter().map(move |item| (route, item))) {
+        let backends: Vec<_> = of_route(&item.conf).collect();
+        let called = match service_kind(&item.target_ref.kind) {
+            Some(kind) => targets.select(kind, &item.target_ref.labels.clone().unwrap_or_default()),
+            None => view.destinations().filter_map(|service| targets.get(&service.kri)).cloned().collect(),
+        };
+        for called in called {
+            let referrer = view.settings.referrer(&route.kri.namespace, Some(&called.kri));
+            let resolved = backends.iter().filter_map(|backend| referrer.resolve(backend, targets).ok());
+            let keys = resolved.map(|backend| backend.destination.resource.key.clone());
+            all.entry(called.resource.key.clone()).or_default().extend(keys);
+        }
+    }
+    all
+}
+
+impl MeshView {
+    /// The ports of a destination that one of these SPIFFE IDs may call, directly or through a route.
+    pub(super) fn permitted_ports<'a>(
+        &self,
+        service: &'a Destination,
+        ids: &[String],
+    ) -> impl Iterator<Item = &'a Port> {
+        let callers = |key: &Key| self.access.as_ref()?.ports.get(key);
+        let backends = self.access.iter().filter_map(|table| table.backends.get(&service.key)).flatten();
+        let has_backend = backends.filter_map(callers).flat_map(|ports| ports.values()).any(|port| port.includes(ids));
+        let own = callers(&service.key);
+        service.ports.iter().filter(move |port| {
+            has_backend || own.and_then(|own| own.get(&port.number)).is_some_and(|callers| callers.includes(ids))
+        })
+    }
+}

@@ -1,0 +1,97 @@
+//! Evaluates MeshTrafficPermissions for a caller. The result may include callers that the server denies, but never
+//! excludes one that it allows.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::kinds::matches::{Match, SpiffeMatchType};
+use model::kinds::mesh_tls::{TlsConf, TlsMode};
+use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
+use model::registry::{MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::sni::is_external;
+use policy::{InboundKey, Shadow};
+
+use crate::view::{DataplaneEntry, MeshView};
+
+/// The permission rules of one listener.
+pub(super) type ListenerRules = Arc<[Arc<TrafficPermissionConf>]>;
+
+/// Who may call a port of a destination.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Callers {
+    /// Permissions are unknown, or not enforced.
+    Anyone,
+    /// Those that at least one of the listeners allows.
+    Allowed {
+        listeners: Vec<ListenerRules>,
+        /// The SNI that callers send, for an external service.
+        server_name: Option<String>,
+    },
+}
+
+impl Callers {
+    /// The callers of a port with these listeners. `None` is a listener that does not enforce permissions.
+    pub(super) fn of<'a>(all: impl Iterator<Item = Option<&'a ListenerRules>>, server_name: Option<String>) -> Self {
+        let mut listeners = Vec::new();
+        for rules in all {
+            let Some(rules) = rules else { return Self::Anyone };
+            if !listeners.contains(rules) {
+                listeners.push(Arc::clone(rules));
+            }
+        }
+        if listeners.is_empty() { Self::Anyone } else { Self::Allowed { listeners, server_name } }
+    }
+
+    /// Whether one of these SPIFFE IDs may call.
+    pub(super) fn includes(&self, ids: &[String]) -> bool {
+        let Self::Allowed { listeners, server_name } = self else { return true };
+        listeners.iter().any(|rules| ids.iter().any(|id| allows(rules, id, server_name.as_deref())))
+    }
+}
+
+fn allows(rules: &ListenerRules, id: &str, server_name: Option<&str>) -> bool {
+    let mut allowed = rules.iter().flat_map(|conf| conf.allow.iter().chain(&conf.allow_with_shadow_deny)).flatten();
+    let mut denied = rules.iter().flat_map(|conf| &conf.deny).flatten();
+    allowed.any(|rule| matches(rule, id, server_name) != Some(false))
+        && !denied.any(|rule| matches(rule, id, server_name) == Some(true))
+}
+
+/// `None` if the result is unknown. An inbound is called under the server names of several services.
+fn matches(rule: &Match, id: &str, server_name: Option<&str>) -> Option<bool> {
+    if let Some(wanted) = &rule.spiffe_id {
+        let is_caller = match wanted.kind {
+            SpiffeMatchType::Exact => id == wanted.value,
+            SpiffeMatchType::Prefix => id.starts_with(&wanted.value),
+            SpiffeMatchType::Unknown(_) => return None,
+        };
+        if !is_caller || rule.sni.is_none() {
+            return Some(is_caller);
+        }
+    }
+    let wanted = &rule.sni.as_ref()?.value;
+    server_name.map(|name| name == wanted).or_else(|| is_external(wanted).then_some(false))
+}
+
+impl MeshView {
+    /// The rules of each listener of a dataplane that enforces permissions for all its clients.
+    pub(super) fn enforced_rules(&self, entry: &DataplaneEntry) -> BTreeMap<InboundKey, ListenerRules> {
+        if !self.gets_certificate(entry) {
+            return BTreeMap::new();
+        }
+        let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
+            self.policies
+                .book(kind)
+                .map(|book| book.rules(&entry.subject, Shadow::Excluded).inbound)
+                .unwrap_or_default()
+        });
+        let is_strict = |key: &&InboundKey| {
+            let conf = tls.get(*key).and_then(|rules| rules.catch_all.typed::<TlsConf>().ok());
+            conf.is_none_or(|conf| conf.mode != Some(TlsMode::Permissive))
+        };
+        let with_rules = |key: &InboundKey| {
+            let rules = permissions.get(key).into_iter().flat_map(|inbound| &inbound.rules);
+            (key.clone(), rules.filter_map(|rule| rule.conf.typed().ok()).collect())
+        };
+        entry.subject.inbounds().map(|(key, _)| key).filter(is_strict).map(with_rules).collect()
+    }
+}

@@ -1,0 +1,173 @@
+//! Groups of proxies with the same scope. The members of a group share their list of outbounds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use imbl::{OrdMap, OrdSet};
+use model::Labels;
+use policy::Shadow;
+use policy::target_ref::includes;
+
+use crate::proxy_config::digest::{InputsHash, digest};
+use crate::view::label_index::SelectorIndex;
+use crate::view::vips::vip_outbounds;
+use crate::view::{
+    DESTINATION_KINDS, DataplaneEntry, Destination, MeshView, Outbounds, Port, ReachableBackends, Touched,
+};
+
+/// All dataplanes, grouped by the hash of their scope.
+#[derive(Clone, Debug, Default)]
+pub(in crate::view) struct ScopeGroups {
+    by_dataplane: OrdMap<Arc<str>, InputsHash>,
+    pub(super) groups: OrdMap<InputsHash, Group>,
+    /// Groups by the labels of the destinations that they may call.
+    by_labels: SelectorIndex<InputsHash>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Group {
+    pub(super) scope: Arc<ReachableBackends>,
+    members: OrdSet<Arc<str>>,
+    /// Computed on first use, and kept until a destination in the scope changes.
+    outbounds: Arc<OnceLock<Outbounds>>,
+}
+
+impl Group {
+    pub(super) fn touch(&self, touched: &mut Touched) {
+        self.members.iter().for_each(|name| touched.add(name));
+    }
+}
+
+/// The label selectors under which a scope is indexed.
+fn selectors(scope: &ReachableBackends) -> impl Iterator<Item = &Labels> {
+    static ANY: Labels = Labels::new();
+    let any = (scope.all || !scope.spiffe_ids.is_empty()).then_some(&ANY);
+    scope.refs.iter().map(|reference| &reference.labels).chain(any)
+}
+
+impl ScopeGroups {
+    /// Sets the scope of a dataplane. Returns whether it had a different one.
+    pub(super) fn put(&mut self, name: &Arc<str>, scope: ReachableBackends) -> bool {
+        let (id, old) = (digest(&scope), self.by_dataplane.get(name).copied());
+        if old == Some(id) {
+            return false;
+        }
+        self.remove(name);
+        let group = self.groups.entry(id).or_insert_with(|| {
+            selectors(&scope).for_each(|labels| self.by_labels.insert(&id, labels));
+            Group { scope: Arc::new(scope), members: OrdSet::new(), outbounds: Arc::default() }
+        });
+        group.members.insert(Arc::clone(name));
+        self.by_dataplane.insert(Arc::clone(name), id);
+        old.is_some()
+    }
+
+    pub(super) fn remove(&mut self, name: &str) {
+        let Some(id) = self.by_dataplane.remove(name) else { return };
+        let Some(group) = self.groups.get_mut(&id) else { return };
+        group.members.remove(name);
+        if group.members.is_empty() {
+            selectors(&group.scope).for_each(|labels| self.by_labels.remove(&id, labels));
+            self.groups.remove(&id);
+        }
+    }
+
+    /// Discards the cached outbounds of a group.
+    pub(super) fn invalidate(&mut self, id: InputsHash) {
+        if let Some(group) = self.groups.get_mut(&id) {
+            group.outbounds = Arc::default();
+        }
+    }
+
+    /// Whether each dataplane has the same scope in both.
+    pub(in crate::view) fn is_same(&self, other: &Self) -> bool {
+        self.by_dataplane == other.by_dataplane
+    }
+}
+
+impl MeshView {
+    /// The ports that a dataplane can call, in the order of [`MeshView::destinations`].
+    pub fn reachable_ports(&self, entry: &DataplaneEntry) -> Vec<(&Destination, &Port)> {
+        self.ports_in(&self.group_of(entry, Shadow::Excluded).scope)
+    }
+
+    /// Whether a dataplane can call only some destinations.
+    pub(crate) fn is_scoped(&self, entry: &DataplaneEntry, shadow: Shadow) -> bool {
+        !self.group_of(entry, shadow).scope.all
+    }
+
+    /// The outbounds at the virtual addresses in the scope of a dataplane.
+    pub(crate) fn scoped_outbounds(&self, entry: &DataplaneEntry, shadow: Shadow) -> Outbounds {
+        let group = self.group_of(entry, shadow);
+        let list = || {
+            let ports = self.ports_in(&group.scope).into_iter();
+            ports.flat_map(|(destination, port)| vip_outbounds(destination, std::slice::from_ref(port))).collect()
+        };
+        group.outbounds.get_or_init(|| self.one_for_each_address(list())).clone()
+    }
+
+    /// With shadow policies, a dataplane gets a temporary group.
+    fn group_of(&self, entry: &DataplaneEntry, shadow: Shadow) -> Group {
+        let id = self.scopes.by_dataplane.get(entry.name()).filter(|_| shadow == Shadow::Excluded);
+        id.and_then(|id| self.scopes.groups.get(id)).cloned().unwrap_or_else(|| Group {
+            scope: Arc::new(self.resolve_scope(entry, shadow)),
+            members: OrdSet::new(),
+            outbounds: Arc::default(),
+        })
+    }
+
+    fn ports_in<'a>(&'a self, scope: &ReachableBackends) -> Vec<(&'a Destination, &'a Port)> {
+        let mut found = BTreeMap::new();
+        let mut add = |destination: &'a Destination, port: &'a Port| {
+            let kind = DESTINATION_KINDS.iter().position(|kind| *kind == destination.key.kind);
+            found.insert((kind, &destination.key.name, port.number), (destination, port));
+        };
+        if scope.all {
+            self.destinations().for_each(|service| service.ports.iter().for_each(|port| add(service, port)));
+        } else if !scope.spiffe_ids.is_empty() {
+            for service in self.destinations() {
+                self.permitted_ports(service, &scope.spiffe_ids).for_each(|port| add(service, port));
+            }
+        }
+        for reference in &scope.refs {
+            let selected = self.policies.destinations().select(reference.kind, &reference.labels);
+            for service in selected.iter().filter_map(|target| self.destinations.get(&target.resource.key)) {
+                reference.ports(service).iter().for_each(|port| add(service, port));
+            }
+        }
+        found.into_values().collect()
+    }
+
+    /// The groups whose scope contains one of these destinations.
+    pub(super) fn groups_calling(&self, destinations: &[&Destination]) -> BTreeSet<InputsHash> {
+        let mut found = BTreeSet::new();
+        for destination in destinations {
+            let calls = |Group { scope, .. }: &Group| {
+                scope.all
+                    || scope
+                        .refs
+                        .iter()
+                        .any(|r| r.kind == destination.key.kind && includes(&destination.labels, &r.labels))
+                    || !scope.spiffe_ids.is_empty()
+                        && self.permitted_ports(destination, &scope.spiffe_ids).next().is_some()
+            };
+            for id in self.scopes.by_labels.candidates(&destination.labels) {
+                if !found.contains(id) && self.scopes.groups.get(id).is_some_and(calls) {
+                    found.insert(*id);
+                }
+            }
+        }
+        found
+    }
+
+    /// Marks all dataplanes that can call one of these destinations.
+    pub(in crate::view) fn touch_callers(&self, destinations: &[&Destination], touched: &mut Touched) {
+        for group in self.groups_calling(destinations).iter().filter_map(|id| self.scopes.groups.get(id)) {
+            if group.scope.all && self.scopes.groups.len() == 1 {
+                *touched = Touched::All;
+            } else {
+                group.touch(touched);
+            }
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! The scope of each proxy: the destinations that it can call.
+
+mod access;
+mod addresses;
+mod callers;
+mod groups;
+mod update;
+
+pub(super) use access::AccessTable;
+pub(crate) use addresses::ServiceAddresses;
+pub(super) use groups::ScopeGroups;
+pub(super) use update::ScopeChanges;
