@@ -72,7 +72,12 @@ impl World {
         let server = Server::builder().add_service(control_plane.ads()).add_optional_service(control_plane.health());
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         let world = Self { store, control_plane, address };
-        world.put(MESH, "default", json!({})).await;
+        let mut txn = Txn::new().put(Key::global(MESH, "default"), Labels::new(), MESH.codec.admit(json!({})).unwrap());
+        let skipped = ["MeshTimeout", "MeshRetry", "MeshCircuitBreaker"].map(str::to_owned);
+        for (kind, name, spec) in model::defaults::mesh_policies("default", &skipped) {
+            txn = txn.put(Key::new(kind, "default", &name), Labels::new(), spec);
+        }
+        world.store.commit(txn).await.unwrap();
         world
     }
 

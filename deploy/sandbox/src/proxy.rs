@@ -136,6 +136,26 @@ impl Proxy {
         Self::run(sandbox, control_plane, agent, readiness_port)
     }
 
+    /// Starts an agent that is configured like an injected sidecar, without waiting: a transparent proxy, 512 MiB of memory
+    /// and the default drain time. No traffic is redirected to it.
+    ///
+    /// # Errors
+    /// When it cannot be started.
+    pub async fn launch_sidecar(sandbox: &Sandbox, control_plane: &ControlPlaneProcess, name: &str) -> Result<Self> {
+        let [inbound_port, outbound_port, readiness_port] = free_ports()?;
+        let mut resource = dataplane(&ProxySettings::client("default", name, name, Vec::new()), inbound_port, &[]);
+        resource["networking"]["transparentProxying"] =
+            json!({"redirectPortInbound": inbound_port, "redirectPortOutbound": outbound_port});
+        let token = control_plane.dataplane_token("default", name, name).await?;
+        let variables = vec![
+            ("KUMA_DATAPLANE_RESOURCES_MAX_MEMORY_BYTES", (512 << 20).to_string()),
+            ("KUMA_DATAPLANE_DRAIN_TIME", "30s".to_owned()),
+        ];
+        let agent =
+            Agent { name: name.to_owned(), resource, token, inbound_port, outbound_ports: Vec::new(), variables };
+        Self::run(sandbox, control_plane, agent, readiness_port)
+    }
+
     /// Starts the agent of a zone ingress or zone egress without waiting. Its inbound port is that of the listener.
     ///
     /// # Errors
@@ -190,8 +210,8 @@ impl Proxy {
             format!("--binary-path={}", sandbox.envoy().display()),
             "--concurrency=1".to_owned(),
             "--dns-enabled=false".to_owned(),
-            "--drain-time=1s".to_owned(),
         ];
+        variables.insert(0, ("KUMA_DATAPLANE_DRAIN_TIME", "1s".to_owned()));
         variables.extend([
             ("KUMA_READINESS_PORT", readiness_port.to_string()),
             ("KUMA_CONTROL_PLANE_RETRY_BACKOFF", "200ms".to_owned()),

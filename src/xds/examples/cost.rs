@@ -83,6 +83,7 @@ impl Fleet {
 fn documents(proxies: usize, services: usize) -> Vec<Value> {
     let mut documents = vec![
         json!({"type": "Mesh", "name": MESH, "spec": {}}),
+        json!({"type": "MeshScope", "name": "all", "spec": {"default": {"mode": "All"}}}),
         json!({"type": "MeshIdentity", "name": "identity", "spec": {
             "selector": {"dataplane": {"matchLabels": {}}}, "provider": {"type": "Bundled", "bundled": {}},
         }}),

@@ -100,3 +100,31 @@ impl View {
         touched
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use model::registry::{MESH_RETRY, MESH_SCOPE};
+    use model::{Meta, Timestamp};
+    use store::Revision;
+
+    use super::*;
+    use crate::flow::ZonePeer;
+
+    #[test]
+    fn only_our_zones_get_the_defaults_that_open_a_mesh() {
+        let policies = model::defaults::mesh_policies("m", &[]).into_iter().map(|(kind, name, spec)| Resource {
+            key: Key::new(kind, "m", &name),
+            meta: Meta::new(Timestamp::UNIX_EPOCH),
+            spec,
+            status: None,
+        });
+        let view = View::new(State::restore(Revision(1), policies).into(), Receiver::Zone(ZonePeer::new("east")));
+        for policy in view.state.iter() {
+            let ResourceCopy { key, labels, spec, .. } = view.receiver.copy(policy).unwrap();
+            let copy = Resource { key, meta: Meta { labels, ..policy.meta.clone() }, spec, status: None };
+            assert!(model::defaults::is_default_policy(&copy), "{}", copy.key);
+        }
+        assert_eq!([MESH_RETRY, MESH_PASSTHROUGH].map(|kind| view.all(kind).count()), [1, 0]);
+        assert!(!crate::kds::codec::is_exchanged(MESH_SCOPE));
+    }
+}

@@ -108,6 +108,7 @@ async fn complete(
     let lacks_key = latest_signing_key(&KeyRing::dataplane(name), secrets).is_err_and(|error| error.is_not_found());
     // The key is written after the policies, so a mesh with a key has been set up before.
     let is_new = lacks_key && !mesh.metadata.is_marked() && !mesh.metadata.is_from_export();
+    // Our own exports skip all default policies here, so those that they contain are not deleted.
     for put in policies(&owner, &spec, settings)? {
         if is_new && state.get(&put.key).is_none() {
             txn = txn.put_with(put);

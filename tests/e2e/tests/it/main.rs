@@ -5,6 +5,7 @@ mod bad_input;
 mod grpc_health;
 mod hostile_peers;
 mod kumactl;
+mod large_mesh;
 mod nack;
 mod observe;
 mod permission;

@@ -40,6 +40,7 @@ pub(crate) fn start(binary: &Path, dir: &Path, node: &str, metadata: &Value, con
     let path = dir.join(format!("{node}.json"));
     std::fs::write(&path, bootstrap(node, metadata, control_plane).to_string()).context("no bootstrap")?;
     let path = path.display().to_string();
-    let arguments = ["-c", &path, "--use-dynamic-base-id", "--concurrency", "1", "--log-level", "critical"];
+    let arguments =
+        ["-c", &path, "--use-dynamic-base-id", "--concurrency", "1", "--log-level", "critical", "--drain-time-s", "0"];
     Process::start("Envoy", binary, &arguments, &[], dir.join(format!("{node}.log")))
 }

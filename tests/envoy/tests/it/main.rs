@@ -4,4 +4,5 @@ mod documents;
 mod envoy;
 mod mesh;
 mod policies;
+mod scope;
 mod values;

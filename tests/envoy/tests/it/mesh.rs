@@ -36,7 +36,7 @@ pub(crate) struct Mesh {
 }
 
 impl Mesh {
-    /// A mesh without policies.
+    /// A mesh whose proxies reach everything, without other policies.
     pub(crate) async fn start() -> Result<Self> {
         let store = Arc::new(MemoryStore::new());
         let settings = actors::ActorSettings {
@@ -53,7 +53,7 @@ impl Mesh {
         let settings = Settings { site: Site::universal_zone(ZONE), ..Settings::default() };
         let api = api::router(ApiState::new(store.clone(), settings));
         let mesh = Self { store, api, control_plane, port };
-        mesh.put(&json!({"type": "Mesh", "name": MESH, "skipCreatingInitialPolicies": ["*"]})).await?;
+        mesh.put(&json!({"type": "Mesh", "name": MESH, "skipCreatingInitialPolicies": ["MeshTimeout", "MeshRetry", "MeshCircuitBreaker"]})).await?;
         Ok(mesh)
     }
 
@@ -62,7 +62,17 @@ impl Mesh {
         self.call("PUT", document, Some(document)).await
     }
 
-    /// Deletes it.
+    /// Stores a MeshService with an address, as the controllers do on Kubernetes.
+    pub(crate) fn put_service(&self, name: &str, labels: model::Labels, spec: Value, address: &str) -> Result<()> {
+        let kind = registry::MESH_SERVICE;
+        let status = store::StatusChange::Set((kind.codec.decode_status)(json!({"vips": [{"ip": address}]}))?);
+        let (key, spec) = (model::Key::new(kind, MESH, name), kind.codec.admit(spec)?);
+        let put = store::Put { key, labels, spec, status, owner: None, times: None };
+        self.store.commit_at(&store::Txn::new().put_with(put), Timestamp::now())?;
+        Ok(())
+    }
+
+    /// Deletes a resource.
     pub(crate) async fn delete(&self, document: &Value) -> Result<()> {
         self.call("DELETE", document, None).await
     }

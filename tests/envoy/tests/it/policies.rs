@@ -39,6 +39,8 @@ struct Tally {
 
 async fn round(mesh: &Mesh, values: &mut Values<'_>, tally: &mut Tally) -> Result<()> {
     let mut kinds = documents::kinds();
+    // A random scope would remove the outbounds that the other policies are tested on.
+    kinds.retain(|kind| *kind != model::registry::MESH_SCOPE);
     if let Ok(only) = std::env::var(KINDS) {
         kinds.retain(|kind| only.split(',').any(|name| name == kind.name));
         anyhow::ensure!(!kinds.is_empty(), "{KINDS}: expected kinds of policies, got {only:?}");

@@ -1,0 +1,131 @@
+//! A sidecar with default settings gets all of a large, ordinary mesh: 750 services with 1,500 ports and 5,000 endpoints,
+//! mTLS, health checks and access logs. One service has 300 instances.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
+use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox};
+use serde_json::{Value, json};
+
+use crate::kumactl::Kumactl;
+use crate::world::{allow_all, identity};
+
+const SERVICES: usize = 750;
+/// Each has two ports. None of them runs, so all must fail their health checks.
+const INSTANCES: usize = 2500;
+const INSTANCES_OF_LARGEST: usize = 300;
+const MEMORY_BYTES: usize = 512 << 20;
+const TIMEOUT: Duration = Duration::from_secs(240);
+
+fn instance(number: usize) -> Value {
+    let service = if number < INSTANCES_OF_LARGEST { 0 } else { 1 + number % (SERVICES - 1) };
+    let workload = format!("service-{service}");
+    json!({
+        "type": "Dataplane", "mesh": "default", "name": format!("instance-{number}"),
+        "labels": {"kuma.io/workload": workload, "app": workload, "version": "v1"},
+        "networking": {
+            "address": format!("127.1.{}.{}", number / 250, 1 + number % 250),
+            "inbound": [{"name": "http", "port": 2, "protocol": "http"}, {"name": "metrics", "port": 3, "protocol": "http"}],
+        },
+    })
+}
+
+fn for_all_calls(kind: &str, conf: &Value) -> Value {
+    let to = json!([{"targetRef": {"kind": "Mesh"}, "default": conf}]);
+    json!({"type": kind, "mesh": "default", "name": "all", "spec": {"to": to}})
+}
+
+/// What Envoy reports about its outbounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Outbounds {
+    listeners: usize,
+    checked_clusters: usize,
+    endpoints: usize,
+    healthy_endpoints: usize,
+    warming: usize,
+}
+
+/// The values of the statistics whose names match a regular expression.
+async fn stats(sidecar: &Proxy, filter: &str) -> Result<Vec<(String, usize)>> {
+    let text = sidecar.admin(&format!("/stats?filter={filter}")).await?;
+    let pairs = text.lines().filter_map(|line| line.rsplit_once(": "));
+    Ok(pairs.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
+}
+
+async fn outbounds(sidecar: &Proxy) -> Result<Outbounds> {
+    let all =
+        stats(sidecar, "kri_msvc.*(membership_total|membership_healthy|health_check.attempt)|manager.*warming").await?;
+    let values = |part: &'static str| all.iter().filter(move |(name, _)| name.contains(part)).map(|(_, value)| *value);
+    Ok(Outbounds {
+        listeners: sidecar.admin("/listeners").await?.matches("kri_msvc").count(),
+        checked_clusters: values("health_check.attempt").filter(|attempts| *attempts > 0).count(),
+        endpoints: values("membership_total").sum(),
+        healthy_endpoints: values("membership_healthy").sum(),
+        warming: values("warming").sum(),
+    })
+}
+
+/// Waits until Envoy runs these outbounds, within its memory.
+async fn expect(sidecar: &Proxy, ports: usize, endpoints: usize, healthy_endpoints: usize) -> Result<()> {
+    let expected = Outbounds { listeners: ports, checked_clusters: ports, endpoints, healthy_endpoints, warming: 0 };
+    let (start, mut attempts) = (tokio::time::Instant::now(), tokio::time::interval(Duration::from_secs(2)));
+    loop {
+        attempts.tick().await;
+        let found = outbounds(sidecar).await;
+        if found.as_ref().is_ok_and(|found| *found == expected) {
+            break;
+        }
+        ensure!(start.elapsed() < TIMEOUT, "expected {expected:?}, found {found:?}");
+    }
+    let memory: Value = serde_json::from_str(&sidecar.admin("/memory").await?)?;
+    let bytes: usize = memory["total_physical_bytes"].as_str().context("no memory statistics")?.parse()?;
+    println!("{expected:?} after {:?}: {memory}", start.elapsed());
+    ensure!(bytes < MEMORY_BYTES, "Envoy uses too much memory: {memory}");
+    let problems = stats(sidecar, "overload.*stop_accepting.*active|ds.update_rejected").await?;
+    ensure!(problems.iter().all(|(_, value)| *value == 0), "{problems:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_sidecar_gets_all_of_a_large_mesh_and_its_changes() -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    let control_plane = &ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    let log_to = |file: &str| {
+        for_all_calls(
+            "MeshAccessLog",
+            &json!({"backends": [{"type": "File", "file": {"path": sandbox.dir().join(file)}}]}),
+        )
+    };
+    let checks = for_all_calls("MeshHealthCheck", &json!({"healthyThreshold": 1, "http": {"path": "/health"}}));
+    for resource in [identity("24h"), allow_all(), checks, log_to("first.log")] {
+        control_plane.apply(&resource).await?;
+    }
+    let writes = stream::iter(0..INSTANCES).map(|number| async move { control_plane.apply(&instance(number)).await });
+    writes.buffer_unordered(16).try_collect::<()>().await?;
+    control_plane.until("/meshes/default/meshservices?size=1", TIMEOUT, |list| list["total"] == SERVICES).await?;
+
+    let mut sidecar = Proxy::launch_sidecar(&sandbox, control_plane, "sidecar").await?;
+    let (ports, endpoints) = (2 * SERVICES, 2 * INSTANCES);
+    expect(&sidecar, ports, endpoints, 0).await.context("at the start")?;
+    sidecar.ready().await?;
+
+    // This change replaces the filter chain of every listener. The next ones arrive while the old chains drain.
+    let mut change = log_to("second.log");
+    change["name"] = json!("sidecar");
+    change["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "sidecar"}});
+    control_plane.apply(&change).await?;
+    let kumactl = Kumactl::of(&sandbox, control_plane).await?;
+    kumactl.ok(&["wait", "-f", "-", "--timeout=240s"], &change.to_string()).await?;
+
+    control_plane.apply(&instance(INSTANCES)).await?;
+    let workload = RunningWorkload::start("new").await?;
+    let _new =
+        Proxy::start(&sandbox, control_plane, &ProxySettings::service("default", "new-1", "new", workload.port()))
+            .await?;
+    // The new service is healthy only if the sidecar reaches it with mTLS.
+    expect(&sidecar, ports + 1, endpoints + 3, 1).await.context("after the changes")?;
+    let modified = stats(&sidecar, "listener_manager.listener_modified").await?;
+    ensure!(modified.iter().any(|(_, count)| *count >= ports), "not all listeners log to the new file: {modified:?}");
+    Ok(())
+}
