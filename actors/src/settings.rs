@@ -34,8 +34,8 @@ pub struct ActorSettings {
     pub trusts_producers: bool,
     /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
     pub resolves_backends_anywhere: bool,
-    /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
-    pub hardens_listeners: bool,
+    /// `policies.allowLocalEndpoints`: whether endpoints may have loopback, link-local and virtual addresses, as in Kuma.
+    pub allows_local_endpoints: bool,
     /// `policies.maxPortsPerNamespace`: how many ports of one namespace the proxies of others get without `reachableBackends`.
     pub ports_of_namespace_max: Option<NonZeroUsize>,
     /// Whether the rate limits of a proxy outlive its streams. Only a fuzzer turns that off.
@@ -92,7 +92,7 @@ impl Default for ActorSettings {
             restricts_outbound: view.restricts_outbound,
             trusts_producers: false,
             resolves_backends_anywhere: false,
-            hardens_listeners: true,
+            allows_local_endpoints: false,
             ports_of_namespace_max: None,
             keeps_budgets: true,
             spire_socket_path: view.spire_socket_path,

@@ -34,8 +34,6 @@ pub struct ControllerSettings {
     pub dataplane_idle_timeout: Duration,
     /// What resources may read of this machine.
     pub local_sources: LocalSources,
-    /// `policies.hardenListeners`: whether proxies wait for a MeshIdentity that is not ready.
-    pub hardens_listeners: bool,
 }
 
 /// Which dataplane labels are copied to generated MeshServices.
@@ -61,7 +59,6 @@ impl Default for ControllerSettings {
             deregistration_delay: Duration::from_secs(10),
             dataplane_idle_timeout: Duration::from_secs(300),
             local_sources: LocalSources::default(),
-            hardens_listeners: true,
         }
     }
 }

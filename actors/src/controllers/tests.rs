@@ -319,15 +319,13 @@ async fn a_new_service_takes_mtls_while_a_further_identity_is_not_ready() {
 
 #[tokio::test]
 async fn a_new_service_takes_mtls_without_a_trust() {
-    for (hardens_listeners, expected) in [(true, TlsStatus::Ready), (false, TlsStatus::NotReady)] {
-        let world = World::new(ControllerSettings { hardens_listeners, ..ControllerSettings::default() });
-        let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": false});
-        let spec = json!({"selector": {"dataplane": {}}, "provider": {"type": "Bundled", "bundled": bundled}});
-        world.put(MESH_IDENTITY, "default", "broken", &[], spec);
-        world.dataplane("web-1", "web", http_port(8080));
-        let tls = |r: &Resource| r.status::<MeshServiceStatus>().and_then(|s| s.tls.status.clone());
-        assert_eq!(tls(&*world.until(MESH_SERVICE, "web", |r| tls(r).is_some()).await), Some(expected));
-    }
+    let world = World::new(ControllerSettings::default());
+    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": false});
+    let spec = json!({"selector": {"dataplane": {}}, "provider": {"type": "Bundled", "bundled": bundled}});
+    world.put(MESH_IDENTITY, "default", "broken", &[], spec);
+    world.dataplane("web-1", "web", http_port(8080));
+    let tls = |r: &Resource| r.status::<MeshServiceStatus>().and_then(|s| s.tls.status.clone());
+    assert_eq!(tls(&*world.until(MESH_SERVICE, "web", |r| tls(r).is_some()).await), Some(TlsStatus::Ready));
 }
 
 #[tokio::test]

@@ -63,7 +63,7 @@ impl AllocatedVips {
         let is_outside = |ip: &&str| {
             settings.cidr(kind).zip(ip.parse::<Ipv4Addr>().ok()).is_some_and(|(block, ip)| !block.contains(&ip))
         };
-        own.is_empty() || settings.hardens_listeners && !is_of_kubernetes && own.iter().any(is_outside)
+        own.is_empty() || !is_of_kubernetes && own.iter().any(is_outside)
     }
 
     /// Applies a change of a destination.
@@ -171,20 +171,14 @@ mod tests {
 
     #[test]
     fn an_address_outside_of_its_block_is_replaced() {
-        for (before, kubernetes, hardens_listeners, after) in [
-            (&["241.0.0.0"][..], false, true, &["241.0.0.0"][..]),
-            (&["240.0.0.7"], false, true, &["241.0.0.0"]),
-            (&["240.0.0.7", "240.0.0.8"], false, true, &["241.0.0.0"]),
-            (&["240.0.0.7"], false, false, &["240.0.0.7"]),
-            (&["10.96.0.7"], true, true, &["10.96.0.7"]),
+        for (before, kubernetes, after) in [
+            (&["241.0.0.0"][..], false, &["241.0.0.0"][..]),
+            (&["240.0.0.7"], false, &["241.0.0.0"]),
+            (&["240.0.0.7", "240.0.0.8"], false, &["241.0.0.0"]),
+            (&["10.96.0.7"], true, &["10.96.0.7"]),
         ] {
             let mesh_service_cidr = "241.0.0.0/32".parse().unwrap();
-            let settings = ControllerSettings {
-                kubernetes,
-                hardens_listeners,
-                mesh_service_cidr,
-                ..ControllerSettings::default()
-            };
+            let settings = ControllerSettings { kubernetes, mesh_service_cidr, ..ControllerSettings::default() };
             let now = Timestamp::UNIX_EPOCH;
             let service = |ip: &&str| Resource {
                 key: Key::new(MESH_SERVICE, "m", ip),

@@ -205,7 +205,7 @@ impl DataplaneActor {
     /// Its callers have lost its endpoints anyway.
     fn close_to_callers(&mut self, revision: Revision) {
         debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
-        let closes = self.inputs.identity.is_some() && self.shared.settings.hardens_listeners;
+        let closes = self.inputs.identity.is_some();
         match self.offered.as_mut().filter(|_| closes) {
             Some((_, config)) => {
                 *config = Arc::new(config.closed_to_callers());

@@ -10,7 +10,7 @@ use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::{self, Bundled, MeshIdentity, MeshIdentityStatus, ProviderType};
 use model::kinds::mesh_tls::MeshTls;
 use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
-use model::registry::{MESH_IDENTITY, MESH_TLS, MESH_TRUST};
+use model::registry::{MESH_IDENTITY, MESH_TLS};
 use model::spiffe::SpiffeId;
 use model::{Kri, Resource};
 use store::State;
@@ -62,10 +62,7 @@ impl IdentityNeed {
         };
         if !is_ready(identity) {
             let why = || format!("{} is not ready", identity.key);
-            let has_trust = state.in_mesh(MESH_TRUST, &id.mesh).next().is_some();
-            let waits =
-                must_wait(identity, state.in_mesh(MESH_IDENTITY, &id.mesh), settings.hardens_listeners || has_trust);
-            return if waits { Self::Unavailable(why()) } else { Self::Nothing };
+            return if has_provider(identity) { Self::Unavailable(why()) } else { Self::Nothing };
         }
         // Templates and selectors may have changed since the proxy was admitted.
         let claimant = Claimant::stored(id, dataplane);
@@ -88,18 +85,7 @@ impl IdentityNeed {
 /// Whether a view gives a proxy an identity. [`IdentityNeed`] follows the newest state, which can be ahead of the view: without the
 /// Dataplane, for example. A configuration of that view without an identity would open the inbounds to everybody.
 pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
-    let Some(identity) = view.dataplane(proxy).and_then(|entry| view.identity_of(entry)) else { return false };
-    if is_ready(identity) {
-        return has_provider(identity);
-    }
-    let has_trust = view.of_kind(MESH_TRUST).next().is_some();
-    must_wait(identity, view.identities(), view.settings().hardens_listeners || has_trust)
-}
-
-/// Whether the proxies of an identity must wait until it is ready. Unless it is `strict`, the only one of a mesh leaves them in plain
-/// text, as with Kuma. But that can also be one that has replaced another.
-fn must_wait<'a>(identity: &Resource, mut all: impl Iterator<Item = &'a Arc<Resource>>, strict: bool) -> bool {
-    has_provider(identity) && (strict || all.any(|other| other.key != identity.key && has_provider(other)))
+    view.dataplane(proxy).and_then(|entry| view.identity_of(entry)).is_some_and(|identity| has_provider(identity))
 }
 
 /// Whether a MeshIdentity gives certificates, and not only SPIFFE IDs.
@@ -163,6 +149,7 @@ fn leaf_key(state: &State, dataplane: &Resource) -> LeafKey {
 #[cfg(test)]
 mod tests {
     use model::registry::DATAPLANE;
+    use model::registry::MESH_TRUST;
     use model::{Key, Kind, Labels, Timestamp};
     use serde_json::{Value, json};
     use store::Txn;
@@ -190,20 +177,14 @@ mod tests {
         state
     }
 
-    /// With Kuma's behaviour, which allows plain text in more cases.
     fn need(state: &State) -> IdentityNeed {
-        need_with(state, &ActorSettings { hardens_listeners: false, ..ActorSettings::default() })
-    }
-
-    fn need_with(state: &State, settings: &ActorSettings) -> IdentityNeed {
         let id = ProxyId { mesh: "default".into(), name: "web".into() };
-        IdentityNeed::of(state, &id, settings, &Grants::everything())
+        IdentityNeed::of(state, &id, &ActorSettings::default(), &Grants::everything())
     }
 
     #[test]
-    fn the_only_identity_means_plain_text_only_with_kumas_behaviour() {
-        assert!(matches!(need_with(&state(), &ActorSettings::default()), IdentityNeed::Unavailable(_)));
-        assert!(matches!(need(&state()), IdentityNeed::Nothing));
+    fn proxies_wait_for_an_identity_that_is_not_ready() {
+        assert!(matches!(need(&state()), IdentityNeed::Unavailable(_)));
     }
 
     #[test]
@@ -262,7 +243,7 @@ mod tests {
         let trust = json!({"trustDomain": "a", "caBundles": [{"type": "Pem", "pem": {"value": "x"}}]});
         let without_provider = json!({"selector": {"dataplane": {}}, "spiffeID": {"path": "/web"}});
         for (kind, name, spec, status, expected) in [
-            (MESH_IDENTITY, "all", spire.clone(), None, false),
+            (MESH_IDENTITY, "all", spire.clone(), None, true),
             (MESH_IDENTITY, "all", without_provider, Some(ready.clone()), false),
             (MESH_IDENTITY, "all", spire.clone(), Some(ready), true),
             (MESH_IDENTITY, "other", spire, None, true),
@@ -270,14 +251,12 @@ mod tests {
         ] {
             let mut state = state();
             put(&mut state, kind, name, spec, status);
-            for hardens_listeners in [false, true] {
-                let settings = ActorSettings { hardens_listeners, ..ActorSettings::default() };
-                let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.of_kind(kind));
-                let view = MeshView::build("default", resources, &crate::mesh::view::settings(&settings));
-                let has_need = !matches!(need_with(&state, &settings), IdentityNeed::Nothing);
-                assert_eq!(has_identity(&view, "web"), has_need, "{kind} {name}");
-                assert!(hardens_listeners || has_need == expected, "{kind} {name}");
-            }
+            let settings = ActorSettings::default();
+            let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.of_kind(kind));
+            let view = MeshView::build("default", resources, &crate::mesh::view::settings(&settings));
+            let has_need = !matches!(need(&state), IdentityNeed::Nothing);
+            assert_eq!(has_identity(&view, "web"), has_need, "{kind} {name}");
+            assert_eq!(has_need, expected, "{kind} {name}");
         }
     }
 }

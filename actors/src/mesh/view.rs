@@ -24,7 +24,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         trusts_producers: settings.trusts_producers,
         resolves_backends_anywhere: settings.resolves_backends_anywhere,
         ports_of_namespace_max: settings.ports_of_namespace_max,
-        hardens_listeners: settings.hardens_listeners,
+        allows_local_endpoints: settings.allows_local_endpoints,
         spire_socket_path: settings.spire_socket_path.clone(),
     })
 }

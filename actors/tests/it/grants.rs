@@ -14,13 +14,18 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::admission::{RESOURCE, world_with_tokens};
 use crate::own_dataplane::until_deregistrations_are_done;
-use crate::world::{Proxy, World, dataplane_document, dataplane_spec};
+use crate::world::{Proxy, World, dataplane_document, dataplane_spec, settings};
 
 const PAYMENTS: &[(&str, &str)] = &[("kuma.io/workload", "payments"), ("app", "payments")];
 
-/// Most of these tests run no controller, so their identities are never ready. Admitted proxies are served all the same.
-fn settings() -> ActorSettings {
-    ActorSettings { hardens_listeners: false, ..crate::world::settings() }
+/// Stores a MeshIdentity as a ready one of SPIRE. Its proxies are served although no controller runs.
+async fn put_ready(world: &World, name: &str, mut spec: Value) {
+    spec["provider"] = json!({"type": "Spire", "spire": {}});
+    let ready = json!({"conditions": [{"type": "Ready", "status": "True", "reason": "Ready", "message": ""}]});
+    let status = store::StatusChange::Set((MESH_IDENTITY.codec.decode_status)(ready).unwrap());
+    let (key, spec) = (Key::new(MESH_IDENTITY, "default", name), MESH_IDENTITY.codec.admit(spec).unwrap());
+    let put = store::Put { key, labels: model::Labels::new(), spec, status, owner: None, times: None };
+    world.store.commit(Txn::new().put_with(put)).await.unwrap();
 }
 
 fn identity(selector: Value, spiffe_id: Value) -> Value {
@@ -74,7 +79,7 @@ async fn labels_that_decide_an_identity_must_be_granted_in_any_template() {
         (json!({"kuma.io/workload": "other"}), "/bank", PAYMENTS, workload),
         (json!({}), "/ns/{{ .Namespace }}/sa/{{ .ServiceAccount }}", &of_pod, "k8s.kuma.io/service-account"),
     ] {
-        world.put(MESH_IDENTITY, "all", identity(selector, json!({"path": path}))).await;
+        put_ready(&world, "all", identity(selector, json!({"path": path}))).await;
         let refused = refusal(&world, &unbound, &dataplane_document("web", labels)).await;
         assert!(refused.as_ref().is_some_and(|refused| refused.contains(text)), "{path}: {refused:?}");
         if labels == PAYMENTS {
@@ -94,7 +99,7 @@ async fn a_workload_bound_token_is_enough_for_the_usual_identities() {
         // Permissions can allow a whole trust domain, so it matters who gets even the default SPIFFE ID.
         (json!({"app": "payments"}), true),
     ] {
-        world.put(MESH_IDENTITY, "all", identity(selector, json!({}))).await;
+        put_ready(&world, "all", identity(selector, json!({}))).await;
         let refused = refusal(&world, &token, &document).await;
         assert_eq!(refused.as_ref().map(|why| why.contains(r#"["app"]"#)), is_refused.then_some(true), "{refused:?}");
     }
@@ -109,7 +114,7 @@ async fn every_spiffe_id_that_its_service_lists_must_be_granted() {
         c.tags = [("app".into(), vec!["payments".into()])].into();
     }));
     let document = dataplane_document("web", PAYMENTS);
-    world.put(MESH_IDENTITY, "best", identity(json!({"kuma.io/workload": "payments"}), json!({}))).await;
+    put_ready(&world, "best", identity(json!({"kuma.io/workload": "payments"}), json!({}))).await;
     let bundled = identity(json!({}), json!({}))["provider"].take();
     for provider in [Value::Null, json!({"type": "Spire", "spire": {}}), bundled] {
         for (selector, spiffe_id, is_refused) in [
@@ -126,11 +131,8 @@ async fn every_spiffe_id_that_its_service_lists_must_be_granted() {
                 let refused = refusal(&world, &of_workload, &document).await;
                 assert!(refused.is_some_and(|why| why.contains("MeshIdentity 'other'")), "{other}");
             }
-            // No controllers run here. With a second provider, an admitted proxy waits until its identity is ready.
-            if provider.is_null() {
-                let token = if is_refused { &with_tag } else { &of_workload };
-                assert_eq!(refusal(&world, token, &document).await, None, "{other}");
-            }
+            let token = if is_refused { &with_tag } else { &of_workload };
+            assert_eq!(refusal(&world, token, &document).await, None, "{other}");
         }
     }
 }
@@ -232,7 +234,7 @@ async fn a_proxy_brings_nothing_that_burdens_others() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_who_stores_a_dataplane_grants_its_labels_to_the_token_with_its_name() {
     let (world, issue) = world_with_tokens(settings()).await;
-    world.put(MESH_IDENTITY, "all", identity(json!({}), json!({"path": r#"/app/{{ label "app" }}"#}))).await;
+    put_ready(&world, "all", identity(json!({}), json!({"path": r#"/app/{{ label "app" }}"#}))).await;
     world.put_labelled(DATAPLANE, "web", PAYMENTS, dataplane_spec()).await;
     let of_mesh = issue(claims(|c| c.name.clear()));
     let status = world.refusal("default.web", &[], &[&of_mesh]).await;
@@ -251,7 +253,7 @@ async fn a_dataplane_that_a_proxy_registered_grants_nothing_later() {
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
     proxy.begin().await;
     proxy.next_clusters().await;
-    world.put(MESH_IDENTITY, "all", identity(json!({}), json!({"path": r#"/app/{{ label "app" }}"#}))).await;
+    put_ready(&world, "all", identity(json!({}), json!({"path": r#"/app/{{ label "app" }}"#}))).await;
     drop(proxy);
     // Now it does not say what is stored already.
     let status = world.refusal("default.web", &[], &[&token]).await;
@@ -265,7 +267,7 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
     let token = issue(claims(|_| ()));
     let (web, bank, selected) = (("app", "web"), ("app", "bank"), ("mtls", "on"));
     let by_app = json!({"path": r#"/app/{{ label "app" }}"#});
-    world.put(MESH_IDENTITY, "all", identity(json!({"mtls": "on"}), by_app.clone())).await;
+    put_ready(&world, "all", identity(json!({"mtls": "on"}), by_app.clone())).await;
     let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(dataplane_spec()).unwrap());
     let written = [web, selected, ("env", "dev")].map(|(label, value)| (label.to_owned(), value.to_owned()));
     let subject = model::labels::LabelSubject::new(DATAPLANE, &spec, "default", "web");
@@ -286,7 +288,7 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
         drop(proxy);
         world.until(|control_plane| control_plane.proxies().is_empty()).await;
     }
-    world.put(MESH_IDENTITY, "all", identity(json!({}), by_app)).await;
+    put_ready(&world, "all", identity(json!({}), by_app)).await;
     let status = world.refusal("default.web", &[], &[&token]).await;
     assert!(status.message().contains(r#"["app"]"#), "{}", status.message());
 }
@@ -295,7 +297,7 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
 async fn a_proxy_does_not_join_a_service_by_avoiding_its_identity() {
     let (world, issue) = world_with_tokens(settings()).await;
     let (unbound, bound) = (issue(claims(|_| ())), issue(claims(|c| c.workload = "pay".into())));
-    world.put(MESH_IDENTITY, "all", identity(json!({"mtls": "on"}), json!({}))).await;
+    put_ready(&world, "all", identity(json!({"mtls": "on"}), json!({}))).await;
     let not_selected = dataplane_document("web", &[("kuma.io/workload", "pay")]);
     let not_rendered =
         dataplane_document("web", &[("kuma.io/workload", "pay"), ("mtls", "on"), ("k8s.kuma.io/namespace", "a")]);
@@ -346,9 +348,9 @@ async fn one_setting_brings_back_kumas_trust_in_proxies() {
     let (world, issue) = world_with_tokens(ActorSettings { trust_inline_dataplanes: true, ..settings() }).await;
     let token = issue(claims(|_| ()));
     let document = dataplane_document("web", PAYMENTS);
-    world.put(MESH_IDENTITY, "all", identity(json!({}), json!({"path": r#"/app/{{ label "app" }}"#}))).await;
+    put_ready(&world, "all", identity(json!({}), json!({"path": r#"/app/{{ label "app" }}"#}))).await;
     assert_eq!(refusal(&world, &token, &document).await, None);
-    world.put(MESH_IDENTITY, "all", identity(json!({}), json!({}))).await;
+    put_ready(&world, "all", identity(json!({}), json!({}))).await;
     let refused = refusal(&world, &token, &document).await.unwrap();
     assert!(refused.contains("requires a workload-bound token"), "{refused}");
 }
@@ -429,7 +431,7 @@ async fn a_stream_ends_when_its_dataplane_becomes_that_of_another_proxy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_of_the_mesh_neither_keeps_nor_deletes_a_dataplane_that_gets_an_identity() {
     let (world, issue) = world_with_tokens(settings()).await;
-    world.put(MESH_IDENTITY, "all", identity(json!({"app": "payments"}), json!({}))).await;
+    put_ready(&world, "all", identity(json!({"app": "payments"}), json!({}))).await;
     let (token, document) = (issue(claims(|c| c.name.clear())), dataplane_document("web", &[]));
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
     proxy.begin().await;

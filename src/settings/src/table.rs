@@ -2,7 +2,7 @@
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
 //! `multizone.global.kds.auth`, `multizone.global.kds.maxZoneSize`, `multizone.global.kds.maxSharedSize`,
 //! `multizone.global.kds.sendAllSecrets`,
-//! `multizone.zone.kds.auth`, `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.hardenListeners`,
+//! `multizone.zone.kds.auth`, `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,
 //! `policies.maxPortsPerNamespace`, `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 

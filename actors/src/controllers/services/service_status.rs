@@ -58,7 +58,6 @@ struct MeshIdentities<'a> {
     identities: Vec<Arc<Resource>>,
     trust_domains: BTreeSet<String>,
     zone: &'a str,
-    hardens_listeners: bool,
 }
 
 /// The dataplanes of a service, by name.
@@ -84,7 +83,6 @@ impl<'a> MeshIdentities<'a> {
             identities,
             trust_domains: trusts.filter_map(|r| Some(r.spec::<MeshTrust>()?.trust_domain.clone())).collect(),
             zone: &settings.zone,
-            hardens_listeners: settings.hardens_listeners,
         }
     }
 
@@ -127,7 +125,7 @@ impl<'a> MeshIdentities<'a> {
     fn takes_mtls(&self, dataplane: &Resource, is_new_service: bool) -> bool {
         let Some(best) = best_match(&self.identities, &dataplane.meta.labels) else { return false };
         // Its proxy gets no configuration without a certificate, so whoever answers in plain text is somebody else.
-        if is_new_service && self.hardens_listeners && has_provider(best) {
+        if is_new_service && has_provider(best) {
             return true;
         }
         self.identities.iter().filter(|identity| is_new_service || identity.key == best.key).any(|identity| {

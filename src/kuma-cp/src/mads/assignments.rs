@@ -39,7 +39,7 @@ fn of_mesh(view: &MeshView, client: &str) -> Vec<Value> {
         own.map(|prometheus| assignment(view, entry, prometheus)).collect::<Vec<_>>()
     };
     let is_target = |entry: &&std::sync::Arc<DataplaneEntry>| {
-        !view.settings().hardens_listeners || may_be_scraped(entry.spec.address(), view.settings())
+        view.settings().allows_local_endpoints || may_be_scraped(entry.spec.address(), view.settings())
     };
     view.dataplanes().filter(is_target).flat_map(of).collect()
 }

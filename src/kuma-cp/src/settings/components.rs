@@ -106,7 +106,7 @@ impl Settings {
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
             ports_of_namespace_max: self.ports_of_namespace_max(),
-            hardens_listeners: self.tree.flag("policies.hardenListeners"),
+            allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
@@ -159,7 +159,7 @@ impl Settings {
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
             ports_of_namespace_max: self.ports_of_namespace_max(),
-            hardens_listeners: self.tree.flag("policies.hardenListeners"),
+            allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
             ..base.clone()
         }
     }
@@ -294,7 +294,6 @@ impl Settings {
             deregistration_delay: tree.time("xdsServer.dataplaneDeregistrationDelay").to_std(),
             dataplane_idle_timeout: tree.time("metrics.dataplane.idleTimeout").to_std(),
             local_sources: self.local_sources(),
-            hardens_listeners: tree.flag("policies.hardenListeners"),
         })
     }
 }

@@ -9,7 +9,7 @@ pub(super) const KEYS: &[Entry] = &[
     flag("defaults.skipTenantResources", "DEFAULTS_SKIP_TENANT_RESOURCES", false),
     flag("defaults.skipHostnameGenerators", "DEFAULTS_SKIP_HOSTNAME_GENERATORS", false),
     flag("policies.trustProducers", "POLICIES_TRUST_PRODUCERS", false),
-    flag("policies.hardenListeners", "POLICIES_HARDEN_LISTENERS", true),
+    flag("policies.allowLocalEndpoints", "POLICIES_ALLOW_LOCAL_ENDPOINTS", false),
     flag("policies.resolveBackendsAnywhere", "POLICIES_RESOLVE_BACKENDS_ANYWHERE", false),
     number("policies.maxPortsPerNamespace", "POLICIES_MAX_PORTS_PER_NAMESPACE", 1024),
     list("policies.pluginPoliciesEnabled", "PLUGIN_POLICIES_ENABLED", &["meshaccesslogs", "meshcircuitbreakers", "meshfaultinjections", "meshhealthchecks", "meshhttproutes", "meshloadbalancingstrategies", "meshmetrics", "meshpassthroughs", "meshproxypatches", "meshratelimits", "meshretries", "meshtcproutes", "meshtimeouts", "meshtlses", "meshtraces", "meshtrafficpermissions"]),

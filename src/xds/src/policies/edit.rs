@@ -48,8 +48,6 @@ pub struct ProxyTraits<'a> {
     pub internal: &'a InternalAddresses,
     /// Whether kuma-dp supports strict inbound ports: passthrough only accepts ports of inbounds.
     pub strict_inbound_ports: bool,
-    /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
-    pub hardens_listeners: bool,
     /// The node metadata.
     pub metadata: &'a ProxyMetadata,
     /// The MeshOpenTelemetryBackends of the mesh.

@@ -191,7 +191,6 @@ impl World {
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
             strict_inbound_ports: true,
-            hardens_listeners: true,
             metadata: &shared.metadata,
             otel_backends: &shared.otel_backends,
         }

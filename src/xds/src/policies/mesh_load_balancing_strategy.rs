@@ -58,10 +58,8 @@ fn clusters(edit: &mut Edit<'_>) {
         if cluster.origin == Origin::Outbound && conf.locality_awareness.as_ref().is_some_and(locality::has_affinity) {
             cluster.cluster.common_lb_config.get_or_insert_default().locality_config_specifier =
                 Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(LocalityWeightedLbConfig::default()));
-            if edit.proxy.hardens_listeners {
-                let mut items = rule.into_iter().flat_map(|rule| &rule.origin);
-                limit_ring(&mut cluster.cluster, items.any(|item| item.policy.producer().is_some()));
-            }
+            let mut items = rule.into_iter().flat_map(|rule| &rule.origin);
+            limit_ring(&mut cluster.cluster, items.any(|item| item.policy.producer().is_some()));
         }
     }
 }

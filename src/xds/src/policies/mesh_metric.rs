@@ -44,10 +44,10 @@ fn edit(edit: &mut Edit<'_>) {
     for backend in backends {
         if let Some(prometheus) = backend.prometheus() {
             match certificate(prometheus, edit.proxy) {
-                Err(why) if edit.proxy.hardens_listeners => {
+                Err(why) => {
                     edit.faults.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"))
                 }
-                certificate => serve(prometheus, certificate.ok().flatten(), edit.proxy, edit.set),
+                Ok(certificate) => serve(prometheus, certificate, edit.proxy, edit.set),
             }
         }
         if let Some(otel) = backend.open_telemetry()

@@ -36,15 +36,13 @@ fn edit(edit: &mut Edit<'_>) {
     for listener in listeners.filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress)) {
         let rules = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
         let mut permissions = permissions(rules, edit.faults);
-        if edit.proxy.hardens_listeners {
-            if listener.origin == Origin::Inbound {
-                permissions.remove_external_services();
-            }
-            for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
-                let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
-                let longest = rules.and_then(|rules| rules.rules.iter().max_by_key(denials));
-                edit.faults.blame(longest.map(|rule| &rule.origin.policy), why);
-            }
+        if listener.origin == Origin::Inbound {
+            permissions.remove_external_services();
+        }
+        for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
+            let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
+            let longest = rules.and_then(|rules| rules.rules.iter().max_by_key(denials));
+            edit.faults.blame(longest.map(|rule| &rule.origin.policy), why);
         }
         protect(listener, &permissions);
     }

@@ -133,7 +133,6 @@ fn nobody<'a>(proxy: &ProxyTraits<'a>) -> ProxyTraits<'a> {
         identity: proxy.identity,
         upstream_tls: proxy.upstream_tls,
         internal: proxy.internal,
-        hardens_listeners: proxy.hardens_listeners,
         name: "",
         address: "",
         labels: &NO_LABELS,

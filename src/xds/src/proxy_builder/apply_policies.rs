@@ -26,24 +26,22 @@ impl ProxyContext<'_> {
         let mut found = PolicyFaults::default();
         policies::apply(part, &self.rules, traits, set, &mut found);
         faults.extend(found.0);
-        if self.view.settings().hardens_listeners {
-            guards::wait_for_handshakes(set);
-            guards::refuse_resumption(set);
-            guards::protect_ingress(set);
-            guards::limit_open_ports(set);
-            guards::outbound_connections::limit(set);
-            guards::pace_accepts(set);
-            guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
-            guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);
-            guards::keep_no_session_tickets(set);
-            guards::health_checks::read_in_turns(set);
-            guards::health_checks::forget_removed_endpoints(set);
-            if self.inputs.metadata.has_old_envoy() {
-                guards::remove_known_forged_identities(set);
-            } else {
-                guards::remove_forged_identities(set);
-                guards::health_checks::keep_little_of_grpc_answers(set);
-            }
+        guards::wait_for_handshakes(set);
+        guards::refuse_resumption(set);
+        guards::protect_ingress(set);
+        guards::limit_open_ports(set);
+        guards::outbound_connections::limit(set);
+        guards::pace_accepts(set);
+        guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
+        guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);
+        guards::keep_no_session_tickets(set);
+        guards::health_checks::read_in_turns(set);
+        guards::health_checks::forget_removed_endpoints(set);
+        if self.inputs.metadata.has_old_envoy() {
+            guards::remove_known_forged_identities(set);
+        } else {
+            guards::remove_forged_identities(set);
+            guards::health_checks::keep_little_of_grpc_answers(set);
         }
         guards::limit_grpc_statistics(set);
         if self.inputs.metadata.has_old_envoy() {

@@ -84,7 +84,7 @@ impl ProxyContext<'_> {
 
     /// Without any MeshTrust, the proxy accepts no certificate. `own_pem` is any certificate of its own.
     fn end_former_trust(&self, own_pem: &[u8], set: &mut ResourceSet) {
-        if self.view.trusted_cas().is_empty() && self.view.settings().hardens_listeners {
+        if self.view.trusted_cas().is_empty() {
             no_trust_secret(own_pem).into_iter().for_each(|bundle| set.add_secret(Origin::MeshTrust, bundle));
         }
     }

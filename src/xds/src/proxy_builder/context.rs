@@ -145,7 +145,6 @@ impl<'a> ProxyContext<'a> {
             passthrough: self.passthrough.as_ref(),
             internal: self.internal(),
             strict_inbound_ports: self.has(Feature::StrictInboundPorts),
-            hardens_listeners: self.view.settings().hardens_listeners,
             metadata: &self.inputs.metadata,
             otel_backends: &self.otel_backends,
         }

@@ -117,9 +117,7 @@ impl ProxyContext<'_> {
     }
 
     pub(super) fn encoded_part(&self, mut set: ResourceSet, faults: Vec<PolicyFault>) -> EncodedPart {
-        if self.view.settings().hardens_listeners {
-            guards::keep_sockets_private(&mut set);
-        }
+        guards::keep_sockets_private(&mut set);
         let messages = set.finish();
         let mut resources = Vec::new();
         for message in &messages.clusters {

@@ -36,7 +36,7 @@ pub(super) enum AddressScope {
     Remote,
     /// For a proxy on loopback, as in a mesh on one machine.
     RemoteAndLoopback,
-    /// As with Kuma.
+    /// With `policies.allowLocalEndpoints`.
     Any,
 }
 
@@ -74,14 +74,12 @@ impl ProxyContext<'_> {
 
     /// `kuma-dp` does not count `::1` as an IPv6 address of its machine.
     pub(super) fn takes_ipv6_endpoints(&self) -> bool {
-        self.inputs.metadata.ipv6_enabled
-            || is_ipv6(self.entry.spec.address())
-            || !self.view.settings().hardens_listeners
+        self.inputs.metadata.ipv6_enabled || is_ipv6(self.entry.spec.address())
     }
 
     /// That of a proxy that is reached at these addresses.
     pub(super) fn address_scope<'a>(&self, own: impl IntoIterator<Item = &'a str>) -> AddressScope {
-        if !self.view.settings().hardens_listeners {
+        if self.view.settings().allows_local_endpoints {
             AddressScope::Any
         } else if own.into_iter().all(|address| canonical_ip(address).is_some_and(|ip| ip.is_loopback())) {
             AddressScope::RemoteAndLoopback

@@ -43,8 +43,8 @@ pub struct ViewSettings {
     pub trusts_producers: bool,
     /// `policies.resolveBackendsAnywhere`: whether references match services of namespaces and zones that they do not name.
     pub resolves_backends_anywhere: bool,
-    /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
-    pub hardens_listeners: bool,
+    /// `policies.allowLocalEndpoints`: whether endpoints may have loopback, link-local and virtual addresses, as in Kuma.
+    pub allows_local_endpoints: bool,
     /// `policies.maxPortsPerNamespace`: how many ports of one namespace the proxies of others get without `reachableBackends`.
     pub ports_of_namespace_max: Option<NonZeroUsize>,
 }
@@ -78,7 +78,7 @@ impl Default for ViewSettings {
             restricts_outbound: true,
             trusts_producers: false,
             resolves_backends_anywhere: false,
-            hardens_listeners: true,
+            allows_local_endpoints: false,
             ports_of_namespace_max: None,
             spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
         }

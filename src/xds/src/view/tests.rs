@@ -356,24 +356,24 @@ fn a_zone_ingress_does_not_connect_to_zone_ingresses() {
 
 #[test]
 fn a_zone_ingress_leads_nobody_to_its_own_machine() {
-    for (own, endpoint, hardens_listeners, is_used) in [
-        (&["10.9.0.1"][..], "10.9.0.1", true, true),
-        (&["10.9.0.1"], "127.0.0.1", true, false),
-        (&["10.9.0.1"], "::ffff:127.0.0.9", true, false),
-        (&["10.9.0.1"], "::1", true, false),
-        (&["10.9.0.1"], "169.254.169.254", true, false),
-        (&["10.9.0.1"], "241.0.0.7", true, false),
-        (&["10.9.0.1"], "127.0.0.1", false, true),
-        (&["127.0.0.1"], "127.0.0.1", true, true),
-        (&["127.0.0.1"], "169.254.169.254", true, false),
-        (&["127.0.0.1", "10.9.0.1"], "127.0.0.1", true, false),
+    for (own, endpoint, allows_local_endpoints, is_used) in [
+        (&["10.9.0.1"][..], "10.9.0.1", false, true),
+        (&["10.9.0.1"], "127.0.0.1", false, false),
+        (&["10.9.0.1"], "::ffff:127.0.0.9", false, false),
+        (&["10.9.0.1"], "::1", false, false),
+        (&["10.9.0.1"], "169.254.169.254", false, false),
+        (&["10.9.0.1"], "241.0.0.7", false, false),
+        (&["10.9.0.1"], "127.0.0.1", true, true),
+        (&["127.0.0.1"], "127.0.0.1", false, true),
+        (&["127.0.0.1"], "169.254.169.254", false, false),
+        (&["127.0.0.1", "10.9.0.1"], "127.0.0.1", false, false),
     ] {
         let listener = |(port, address)| json!({"type": "ZoneIngress", "address": address, "port": port});
         let networking = json!({"address": own[0], "listeners": (10001..).zip(own).map(listener).collect::<Vec<_>>()});
         let ingress = json!({"type": "Dataplane", "name": "in", "spec": {"networking": networking}});
         let documents = [ingress, service("web", "web", "241.0.0.1"), identity()];
         let virtual_ranges = vec!["241.0.0.0/8".parse().unwrap()];
-        let settings = ViewSettings { hardens_listeners, virtual_ranges, ..ViewSettings::default() };
+        let settings = ViewSettings { allows_local_endpoints, virtual_ranges, ..ViewSettings::default() };
         let mut world = World::with_settings(&documents, settings);
         let endpoints = |world: &mut World| {
             let config = world.config("in").unwrap();

@@ -43,7 +43,7 @@ impl Operators {
             Ok(IpAddr::V6(ip)) => format!("[{ip}]:0"),
             Ok(IpAddr::V4(_)) | Err(_) => format!("{}:0", proxy.address),
         };
-        let logs_original_path = direction != Direction::Inbound || !proxy.hardens_listeners;
+        let logs_original_path = direction != Direction::Inbound;
         let direction = match direction {
             Direction::Inbound => "INBOUND",
             Direction::Outbound => "OUTBOUND",

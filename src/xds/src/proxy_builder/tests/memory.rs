@@ -245,7 +245,7 @@ fn little_is_generated_beyond_what_fits_into_a_proxy() {
 
 #[test]
 fn a_removed_endpoint_is_not_kept_for_its_health() {
-    let settings = ViewSettings { hardens_listeners: true, ..ViewSettings::default() };
+    let settings = ViewSettings::default();
     let check = for_all("MeshHealthCheck", json!({"default": {"http": {"path": "/"}}}));
     let mut world =
         World::with_settings(&[dataplane("web", "10.0.0.1"), service("db", "db", "241.0.0.1"), check], settings);

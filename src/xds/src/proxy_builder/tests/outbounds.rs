@@ -156,7 +156,7 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
         let callers = [caller("same", listener, 8080), caller("other", listener, 8081)];
         let others = [dataplane("api", endpoint), service("api", "api", "241.0.0.1")];
         // Otherwise no loopback address would be used at all.
-        let settings = ViewSettings { hardens_listeners: false, ..ViewSettings::default() };
+        let settings = ViewSettings { allows_local_endpoints: true, ..ViewSettings::default() };
         let mut world = World::with_settings(&[&callers[..], &others].concat(), settings);
         for _ in ["in parts", "as a whole"] {
             let has_endpoint = |proxy| {
@@ -175,16 +175,16 @@ fn no_caller_connects_to_what_only_its_machine_reaches() {
     let patch = json!({"type": "MeshProxyPatch", "name": "whole", "spec": {"default": {"appendModifications": [
         {"cluster": {"operation": "Remove", "match": {"name": "none"}}}]}}});
     // The results are for a caller at 10.0.0.1, and for one on loopback.
-    for (endpoint, has_identity, tls, hardens_listeners, expected) in [
-        ("10.0.0.2", false, "NotReady", true, [true, true]),
-        ("127.0.0.9", false, "NotReady", true, [false, true]),
-        ("127.0.0.9", false, "Ready", true, [false, true]),
-        ("127.0.0.9", true, "NotReady", true, [false, true]),
-        ("127.0.0.9", true, "Ready", true, [false, true]),
-        ("241.0.0.7", true, "Ready", true, [false, false]),
-        ("127.1.0.7", true, "Ready", true, [false, false]),
-        ("127.0.0.9", false, "NotReady", false, [true, true]),
-        ("169.254.169.254", false, "NotReady", true, [false, false]),
+    for (endpoint, has_identity, tls, allows_local_endpoints, expected) in [
+        ("10.0.0.2", false, "NotReady", false, [true, true]),
+        ("127.0.0.9", false, "NotReady", false, [false, true]),
+        ("127.0.0.9", false, "Ready", false, [false, true]),
+        ("127.0.0.9", true, "NotReady", false, [false, true]),
+        ("127.0.0.9", true, "Ready", false, [false, true]),
+        ("241.0.0.7", true, "Ready", false, [false, false]),
+        ("127.1.0.7", true, "Ready", false, [false, false]),
+        ("127.0.0.9", false, "NotReady", true, [true, true]),
+        ("169.254.169.254", false, "NotReady", false, [false, false]),
     ] {
         let mut api = service("api", "api", "241.0.0.1");
         api["status"]["tls"]["status"] = json!(tls);
@@ -192,7 +192,7 @@ fn no_caller_connects_to_what_only_its_machine_reaches() {
             vec![dataplane("far", "10.0.0.1"), dataplane("near", "127.0.0.1"), dataplane("api", endpoint), api];
         documents.extend(has_identity.then(identity));
         let virtual_ranges = ["241.0.0.0/8", "127.1.0.0/16"].map(|range| range.parse().unwrap()).into();
-        let settings = ViewSettings { hardens_listeners, virtual_ranges, ..ViewSettings::default() };
+        let settings = ViewSettings { allows_local_endpoints, virtual_ranges, ..ViewSettings::default() };
         let mut world = World::with_settings(&documents, settings);
         for _ in ["in parts", "as a whole"] {
             let has_endpoint = |proxy| {

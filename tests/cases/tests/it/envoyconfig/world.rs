@@ -145,7 +145,6 @@ impl World {
         let store: Arc<dyn Store> = self.store.clone();
         let mut state = ApiState::new(store, self.settings());
         // The setting for Kuma's listeners. Ours are tested with real Envoys.
-        state.view_settings = xds::ViewSettings { hardens_listeners: false, ..(*state.view_settings).clone() }.into();
         let router = api::router(state);
         let mut request = Request::builder().method(method).uri(path).header("host", "localhost:5681");
         if body.is_some() {
