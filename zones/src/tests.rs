@@ -105,7 +105,7 @@ fn context(
     connected: &ConnectedZones,
     authentication: ZoneAuthentication,
 ) -> Arc<GlobalContext> {
-    context_with(instances, store, connected, authentication, crate::link::ZoneSize::MAX)
+    context_with(instances, store, connected, authentication, store::Quota::default())
 }
 
 fn context_with(
@@ -113,14 +113,15 @@ fn context_with(
     store: &Arc<dyn Store>,
     connected: &ConnectedZones,
     authentication: ZoneAuthentication,
-    zone_size_max: crate::link::ZoneSize,
+    zone_quota: store::Quota,
 ) -> Arc<GlobalContext> {
     let settings = GlobalSettings {
         instance_id: instances[0].to_owned(),
         version: "3.0.0".to_owned(),
         authentication,
+        token_keys: global::ZoneTokenKeys::default(),
         message_len_max: 10 * 1024 * 1024,
-        zone_size_max,
+        zone_quota,
         sends_all_secrets: false,
         skipped_labels: Arc::new([]),
         insight_flush_interval: Duration::from_millis(50),
@@ -160,7 +161,7 @@ fn connect_until(
         name: name.into(),
         global_address: global.to_owned(),
         trust: GlobalTrust::System,
-        token_file,
+        token: token_file.map(crate::zone::ZoneToken::File),
         instance_id: format!("{name}-1"),
         version: "3.0.0".to_owned(),
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),

@@ -116,7 +116,7 @@ async fn a_dataplane_brings_its_service_address_hostname_and_workload_in_one_rev
 }
 
 #[tokio::test]
-async fn the_identities_of_a_service_have_a_limit() {
+async fn a_service_lists_all_its_identities() {
     let world = World::new(ControllerSettings::default());
     world.dataplane("web-1", "web", http_port(8080));
     let path = |n| format!("/{}/{n}/{{{{ label \"team\" }}}}", "a".repeat(1900));
@@ -125,7 +125,7 @@ async fn the_identities_of_a_service_have_a_limit() {
         world.put(MESH_IDENTITY, "default", &format!("id-{n}"), &[], spec);
     }
     let count = |service: &Resource| service.spec::<MeshService>().unwrap().identities.len();
-    assert!(count(&*world.until(MESH_SERVICE, "web", |service| count(service) > 100).await) < 140);
+    world.until(MESH_SERVICE, "web", |service| count(service) == 200).await;
 }
 
 #[tokio::test]
@@ -215,6 +215,24 @@ async fn an_identity_gets_its_authority_and_its_trust_and_services_their_names()
         watch.next().await.unwrap();
     }
     assert_eq!(world.store.snapshot().count(MESH_TRUST), 1);
+}
+
+#[tokio::test]
+async fn the_trust_domain_changes_only_when_the_identity_is_created_again() {
+    let world = World::new(ControllerSettings::default());
+    let bundled = json!({"autogenerate": {"enabled": true}, "insecureAllowSelfSigned": true});
+    let spec = json!({"selector": {}, "provider": {"type": "Bundled", "bundled": bundled}});
+    let put = |zone| world.put(MESH_IDENTITY, "default", "main", &[("kuma.io/zone", zone)], spec.clone());
+    let is_recorded = |r: &Resource| r.status::<MeshIdentityStatus>().is_some_and(|s| s.trust_domain.is_some());
+    for zone in ["old", "new"] {
+        put(zone);
+        let identity = world.until(MESH_IDENTITY, "main", is_recorded).await;
+        assert_eq!(model::kinds::mesh_identity::trust_domain(&identity, zone).unwrap(), "default.old.mesh.local");
+    }
+    world.delete(MESH_IDENTITY, "main");
+    put("new");
+    let is_new = |r: &Resource| r.spec::<MeshTrust>().unwrap().trust_domain == "default.new.mesh.local";
+    assert_eq!(world.until(MESH_TRUST, "main", is_new).await.spec::<MeshTrust>().unwrap().ca_bundles.len(), 1);
 }
 
 #[tokio::test]

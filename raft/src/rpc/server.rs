@@ -187,7 +187,7 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
                 client.authenticated();
                 return Ok(service.answer(request, MESSAGE_BYTES_MAX).await);
             }
-            client.limit_requests(STRANGER_CALLS_MAX);
+            client.limit_requests(ANONYMOUS_CALLS_MAX);
             let answer = service.answer(request, client.message_bytes());
             let answer = client.first_message(answer).await;
             let answer = answer.unwrap_or_else(|why| Status::resource_exhausted(why.to_string()).into_http());
@@ -206,7 +206,7 @@ const JOIN_BYTES_MAX: usize = 4096;
 /// Open calls on one connection. A follower has one for each write that it forwards.
 pub(super) const STREAMS_MAX: u32 = 1024;
 /// All calls on a connection without a certificate. A replica that joins needs one.
-pub(crate) const STRANGER_CALLS_MAX: usize = 32;
+pub(crate) const ANONYMOUS_CALLS_MAX: usize = 32;
 
 struct CallMethod(ReplicaService);
 struct InstallMethod(ReplicaService);
@@ -276,7 +276,7 @@ fn check(store: &RaftStore, caller: &Caller, headers: &http::HeaderMap) -> Resul
 }
 
 fn reply(reply: &Reply) -> Result<Response<Frame>, Status> {
-    let body = codec::encode_in(reply.format(), reply).map_err(|e| Status::internal(e.to_string()))?;
+    let body = codec::encode(reply).map_err(|e| Status::internal(e.to_string()))?;
     Ok(Response::new(Frame { body: body.into() }))
 }
 
@@ -299,8 +299,7 @@ impl UnaryService<Frame> for CallMethod {
             if !is_replica && body.len() > JOIN_BYTES_MAX {
                 return Err(Status::permission_denied("not a replica"));
             }
-            let readable = codec::format_of(&body, store.reads_format()).and_then(|_| codec::decode(&body));
-            let question: Request = match readable {
+            let question: Request = match codec::decode(&body) {
                 Ok(question) => question,
                 Err(error) if is_replica => return Err(Status::invalid_argument(error.to_string())),
                 Err(_) => return Err(Status::permission_denied("not a replica")),

@@ -7,12 +7,13 @@ use identity::AccessRules;
 use identity::token::PublicKeyEntry;
 use model::labels::Site;
 use serde_json::Value;
-use store::Store;
+use store::{QuotaTracker, Store};
 use xds::ViewSettings;
 use xds::view::Mode;
 
 use crate::control_plane::{EnvoyAdmin, RunningControlPlane};
 use crate::replicas::replica_admin::Group;
+use crate::request::queues::Queues;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]
@@ -54,16 +55,16 @@ pub struct Settings {
     pub issue_user_tokens: bool,
     /// `dpServer.authn.dpProxy.dpToken.enableIssuer`.
     pub issue_dataplane_tokens: bool,
-    /// `dpServer.authn.zoneProxy.zoneToken.enableIssuer`.
+    /// `multizone.global.kds.auth.zoneToken.enableIssuer`.
     pub issue_zone_tokens: bool,
-    /// `multizone.zone.disableOriginLabelValidation`.
-    pub disable_origin_label_validation: bool,
     /// `store.unsafeDelete`: meshes with dataplanes and connected zones can be deleted.
     pub unsafe_delete: bool,
     /// `store.type`, shown by `/gui`.
     pub store_type: String,
     /// `store.kubernetes.systemNamespace`: namespace of Kubernetes objects in responses.
     pub system_namespace: String,
+    /// `quotas.namespace`.
+    pub quotas: QuotaTracker,
     /// The whole effective configuration with masked secrets, for `/config`.
     pub config: Value,
     /// `hostname-xxxx`, shown by `/`.
@@ -90,10 +91,10 @@ impl Default for Settings {
             issue_user_tokens: true,
             issue_dataplane_tokens: true,
             issue_zone_tokens: true,
-            disable_origin_label_validation: false,
             unsafe_delete: false,
             store_type: "raft".to_owned(),
             system_namespace: "kuma-system".to_owned(),
+            quotas: QuotaTracker::default(),
             config: Value::Object(serde_json::Map::new()),
             instance_id: String::new(),
             hostname: String::new(),
@@ -137,6 +138,7 @@ pub struct ApiState {
     pub zones: Option<Arc<dyn ZoneConnections>>,
     /// The Raft group that keeps the store; `None` for other stores.
     pub group: Option<Arc<dyn Group>>,
+    pub(crate) queues: Queues,
 }
 
 impl ApiState {
@@ -149,6 +151,15 @@ impl ApiState {
             }
         };
         let view_settings = Arc::new(view_settings);
-        Self { store, settings, view_settings, running: None, envoy_admin: None, zones: None, group: None }
+        Self {
+            store,
+            settings,
+            view_settings,
+            running: None,
+            envoy_admin: None,
+            zones: None,
+            group: None,
+            queues: Queues::default(),
+        }
     }
 }

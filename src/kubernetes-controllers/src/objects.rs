@@ -1,14 +1,12 @@
 //! The objects that are watched.
 
-mod shortened;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes::controllers::gateway_api::{HttpRouteView, ReferenceGrantView};
 use kubernetes::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
-use kubernetes_api::{Collection, KubernetesApi, Sight, Watched, Watcher};
+use kubernetes_api::{Collection, KubernetesApi, WatchEvent, Watched, Watcher};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 
@@ -33,20 +31,28 @@ macro_rules! has_metadata {
             }
 
             fn shorten(&mut self) {
-                shortened::metadata(&mut self.metadata);
                 $($shorten(self);)?
             }
         }
     };
 }
 
-has_metadata!(EndpointSliceView, untyped: false, shortened::endpoint_slice);
+has_metadata!(EndpointSliceView, untyped: false);
 has_metadata!(HttpRouteView, untyped: true);
 has_metadata!(MetadataView, untyped: false);
 has_metadata!(NodeView, untyped: false);
-has_metadata!(PodView, untyped: true, shortened::pod);
+has_metadata!(PodView, untyped: true, drop_injector_fields);
 has_metadata!(ReferenceGrantView, untyped: false);
-has_metadata!(ServiceView, untyped: false, shortened::service);
+has_metadata!(ServiceView, untyped: false);
+
+/// Drops the fields of a Pod that only the injector reads.
+fn drop_injector_fields(PodView { spec, .. }: &mut PodView) {
+    (spec.volumes, spec.resources) = (Vec::new(), None);
+    for container in spec.containers.iter_mut().chain(&mut spec.init_containers) {
+        container.volume_mounts = Vec::new();
+        (container.liveness_probe, container.readiness_probe, container.startup_probe) = (None, None, None);
+    }
+}
 
 /// About the memory that an object with untyped parts may need while it is parsed: that of 25,000 ports, headers or other items. Kubernetes stores ten
 /// times as many.
@@ -70,7 +76,7 @@ impl<T: HasMetadata> Watched for Arriving<T> {
     }
 
     fn admits(json: &str) -> bool {
-        !T::HAS_UNTYPED_PARTS || limits::parsed_json_len(json.as_bytes()) <= PARSED_LEN_MAX
+        !T::HAS_UNTYPED_PARTS || model::parsed_json_len(json.as_bytes()) <= PARSED_LEN_MAX
     }
 }
 
@@ -78,22 +84,22 @@ impl<T: HasMetadata> Watched for Arriving<T> {
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant, reason = "most news is of Pods")]
 pub(crate) enum ClusterNews {
-    Namespaces(Sight<Arriving<MetadataView>>),
-    Nodes(Sight<Arriving<NodeView>>),
-    Pods(Sight<Arriving<PodView>>),
-    Services(Sight<Arriving<ServiceView>>),
-    EndpointSlices(Sight<Arriving<EndpointSliceView>>),
+    Namespaces(WatchEvent<Arriving<MetadataView>>),
+    Nodes(WatchEvent<Arriving<NodeView>>),
+    Pods(WatchEvent<Arriving<PodView>>),
+    Services(WatchEvent<Arriving<ServiceView>>),
+    EndpointSlices(WatchEvent<Arriving<EndpointSliceView>>),
 }
 
 impl ClusterNews {
     /// Whether it tells everything that there is of a type.
     pub(crate) fn is_whole(&self) -> bool {
         match self {
-            Self::Namespaces(sight) => matches!(sight, Sight::All(_)),
-            Self::Nodes(sight) => matches!(sight, Sight::All(_)),
-            Self::Pods(sight) => matches!(sight, Sight::All(_)),
-            Self::Services(sight) => matches!(sight, Sight::All(_)),
-            Self::EndpointSlices(sight) => matches!(sight, Sight::All(_)),
+            Self::Namespaces(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::Nodes(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::Pods(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::Services(event) => matches!(event, WatchEvent::Relisted(_)),
+            Self::EndpointSlices(event) => matches!(event, WatchEvent::Relisted(_)),
         }
     }
 }
@@ -103,7 +109,7 @@ impl ClusterNews {
 pub(crate) fn watch<T: HasMetadata>(
     api: &KubernetesApi,
     collection: Collection,
-) -> BoxStream<'static, Sight<Arriving<T>>> {
+) -> BoxStream<'static, WatchEvent<Arriving<T>>> {
     let watcher = Watcher::new(api.clone(), collection);
     stream::unfold(watcher, |mut watcher| async { Some((watcher.next().await, watcher)) }).boxed()
 }
@@ -151,16 +157,16 @@ impl<T: HasMetadata> Known<T> {
     }
 
     /// Takes what a watch tells. After a list, all objects count as replaced.
-    pub(crate) fn take(&mut self, sight: Sight<Arriving<T>>) -> Vec<Replaced<T>> {
+    pub(crate) fn take(&mut self, event: WatchEvent<Arriving<T>>) -> Vec<Replaced<T>> {
         let id = |object: &T| (object.metadata().namespace.clone(), object.metadata().name.clone());
         let present = |Arriving(object)| (id(&object), Some(Arc::new(object)));
-        let news: BTreeMap<_, _> = match sight {
-            Sight::All(all) => {
+        let news: BTreeMap<_, _> = match event {
+            WatchEvent::Relisted(all) => {
                 self.is_listed = true;
                 self.objects.keys().map(|id| (id.clone(), None)).chain(all.items.into_iter().map(present)).collect()
             }
-            Sight::Changed(object) => [present(object)].into(),
-            Sight::Gone(Arriving(object)) => [(id(&object), None)].into(),
+            WatchEvent::Applied(object) => [present(object)].into(),
+            WatchEvent::Deleted(Arriving(object)) => [(id(&object), None)].into(),
         };
         let replace = |(id, after): (ObjectId, Option<Arc<T>>)| {
             let before = self.objects.remove(&id);

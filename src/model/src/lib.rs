@@ -15,6 +15,7 @@ pub mod document;
 pub mod envoy;
 pub mod go;
 mod identifiers;
+pub mod input;
 pub mod key;
 pub mod kinds;
 pub mod labels;
@@ -29,6 +30,7 @@ pub mod yaml;
 
 pub use codec::{Codec, DecodeError, Document};
 pub use descriptor::{Descriptor, Form, KdsFlags, Kind, Scope};
+pub use document::json_size::parsed_json_len;
 pub use identifiers::kri::Kri;
 pub use identifiers::{address, kri, names, sni, spiffe};
 pub use jiff::Timestamp;

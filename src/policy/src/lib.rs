@@ -23,13 +23,13 @@ pub mod policy_spec;
 pub mod selection;
 pub mod set;
 pub mod target_ref;
+pub mod warnings;
 
 pub use backend::ResolvedBackend;
 pub use conf::{Conf, ConfError};
 pub use destinations::{PolicyTarget, PolicyTargets, ServicePort};
 pub use inbound::{InboundRule, InboundRules, RuleOrigin};
 pub use mesh_rules::{MeshRules, ProxyConf, Rules};
-pub use outbound::own_policies::OwnNamespace;
 pub use outbound::{ResourceRule, ResourceRules};
 pub use policy::{InvalidPolicy, Policy, PolicyOrigin, PolicyRole};
 pub use policy_spec::PolicySpec;

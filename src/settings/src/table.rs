@@ -1,9 +1,9 @@
 //! Every setting: its path, its environment variable, and its default. These are Kuma's settings, and our own
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
-//! `multizone.global.kds.auth`, `multizone.global.kds.maxZoneSize`, `multizone.global.kds.maxSharedSize`,
+//! `quotas`,
 //! `multizone.global.kds.sendAllSecrets`,
-//! `multizone.zone.kds.auth`, `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,
-//! `policies.maxPortsPerNamespace`, `runtime.kubernetes.namespaceAllowList`,
+//! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,
+//! `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 
 mod access;

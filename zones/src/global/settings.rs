@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::admission::ZoneAuthentication;
+use super::admission::{ZoneAuthentication, ZoneTokenKeys};
 use crate::flow::ZonePeer;
-use crate::link::ZoneSize;
 
 /// Settings of the global side.
 #[derive(Clone, Debug)]
@@ -16,10 +15,12 @@ pub struct GlobalSettings {
     pub version: String,
     /// What zones must prove.
     pub authentication: ZoneAuthentication,
+    /// The keys that validate zone tokens.
+    pub token_keys: ZoneTokenKeys,
     /// `multizone.global.kds.maxMsgSize`: the longest message of a zone of Kuma, in bytes.
     pub message_len_max: usize,
-    /// How much is taken from one zone.
-    pub zone_size_max: ZoneSize,
+    /// `quotas.zone`: what one zone may store here.
+    pub zone_quota: store::Quota,
     /// `multizone.global.kds.sendAllSecrets`.
     pub sends_all_secrets: bool,
     /// `multizone.global.kds.labels.skipPrefixes`.

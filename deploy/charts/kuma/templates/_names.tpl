@@ -87,7 +87,6 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshtrafficpermissions
 - meshtrusts
 - meshzoneaddresses
-- serviceinsights
 - workloads
 - zoneinsights
 - zones

@@ -1,10 +1,10 @@
 //! Objects that are Kuma's resources, while they are written.
 
 use model::crd::KEPT_AS_ANNOTATIONS;
-use model::{DecodeError, Form, Kind, Labels, Scope, Spec, labels, registry};
+use model::{DecodeError, Form, Key, Kind, Labels, Meta, Resource, Scope, Spec, Timestamp, labels, registry};
 use serde_json::{Value, json};
 
-use super::review::{AdmissionRequest, Refusal};
+use super::review::{AdmissionRequest, Refusal, WriteOperation};
 use crate::objects::{MetadataView, ObjectMeta, read};
 
 /// A resource that somebody writes or deletes.
@@ -19,6 +19,12 @@ pub(super) struct ResourceObject {
     pub(super) spec: Spec,
 }
 
+/// The labels of an object, including those that are stored as annotations.
+pub(super) fn labels_of(meta: &ObjectMeta) -> Labels {
+    let annotated = KEPT_AS_ANNOTATIONS.iter().filter_map(|key| meta.annotations.get_key_value(*key));
+    meta.labels.iter().chain(annotated).map(|(key, value)| (key.clone(), value.clone())).collect()
+}
+
 impl ResourceObject {
     /// Reads the object of a request; `None` when it is no resource of Kuma.
     pub(super) fn read(request: &AdmissionRequest) -> Result<Option<Self>, Refusal> {
@@ -27,9 +33,7 @@ impl ResourceObject {
         };
         let object = request.subject();
         let meta = read::<MetadataView>(object).map_err(Refusal::bad_request)?.metadata;
-        let mut labels = meta.labels.clone();
-        let annotated = KEPT_AS_ANNOTATIONS.iter().filter_map(|key| meta.annotations.get_key_value(*key));
-        labels.extend(annotated.map(|(key, value)| (key.clone(), value.clone())));
+        let mut labels = labels_of(&meta);
         labels.entry(labels::DISPLAY_NAME.to_owned()).or_insert_with(|| meta.name.clone());
         let mesh = match (kind.scope, kind.form) {
             (Scope::Global, _) => String::new(),
@@ -63,4 +67,13 @@ impl ResourceObject {
         annotations.retain(|key, value| key != labels::DISPLAY_NAME || !value.is_empty());
         (json!(labels), json!(annotations))
     }
+}
+
+/// The policy that a request creates or updates, as it will be stored.
+pub fn written_policy(request: &AdmissionRequest) -> Option<Resource> {
+    registry::by_name(&request.kind.kind)
+        .filter(|kind| kind.is_policy && request.operation != WriteOperation::Delete)?;
+    let ResourceObject { kind, meta, mesh, labels, spec } = ResourceObject::read(request).ok()??;
+    let key = Key::new(kind, &mesh, &format!("{}.{}", meta.name, request.namespace));
+    Some(Resource { key, meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, spec, status: None })
 }

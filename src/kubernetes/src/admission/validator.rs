@@ -1,13 +1,14 @@
 //! Whether a resource keeps the rules: those of its kind, and those that need to know the cluster.
 
+use model::kinds::mesh_identity;
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
 use model::labels::{self, Namespace};
-use model::{Document, Form, Scope, Violations, names, producer, registry};
+use model::{Document, Form, Key, Labels, Scope, Spec, Violations, names, producer, registry};
 
 use super::resource_object::ResourceObject;
 use super::review::{AdmissionRequest, Allowance, Refusal, WriteOperation};
 use super::settings::{AdmissionSettings, ClusterState};
-use super::writers;
+use super::{fields, writers};
 
 /// Whether a resource may be written or deleted like this.
 ///
@@ -24,12 +25,15 @@ pub fn check_resource(
             settings.system_namespace
         )));
     }
-    let Some(resource) = ResourceObject::read(request)? else { return Ok(Allowance::default()) };
+    let Some(resource) = ResourceObject::read(request)? else {
+        return Ok(Allowance { warnings: fields::check(request)?, patch: Vec::new() });
+    };
     writers::check(request, &resource, settings)?;
     if request.operation == WriteOperation::Delete {
         return if settings.allows_unsafe_delete { Ok(()) } else { check_unused(&resource, cluster) }
             .map(|()| Allowance::default());
     }
+    let mut warnings = fields::check(request)?;
     let is_privileged = settings.is_privileged(&request.user_info.username);
     let invalid =
         |faults| Refusal::Invalid { name: resource.meta.name.clone(), kind: resource.kind.name.to_owned(), faults };
@@ -45,10 +49,17 @@ pub fn check_resource(
         faults.append(names::check_new_mesh_name(&resource.meta.name));
     }
     faults.append((resource.kind.codec.validate)(&document));
+    if resource.kind == registry::MESH_IDENTITY
+        && request.operation == WriteOperation::Update
+        && settings.site.is_origin_of(&resource.labels)
+        && let Ok(stored) = (resource.kind.codec.decode)(request.old_object["spec"].clone())
+    {
+        faults.append(mesh_identity::check_update(&stored, &resource.spec));
+    }
     faults.append((settings.rules_of_envoy)(&resource.spec));
-    let is_for_clients = !settings.trusts_producers && is_for_clients(request, &resource, settings);
-    if is_for_clients {
-        faults.append(producer::disclosures(&resource.spec));
+    let is_for_clients = is_for_clients(request, &resource, settings);
+    if is_for_clients && !is_privileged && !settings.trusts_producers {
+        faults.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
     }
     if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator(request, settings)) {
         check_selector(&service.selector, &request.namespace, &mut faults);
@@ -59,12 +70,14 @@ pub fn check_resource(
     if needs_mesh(request, settings) && !cluster.meshes.contains_key(&resource.mesh) {
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
     }
-    let mut warnings = (resource.kind.codec.warn)(&document);
-    let namespace = &request.namespace;
-    if is_for_clients && let Some(why) = producer::confinement(resource.kind, &resource.spec, namespace) {
-        warnings.push(format!(
-            "applies only to clients in namespace {namespace:?}: for clients in other namespaces, {why}"
-        ));
+    warnings.extend((resource.kind.codec.warn)(&document));
+    if is_for_clients
+        && producer::stays_in_zone(resource.kind)
+        && matches!(settings.site, labels::Site::Zone { federated: true, .. })
+    {
+        warnings.push(
+            "applies only to clients in this zone: for all zones, create it on the global control plane".to_owned(),
+        );
     }
     Ok(Allowance { warnings, patch: Vec::new() })
 }
@@ -83,6 +96,18 @@ pub fn needs_mesh(request: &AdmissionRequest, settings: &AdmissionSettings) -> b
         _ => return false,
     };
     kind == registry::DATAPLANE || is_unchecked && !is_of_operator(request, settings)
+}
+
+/// The resource that a user writes in the namespace of an application, as the store will have it; `None` for other requests.
+pub fn written_by_tenant(request: &AdmissionRequest, settings: &AdmissionSettings) -> Option<(Key, Labels, Spec)> {
+    if request.operation == WriteOperation::Delete || request.namespace.is_empty() || is_of_operator(request, settings)
+    {
+        return None;
+    }
+    let mut resource = ResourceObject::read(request).ok()??;
+    resource.labels.insert(labels::NAMESPACE.to_owned(), request.namespace.clone());
+    let name = format!("{}.{}", resource.meta.name, request.namespace);
+    Some((Key::new(resource.kind, &resource.mesh, &name), resource.labels, resource.spec))
 }
 
 fn is_of_operator(request: &AdmissionRequest, settings: &AdmissionSettings) -> bool {

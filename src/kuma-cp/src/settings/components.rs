@@ -13,8 +13,8 @@ use xds::ViewSettings;
 use xds::bootstrap::BootstrapParams;
 use xds::generators::internal_addresses::InternalAddresses;
 use xds::health::HealthSettings;
-use zones::global::{GlobalSettings, ZoneAuthentication};
-use zones::zone::{GlobalTrust, ZoneSettings};
+use zones::global::{GlobalSettings, ZoneAuthentication, ZoneTokenKeys};
+use zones::zone::{GlobalTrust, ZoneSettings, ZoneToken};
 
 use super::typed::{Mode, Settings, StoreSettings};
 use crate::version::VERSION;
@@ -72,11 +72,11 @@ impl Settings {
             access: self.access.clone(),
             issue_user_tokens: tree.flag("apiServer.authn.tokens.enableIssuer"),
             issue_dataplane_tokens: tree.flag("dpServer.authn.dpProxy.dpToken.enableIssuer"),
-            issue_zone_tokens: tree.flag("dpServer.authn.zoneProxy.zoneToken.enableIssuer"),
-            disable_origin_label_validation: tree.flag("multizone.zone.disableOriginLabelValidation"),
+            issue_zone_tokens: tree.flag("multizone.global.kds.auth.zoneToken.enableIssuer"),
             unsafe_delete: tree.flag("store.unsafeDelete"),
             store_type: tree.text("store.type").to_owned(),
             system_namespace: tree.text("store.kubernetes.systemNamespace").to_owned(),
+            quotas: self.quotas(),
             config: tree.masked(),
             instance_id: instance_id.to_owned(),
             hostname: hostname.to_owned(),
@@ -105,12 +105,12 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
-            ports_of_namespace_max: self.ports_of_namespace_max(),
             allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
                 .filter(|period| !period.is_zero()),
+            quotas: self.quotas(),
             local_sources: self.local_sources(),
             deregistration_delay: time("xdsServer.dataplaneDeregistrationDelay"),
             status_flush_interval: time("xdsServer.dataplaneStatusFlushInterval"),
@@ -121,6 +121,19 @@ impl Settings {
             names_ttl: time("general.dnsCacheTTL"),
             verify_views: tree.flag("xdsServer.verifyViews"),
             ..actors::ActorSettings::default()
+        })
+    }
+
+    /// The quotas of namespaces and tokens.
+    pub(crate) fn quotas(&self) -> store::QuotaTracker {
+        store::QuotaTracker::new(&self.site(), self.quota("namespace"), self.quota("token"))
+    }
+
+    fn quota(&self, section: &str) -> store::Quota {
+        store::Quota::new(|count| match (section, count) {
+            // Proxies write no routes.
+            ("token", "routeMatches") => 0,
+            _ => usize::try_from(self.tree.number(&format!("quotas.{section}.{count}"))).unwrap_or(0),
         })
     }
 
@@ -145,10 +158,6 @@ impl Settings {
         }
     }
 
-    fn ports_of_namespace_max(&self) -> Option<std::num::NonZeroUsize> {
-        usize::try_from(self.tree.number("policies.maxPortsPerNamespace")).ok()?.try_into().ok()
-    }
-
     /// Settings for views of meshes in the API, on top of `base`.
     pub(crate) fn view(&self, base: &ViewSettings) -> ViewSettings {
         ViewSettings {
@@ -158,7 +167,6 @@ impl Settings {
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
-            ports_of_namespace_max: self.ports_of_namespace_max(),
             allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
             ..base.clone()
         }
@@ -207,11 +215,12 @@ impl Settings {
                 "none" => ZoneAuthentication::None,
                 _ => ZoneAuthentication::ZoneToken,
             },
-            message_len_max: length("multizone.global.kds.maxMsgSize"),
-            zone_size_max: zones::link::ZoneSize {
-                stored: length("multizone.global.kds.maxZoneSize"),
-                shared: length("multizone.global.kds.maxSharedSize"),
+            token_keys: ZoneTokenKeys {
+                public_keys: self.zone_token_keys.as_slice().into(),
+                use_secrets: tree.flag("multizone.global.kds.auth.zoneToken.validator.useSecrets"),
             },
+            message_len_max: length("multizone.global.kds.maxMsgSize"),
+            zone_quota: self.quota("zone"),
             sends_all_secrets: tree.flag("multizone.global.kds.sendAllSecrets"),
             skipped_labels: tree.list("multizone.global.kds.labels.skipPrefixes").into(),
             insight_flush_interval: tree.time("multizone.global.kds.zoneInsightFlushInterval").to_std(),
@@ -230,11 +239,13 @@ impl Settings {
             Some(file) => GlobalTrust::File(file),
             None => GlobalTrust::System,
         };
+        let inline_token = tree.text("multizone.zone.kds.auth.tokenInline").trim();
+        let inline_token = (!inline_token.is_empty()).then(|| ZoneToken::Inline(inline_token.to_owned()));
         Some(ZoneSettings {
             name: name.as_str().into(),
             global_address: address.clone(),
             trust,
-            token_file: file("multizone.zone.kds.auth.tokenFile"),
+            token: file("multizone.zone.kds.auth.tokenPath").map(ZoneToken::File).or(inline_token),
             instance_id: instance_id.to_owned(),
             version: VERSION.to_owned(),
             config: tree.masked().to_string(),

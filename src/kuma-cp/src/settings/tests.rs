@@ -45,7 +45,7 @@ fn the_environment_wins_over_the_file_and_keys_match_in_any_case() {
         ],
     )
     .unwrap();
-    assert!(warnings.is_empty(), "{warnings:?}");
+    assert!(matches!(&warnings[..], [only] if only.contains("serviceVipPort has no effect")), "{warnings:?}");
     assert_eq!((settings.mode, settings.store), (Mode::Global, StoreSettings::Memory));
     assert_eq!(settings.api.http.map(|l| l.port), Some(2));
     assert_eq!(settings.access.view_config_dump.groups, ["a", "b"]);
@@ -185,6 +185,7 @@ fn pods_take_discovery_responses_of_any_size() {
 fn credentials_in_settings_are_masked() {
     let mut tree = load(None, &|_| None).unwrap().settings.tree;
     for (path, value) in [
+        ("multizone.zone.kds.auth.tokenInline", serde_json::json!("hunter2")),
         ("apiServer.authn.tokens.validator.publicKeys", serde_json::json!([{"Key": "hunter2"}])),
         ("runtime.kubernetes.injector.sidecarContainer.envVars", serde_json::json!({"HEADERS": "hunter2"})),
         ("multizone.zone.globalAddress", "grpcs://john:hunter2@global:5685".into()),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use model::go::boolean;
+use model::input;
 
 use super::Settings;
 use crate::go_duration;
@@ -21,7 +22,7 @@ enum Target {
 
 use Target::{Number, Size, Span, Switch, Text};
 
-/// Kuma's variables. Unknown ones are ignored; one that is set but empty counts as set.
+/// Kuma's variables. One that is set but empty counts as set.
 const VARIABLES: &[(&str, Target)] = &[
     ("KUMA_CONTROL_PLANE_URL", Text(|s| &mut s.control_plane.url)),
     ("KUMA_CONTROL_PLANE_CA_CERT", Text(|s| &mut s.control_plane.ca_cert)),
@@ -59,12 +60,6 @@ const VARIABLES: &[(&str, Target)] = &[
     ("KUMA_DATAPLANE_RUNTIME_IPV6_ENABLED", Switch(|s| &mut s.dataplane_runtime.ipv6_enabled)),
     ("KUMA_DATAPLANE_RUNTIME_SPIRE_SUPPORTED", Switch(|s| &mut s.dataplane_runtime.spire_supported)),
     ("KUMA_DATAPLANE_RUNTIME_SPIRE_SOCKET_PATH", Text(|s| &mut s.dataplane_runtime.spire_socket_path)),
-    (
-        "KUMA_DATAPLANE_RUNTIME_STRICT_INBOUND_PORTS_ENABLED",
-        Switch(|s| &mut s.dataplane_runtime.strict_inbound_ports_enabled),
-    ),
-    ("KUMA_DATAPLANE_RUNTIME_OTEL_PIPE_ENABLED", Switch(|s| &mut s.dataplane_runtime.otel_pipe_enabled)),
-    ("KUMA_DATAPLANE_RUNTIME_REUSE_PORT_ENABLED", Switch(|s| &mut s.dataplane_runtime.reuse_port_enabled)),
     ("KUMA_DNS_ENABLED", Switch(|s| &mut s.dns.enabled)),
     ("KUMA_DNS_PROXY_PORT", Number(|s| &mut s.dns.proxy_port)),
     ("KUMA_DNS_MAX_FORWARDED_QUERIES", Number(|s| &mut s.dns.max_forwarded_queries)),
@@ -72,6 +67,12 @@ const VARIABLES: &[(&str, Target)] = &[
     ("KUMA_APPLICATION_PROBE_PROXY_PORT", Number(|s| &mut s.application_probe_proxy_port)),
     ("KUMA_APPLICATION_PROBES", Text(|s| &mut s.application_probes)),
 ];
+
+/// A warning for each `KUMA_*` variable of this process that is not a setting.
+pub(crate) fn unknown_variables() -> Vec<String> {
+    let known: Vec<_> = VARIABLES.iter().map(|(name, _)| *name).collect();
+    input::unknown_variables(&input::variable_names(std::env::vars_os()), &known, super::removed::REMOVED)
+}
 
 /// Lays the environment over the settings.
 ///

@@ -52,9 +52,7 @@ impl Profile {
             Self::All => true,
             Self::NoDataplanes => !matches!(ty.name.as_str(), "Dataplane" | "DataplaneInsight"),
             Self::FederationWithPolicies => ty.include_in_federation,
-            Self::Federation => {
-                ty.include_in_federation && !ty.policy.as_ref().is_some_and(|policy| policy.is_target_ref)
-            }
+            Self::Federation => ty.include_in_federation && ty.policy.is_none(),
         }
     }
 }
@@ -67,14 +65,7 @@ struct ResourceType {
     #[serde(default)]
     include_in_federation: bool,
     #[serde(default)]
-    policy: Option<PolicyParts>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct PolicyParts {
-    #[serde(default)]
-    is_target_ref: bool,
+    policy: Option<Value>,
 }
 
 #[derive(Deserialize)]
@@ -118,6 +109,8 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
         };
         resources.extend(listed.into_iter().map(|document| (kind, document)));
     }
+    // No control plane accepts these, and each generates its own.
+    resources.retain(|(_, document)| document["labels"][model::labels::MANAGED_BY].is_null());
     if profile.is_federation() {
         federation::leave_out(&mut resources, flags.include_admin, client).await?;
     }
@@ -190,7 +183,7 @@ fn edited(profile: Profile, kind: Kind, mut document: Value) -> Value {
     if profile.is_federation()
         && let Some(Value::Object(labels)) = fields.get_mut("labels")
     {
-        federation::remove_origin(kind, labels);
+        federation::remove_computed(labels);
         if labels.is_empty() {
             fields.remove("labels");
         }
@@ -222,7 +215,7 @@ async fn kubernetes(
         if profile.is_federation()
             && let Some(Value::Object(labels)) = metadata.get_mut("labels")
         {
-            federation::remove_origin(kind, labels);
+            federation::remove_computed(labels);
         }
     }
     if kind.name == "Mesh" {

@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::commands::zones::ZoneStates;
 use crate::output::{ago, indent, resource_yaml, table, time};
 use crate::pages::{self, Page};
-use crate::resources::{by_argument, by_list_argument, item_path, list_path};
+use crate::resources::{by_argument, by_list_argument, item_path, list_path, successor};
 
 /// Prints a resource or a list.
 ///
@@ -22,12 +22,12 @@ pub(crate) async fn run(flags: &GetFlags, client: &Client, now: Timestamp) -> Re
     let text = match &flags.name {
         Some(name) => match by_argument(&flags.kind) {
             Some(kind) => item(flags, kind, name, client, now).await?,
-            None => bail!("unknown command {:?} for \"kumactl get\"", flags.kind),
+            None => bail!("unknown command {:?} for \"kumactl get\"{}", flags.kind, successor(&flags.kind)),
         },
         None => match (by_list_argument(&flags.kind), by_argument(&flags.kind)) {
             (Some(kind), _) => list(flags, kind, client, now).await?,
             (None, Some(_)) => bail!("accepts 1 arg(s), received 0"),
-            (None, None) => bail!("unknown command {:?} for \"kumactl get\"", flags.kind),
+            (None, None) => bail!("unknown command {:?} for \"kumactl get\"{}", flags.kind, successor(&flags.kind)),
         },
     };
     print!("{text}");
@@ -56,7 +56,7 @@ async fn item(flags: &GetFlags, kind: Kind, name: &str, client: &Client, now: Ti
 
 async fn list(flags: &GetFlags, kind: Kind, client: &Client, now: Timestamp) -> Result<String> {
     let path = list_path(kind, &flags.mesh);
-    let body = match one_page(flags) {
+    let body = match one_page(&flags.offset, flags.size) {
         Some(query) => client.get(&format!("{path}?{query}")).await,
         None => pages::all(client, &path).await,
     };
@@ -87,9 +87,9 @@ async fn list(flags: &GetFlags, kind: Kind, client: &Client, now: Timestamp) -> 
 }
 
 /// The query for the requested page; `None` if all pages are requested.
-fn one_page(flags: &GetFlags) -> Option<String> {
-    let offset = (!flags.offset.is_empty()).then(|| format!("offset={}", flags.offset));
-    let size = (flags.size > 0).then(|| format!("size={}", flags.size));
+pub(crate) fn one_page(offset: &str, size: usize) -> Option<String> {
+    let offset = (!offset.is_empty()).then(|| format!("offset={offset}"));
+    let size = (size > 0).then(|| format!("size={size}"));
     let query: Vec<_> = offset.into_iter().chain(size).collect();
     (!query.is_empty()).then(|| query.join("&"))
 }
@@ -130,16 +130,9 @@ fn rows(kind: Kind, documents: &[Value], states: Option<&ZoneStates>, now: Times
     table(&headers, &documents.iter().map(row).collect::<Vec<_>>())
 }
 
-/// Labels and the tags of a gateway, as `key=value`, sorted.
+/// Labels as `key=value`, sorted.
 pub(crate) fn tags(dataplane: &Value) -> String {
-    let networking = dataplane.get("networking");
-    let gateway = networking.and_then(|n| n.pointer("/gateway/tags"));
-    let mut all = std::collections::BTreeMap::<&str, std::collections::BTreeSet<&str>>::new();
-    for pairs in [dataplane.get("labels"), gateway].into_iter().flatten().filter_map(Value::as_object) {
-        for (key, value) in pairs {
-            all.entry(key).or_default().insert(value.as_str().unwrap_or_default());
-        }
-    }
-    let join = |values: std::collections::BTreeSet<&str>| values.into_iter().collect::<Vec<_>>().join(",");
-    all.into_iter().map(|(key, values)| format!("{key}={}", join(values))).collect::<Vec<_>>().join(" ")
+    let labels: std::collections::BTreeMap<_, _> = dataplane["labels"].as_object().into_iter().flatten().collect();
+    let pairs = labels.into_iter().map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
+    pairs.collect::<Vec<_>>().join(" ")
 }

@@ -6,12 +6,12 @@ use serde_json::Value;
 
 use crate::cli::{Format, InspectFlags};
 use crate::client::Client;
-use crate::commands::get::tags;
+use crate::commands::get::{one_page, tags};
 use crate::commands::wait::unheard;
 use crate::commands::zones::{COLUMNS, ZoneStates};
 use crate::output::{ago, date, indent, table, time};
 use crate::pages;
-use crate::resources::by_argument;
+use crate::resources::{by_argument, successor};
 
 /// Prints the state of dataplanes, zones, meshes and policies.
 ///
@@ -28,7 +28,7 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
         (what, name) => match (by_argument(what).filter(|kind| kind.is_policy), name) {
             (Some(kind), Some(name)) => policy(flags, kind.path, name, client).await?,
             (Some(_), None) => bail!("accepts 1 arg(s), received 0"),
-            (None, _) => bail!("unknown command {what:?} for \"kumactl inspect\""),
+            (None, _) => bail!("unknown command {what:?} for \"kumactl inspect\"{}", successor(what)),
         },
     };
     print!("{text}");
@@ -76,9 +76,6 @@ fn sum(insight: Option<&Value>, pointer: &str) -> String {
 
 async fn dataplanes(flags: &InspectFlags, client: &Client, now: Timestamp) -> Result<String> {
     let mut query = Vec::new();
-    if flags.gateway {
-        query.push("gateway=true".to_owned());
-    }
     if flags.ingress {
         query.push("ingress=true".to_owned());
     }
@@ -131,14 +128,10 @@ fn dataplane_row(overview: &Value, now: Timestamp) -> Vec<String> {
         .map(|(name, version)| format!("{name}: {}", version.as_str().unwrap_or_default()))
         .collect();
     let (status, notes) = status(overview, is_online(insight));
-    let mut merged = overview.get("dataplane").cloned().unwrap_or_default();
-    if let (Some(fields), Some(labels)) = (merged.as_object_mut(), overview.get("labels")) {
-        fields.insert("labels".to_owned(), labels.clone());
-    }
     vec![
         text(overview, "/mesh"),
         text(overview, "/name"),
-        tags(&merged),
+        tags(overview),
         status.to_owned(),
         ago(time(last.get("connectTime")), now),
         ago(time(last.pointer("/status/lastUpdateTime")), now),
@@ -159,9 +152,6 @@ fn dataplane_row(overview: &Value, now: Timestamp) -> Vec<String> {
 /// Online, offline or partially degraded, and what is not ready.
 fn status(overview: &Value, online: bool) -> (&'static str, Vec<String>) {
     let networking = overview.pointer("/dataplane/networking");
-    if networking.is_some_and(|n| n.get("gateway").is_some()) {
-        return (if online { "Online" } else { "Offline" }, Vec::new());
-    }
     let list = |field| networking.and_then(|n| n.get(field)).and_then(Value::as_array).into_iter().flatten();
     let (mut total, mut notes) = (0, Vec::new());
     for inbound in list("inbound") {
@@ -179,7 +169,7 @@ fn status(overview: &Value, online: bool) -> (&'static str, Vec<String>) {
             notes.push(format!("listener[port={port},type={ty}] is not ready"));
         }
     }
-    if !online || notes.len() == total {
+    if !online || total > 0 && notes.len() == total {
         ("Offline", notes)
     } else if notes.is_empty() {
         ("Online", notes)
@@ -304,39 +294,16 @@ async fn policy(flags: &InspectFlags, kind_path: &str, name: &str, client: &Clie
     if flags.inspection == "faults" {
         return formatted(flags.output, &client.get(&format!("{base}/_faults")).await?, fault_rows);
     }
-    if flags.new_api {
-        let body = pages::all(client, &format!("{base}/-resources/dataplanes")).await?;
-        return formatted(flags.output, &body, |list| {
-            let rows = items(list).iter().map(|r| vec![text(r, "/type"), text(r, "/mesh"), text(r, "/name")]);
-            let mut columns = table(&["Type", "Mesh", "Name"], &rows.collect::<Vec<_>>());
-            columns.push_str(&format!("\nTotal: {}\n", number(list.get("total"))));
-            columns
-        });
-    }
-    let list: Value = serde_json::from_str(&client.get(&format!("{base}/dataplanes")).await?)?;
-    let mut out = "Affected data plane proxies:\n\n".to_owned();
-    for entry in items(&list) {
-        let name = text(entry, "/dataplane/name");
-        let attachments = entry.get("attachments").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        if let [only] = attachments
-            && text(only, "/type") == "dataplane"
-        {
-            out.push_str(&format!("  {name}\n"));
-            continue;
-        }
-        out.push_str(&format!("  {name}:\n"));
-        for attachment in attachments {
-            let (ty, name, service) =
-                (text(attachment, "/type"), text(attachment, "/name"), text(attachment, "/service"));
-            let line = match ty.as_str() {
-                "dataplane" => ty,
-                "service" => format!("service {name}"),
-                _ => format!("{ty} {name}({service})"),
-            };
-            out.push_str(&format!("    {line}\n"));
-        }
-    }
-    Ok(out)
+    let path = format!("{base}/_resources/dataplanes");
+    let body = match one_page(&flags.offset, flags.size) {
+        Some(query) => client.get(&format!("{path}?{query}")).await?,
+        None => pages::all(client, &path).await?,
+    };
+    formatted(flags.output, &body, |list| {
+        let rows = items(list).iter().map(|r| vec![text(r, "/type"), text(r, "/mesh"), text(r, "/name")]);
+        let columns = table(&["Type", "Mesh", "Name"], &rows.collect::<Vec<_>>());
+        format!("{columns}\nTotal: {}\n", number(list.get("total")))
+    })
 }
 
 #[cfg(test)]
@@ -370,6 +337,6 @@ mod tests {
         assert_eq!(status(&half, true), ("Partially degraded", vec!["inbound[port=2] is not ready".to_owned()]));
         assert_eq!(status(&half, false).0, "Offline");
         assert_eq!(status(&overview(json!([{"port": 1}])), true), ("Online", Vec::new()));
-        assert_eq!(status(&overview(json!([])), true).0, "Offline");
+        assert_eq!(status(&overview(json!([])), true).0, "Online");
     }
 }

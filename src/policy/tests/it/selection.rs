@@ -93,7 +93,7 @@ fn proxies_without_inbounds_are_selected() {
         timeout("section", &[], json!({"targetRef": {"kind": "Dataplane", "sectionName": "80"}})),
     ];
     assert_eq!(selecting(&policies, &dataplane(&[], json!({"outbound": []}))), ["all"]);
-    assert_eq!(selecting(&policies, &dataplane(&[], json!({"gateway": {"tags": {}}}))), ["all", "section"]);
+    assert_eq!(selecting(&policies, &dataplane(&[], json!({"gateway": {"tags": {}}}))), ["all"]);
 }
 
 #[test]
@@ -136,4 +136,12 @@ fn shadow_policies_are_included_only_on_request() {
     let policies = [timeout("real", &[], json!({})), timeout("shadow", &["effect=shadow"], json!({}))];
     assert_eq!(selecting(&policies, &web(&[])), ["real"]);
     assert_eq!(mesh_rules(&policies, &[]).rules(&web(&[]), Shadow::Included).policies.len(), 2);
+}
+
+#[test]
+fn a_hand_written_policy_wins_a_tie_and_then_the_older_route() {
+    let created =
+        |name, time: u8| timeout(name, &[&format!("{}={time}", model::labels::ROUTE_CREATION_TIME)], json!({}));
+    let policies = [created("b-old", 9), created("a-new", 10), timeout("c-written", &[], json!({}))];
+    assert_eq!(selecting(&policies, &web(&[])), ["a-new", "b-old", "c-written"]);
 }

@@ -26,13 +26,12 @@ pub(crate) struct Serving {
     _files: tempfile::TempDir,
 }
 
-fn settings() -> WebhookSettings {
+pub(crate) fn settings() -> WebhookSettings {
     WebhookSettings {
         admission: AdmissionSettings {
             site: Site::Zone { name: "east".to_owned(), federated: false, kubernetes: true },
             system_namespace: SYSTEM.to_owned(),
             allowed_users: vec!["system:serviceaccount:kuma-system:kuma-control-plane".to_owned()],
-            checks_origin: true,
             allows_unsafe_delete: false,
             trusts_producers: false,
             allows_user_addresses: false,
@@ -46,7 +45,6 @@ fn settings() -> WebhookSettings {
             ca_cert: String::new(),
             admin_port: 9901,
             readiness_port: 9902,
-            has_admin_socket: true,
             has_native_sidecars: true,
         },
         ca_file: None,

@@ -9,7 +9,7 @@ use policy::{MeshRules, PolicySet, PolicyTargets, ProxySubject, Rules, Shadow};
 use serde_json::{Value, json};
 
 use super::{Part, PolicyFaults, PolicyPlugin, ProxyTraits, apply};
-use crate::bootstrap::{Feature, ProxyMetadata};
+use crate::bootstrap::ProxyMetadata;
 use crate::generators::envoy_builders::{cluster_route, prefix_match};
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::generators::internal_addresses::InternalAddresses;
@@ -65,7 +65,7 @@ impl World {
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into();
         let internal = InternalAddresses::loopback();
-        let traits = InboundTraits { labels: &labels, transparent: true, reuse_port: true, internal: &internal };
+        let traits = InboundTraits { labels: &labels, transparent: true, internal: &internal };
         let mut set = inbound::generate(&inbounds, &traits);
         set.append(transparent_proxy::generate(&passthrough()));
         let mut world =
@@ -179,18 +179,15 @@ impl World {
             name: "web",
             address: "10.0.0.1",
             labels: &self.labels,
-            gateway_tags: &shared.gateway_tags,
             zone: "east",
             identity: self.identity.as_ref(),
             upstream_tls: None,
             trust_domains: &shared.trust_domains,
             inbounds: &self.inbounds,
-            is_gateway: false,
             zone_listeners: &[],
             zone_origins: &shared.zone_origins,
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
-            strict_inbound_ports: true,
             metadata: &shared.metadata,
             otel_backends: &shared.otel_backends,
         }
@@ -198,7 +195,6 @@ impl World {
 }
 
 struct Shared {
-    gateway_tags: BTreeMap<String, String>,
     trust_domains: BTreeSet<String>,
     passthrough: transparent_proxy::TransparentProxyInputs,
     internal: InternalAddresses,
@@ -209,16 +205,11 @@ struct Shared {
 
 fn shared_traits() -> Shared {
     Shared {
-        gateway_tags: BTreeMap::new(),
         trust_domains: ["td.local".to_owned()].into(),
         passthrough: passthrough(),
         internal: InternalAddresses::loopback(),
         zone_origins: BTreeSet::new(),
-        metadata: ProxyMetadata {
-            work_dir: "/tmp".to_owned(),
-            features: [Feature::OtelViaKumaDp.flag().to_owned(), Feature::ReusePort.flag().to_owned()].into(),
-            ..Default::default()
-        },
+        metadata: ProxyMetadata { work_dir: "/tmp".to_owned(), ..Default::default() },
         otel_backends: vec![resource(
             registry::MESH_OPEN_TELEMETRY_BACKEND,
             "collector",
@@ -232,7 +223,6 @@ fn passthrough() -> transparent_proxy::TransparentProxyInputs {
         redirect_port_inbound: 15006,
         redirect_port_outbound: 15001,
         ipv6: false,
-        reuse_port: true,
         strict_inbound_ports: None,
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow,
     }
     let own = view.own_addresses(entry);
     if !view.is_scoped(entry, shadow) {
-        return view.vip_outbounds_without(entry, &own);
+        return view.vip_outbounds_without(&own);
     }
     view.scoped_outbounds(entry, shadow).without(&own)
 }

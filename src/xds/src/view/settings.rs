@@ -1,7 +1,6 @@
 //! Settings of the control plane that affect the configuration of proxies.
 
 use std::net::IpAddr;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -45,8 +44,6 @@ pub struct ViewSettings {
     pub resolves_backends_anywhere: bool,
     /// `policies.allowLocalEndpoints`: whether endpoints may have loopback, link-local and virtual addresses, as in Kuma.
     pub allows_local_endpoints: bool,
-    /// `policies.maxPortsPerNamespace`: how many ports of one namespace the proxies of others get without `reachableBackends`.
-    pub ports_of_namespace_max: Option<NonZeroUsize>,
 }
 
 impl ViewSettings {
@@ -79,7 +76,6 @@ impl Default for ViewSettings {
             trusts_producers: false,
             resolves_backends_anywhere: false,
             allows_local_endpoints: false,
-            ports_of_namespace_max: None,
             spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
         }
     }

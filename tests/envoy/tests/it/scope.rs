@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-use crate::envoy;
+use crate::envoy::Envoy;
 use crate::mesh::{MESH, Mesh};
 
 /// Set in the process that runs in the network namespace.
@@ -133,17 +133,16 @@ async fn check(mesh: &Mesh, new: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_outside_the_scope_are_refused() -> Result<()> {
     let program = std::env::current_exe()?;
-    let binary = sandbox::envoy::find_or_fetch(program.ancestors().nth(2).context("no directory")?).await?;
+    // The namespace has no network to fetch Envoy from.
+    sandbox::envoy::find_or_fetch(program.ancestors().nth(2).context("no directory")?).await?;
     if std::env::var_os(IN_NAMESPACE).is_none() {
         return run_in_namespace();
     }
     for port in [SERVICE_PORT, OTHER_PORT, ENDPOINT_PORT] {
         serve(port).await?;
     }
-    let (mesh, dir) = (scoped_mesh().await?, tempfile::tempdir()?);
-    let metadata = json!({"dataplane.proxyType": "dataplane", "workdir": dir.path()});
-    let mut running = envoy::start(&binary, dir.path(), "m.client", &metadata, mesh.port)?;
-    mesh.until_connected(1).await?;
+    let mesh = scoped_mesh().await?;
+    let mut envoy = Envoy::start(&mesh).await?;
     let rejected = mesh.answers().await?.rejected;
     ensure!(rejected.is_empty(), "{rejected:?}");
     check(&mesh, "10.98.0.1").await.context("with the default passthrough")?;
@@ -153,5 +152,5 @@ async fn calls_outside_the_scope_are_refused() -> Result<()> {
     mesh.put(&policy("MeshPassthrough", &json!({"appendMatch": matches}))).await?;
     expect("192.0.2.1", ENDPOINT_PORT, None).await?;
     check(&mesh, "10.98.0.2").await.context("with a passthrough for a range")?;
-    running.stop().await.map(drop)
+    envoy.process.stop().await.map(drop)
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use identity::token::TokenError;
 use jiff::Timestamp;
-use limits::{Budgets, OpenCalls};
+use limits::OpenCalls;
 use model::names;
 use store::State;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use super::credential::{ZoneCredential, check};
+use super::credential::{ZoneCredential, ZoneTokenKeys, check};
 
 /// The metadata with the name of the zone.
 const CLIENT_ID: &str = "client-id";
@@ -20,7 +20,7 @@ const CLIENT_ID: &str = "client-id";
 pub enum ZoneAuthentication {
     /// Each zone has a token with its name.
     ZoneToken,
-    /// Nothing: whoever reaches the port is the zone that it says. Kuma's zones need this.
+    /// Nothing: whoever reaches the port is the zone that it says. Zones of Kuma 2 need this.
     None,
 }
 
@@ -36,8 +36,8 @@ pub enum ZoneRefused {
     /// It has no token.
     #[error(
         "zone {zone:?} sent no zone token: create one on the global control plane with `kumactl generate zone-token \
-         --zone {zone} --valid-for 720h` and name its file in multizone.zone.kds.auth.tokenFile of the zone. Zones of \
-         Kuma cannot send one: for them set multizone.global.kds.auth.type to none"
+         --zone {zone} --valid-for 720h` and name its file in multizone.zone.kds.auth.tokenPath of the zone. Zones of \
+         Kuma 2 cannot send one: for them set multizone.global.kds.auth.type to none"
     )]
     WithoutToken {
         /// Name of the zone.
@@ -61,7 +61,7 @@ pub enum ZoneRefused {
     },
     /// Its token is for something else than its control plane.
     #[error(
-        "the zone token of zone {zone:?} is for {scopes}, and not for its control plane: create one without a scope"
+        "the zone token of zone {zone:?} is for {scopes}, and not for its control plane: create one with --scope cp"
     )]
     OtherScope {
         /// Name of the zone.
@@ -111,9 +111,9 @@ impl ZoneAuthentication {
     pub(crate) fn admit(
         self,
         headers: &MetadataMap,
+        keys: &ZoneTokenKeys,
         state: &State,
         calls: &OpenCalls,
-        budgets: &Budgets,
     ) -> Result<ZoneCredential, ZoneRefused> {
         let zone = headers.get(CLIENT_ID).and_then(|value| value.to_str().ok()).filter(|zone| !zone.is_empty());
         let zone = zone.ok_or(ZoneRefused::Nameless)?.to_owned();
@@ -125,11 +125,11 @@ impl ZoneAuthentication {
         if token.is_none() && self == Self::ZoneToken {
             return Err(ZoneRefused::WithoutToken { zone });
         }
-        check(&zone, token.as_deref(), state, Timestamp::now())?;
-        // By token: the unread answers and the work of a thief must not keep the zone out.
+        check(&zone, token.as_deref(), keys, state, Timestamp::now())?;
+        // By token: a stolen one must not lock out its replacement.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
         let call = calls.open(&holder).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
-        Ok(ZoneCredential { budget: budgets.of(&holder), zone, token, call: Arc::new(call), _stream: None })
+        Ok(ZoneCredential { zone, keys: keys.clone(), token, _call: Arc::new(call), _stream: None })
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
                 headers.insert("authorization", format!("Bearer {token}").parse().unwrap());
             }
             let admitted =
-                authentication.admit(&headers, &store.snapshot(), &OpenCalls::at_most(1), &Budgets::default());
+                authentication.admit(&headers, &ZoneTokenKeys::default(), &store.snapshot(), &OpenCalls::at_most(1));
             admitted.map(|credential| credential.zone).map_err(|refused| refused.to_string())
         };
         for authentication in [ZoneAuthentication::ZoneToken, ZoneAuthentication::None] {

@@ -3,44 +3,56 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::token::{self, KeyRing, Validator, ZoneClaims, secret_data};
+use futures::Stream;
+use identity::token::{self, KeyRing, PublicKeyEntry, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
-use limits::{AuthenticatedStream, Budget, OpenCall};
+use limits::{AuthenticatedStream, OpenCall};
 use model::registry::GLOBAL_SECRET;
 use store::{KindFilter, State, Store};
 use tonic::Status;
 
 use super::authentication::ZoneRefused;
 
-/// The scope of tokens with which control planes of zones connect.
-const CONTROL_PLANE: &str = "cp";
 /// A timer does not notice when the machine's clock is set, so the token is looked at again after this time.
 const TIMER_MAX: Duration = Duration::from_secs(3600);
+
+/// The keys that validate zone tokens (`multizone.global.kds.auth.zoneToken.validator`).
+#[derive(Clone, Debug)]
+pub struct ZoneTokenKeys {
+    /// Keys of tokens that were signed offline.
+    pub public_keys: Arc<[PublicKeyEntry]>,
+    /// Whether the stored signing keys are used too.
+    pub use_secrets: bool,
+}
+
+impl Default for ZoneTokenKeys {
+    fn default() -> Self {
+        Self { public_keys: Arc::new([]), use_secrets: true }
+    }
+}
 
 /// The zone that made a call, and its token if it sent one. The call counts as open until all clones are dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct ZoneCredential {
     pub(crate) zone: String,
+    pub(crate) keys: ZoneTokenKeys,
     pub(crate) token: Option<String>,
-    /// For the work that the zone causes.
-    pub(crate) budget: Budget,
-    pub(crate) call: Arc<OpenCall>,
+    pub(crate) _call: Arc<OpenCall>,
     /// Keeps the connection of the call authenticated.
     pub(crate) _stream: Option<Arc<AuthenticatedStream>>,
 }
 
 impl ZoneCredential {
-    /// Waits while the zone has opened too many calls lately. Each of them writes its ZoneInsight.
-    pub(crate) async fn throttle(&self) {
-        const CALL_COST: Duration = Duration::from_millis(200);
-        self.budget.spend(CALL_COST).await;
+    /// Applies the message rate to a stream from this zone.
+    pub(crate) fn rate_limited<S: Stream>(&self, messages: S) -> impl Stream<Item = S::Item> + Unpin + use<S> {
+        limits::rate_limited(messages, format!("zone {}", self.zone))
     }
 
     /// Checks the token again, when this replica has caught up with its group. One that lags behind would let in a revoked token, and
     /// send a zone older resources than it has.
     pub(crate) async fn confirm(&self, store: &dyn Store) -> Result<(), Status> {
         let state = store.caught_up().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        check(&self.zone, self.token.as_deref(), &state, Timestamp::now()).map_err(Status::from)
+        check(&self.zone, self.token.as_deref(), &self.keys, &state, Timestamp::now()).map_err(Status::from)
     }
 
     /// Waits until the token is no longer valid, and says why: it expired, it was revoked, or its key was deleted.
@@ -50,7 +62,7 @@ impl ZoneCredential {
         let mut secrets = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET]));
         loop {
             let now = Timestamp::now();
-            if let Err(refused) = check(&self.zone, self.token.as_deref(), &store.snapshot(), now) {
+            if let Err(refused) = check(&self.zone, self.token.as_deref(), &self.keys, &store.snapshot(), now) {
                 return refused;
             }
             let left = expiry.map(|expiry| Duration::try_from(expiry.duration_since(now)).unwrap_or_default());
@@ -66,19 +78,30 @@ impl ZoneCredential {
 }
 
 /// Whether a token is valid, for this zone, and for its control plane.
-pub(crate) fn check(zone: &str, token: Option<&str>, state: &State, now: Timestamp) -> Result<(), ZoneRefused> {
+pub(crate) fn check(
+    zone: &str,
+    token: Option<&str>,
+    keys: &ZoneTokenKeys,
+    state: &State,
+    now: Timestamp,
+) -> Result<(), ZoneRefused> {
     let Some(token) = token else { return Ok(()) };
     let name = || zone.to_owned();
-    let validator = Validator { ring: KeyRing::Zone, public_keys: &[], use_secrets: true, in_memory: false };
+    let validator = Validator {
+        ring: KeyRing::Zone,
+        public_keys: &keys.public_keys,
+        use_secrets: keys.use_secrets,
+        in_memory: false,
+    };
     let secret = |key: &model::Key| state.get(key).and_then(|secret| secret_data(secret));
     let claims = validator.validate::<ZoneClaims>(token, &secret, now);
     let claims = claims.map_err(|cause| ZoneRefused::BadToken { zone: name(), cause })?;
     if claims.zone != zone {
         return Err(ZoneRefused::TokenOfOther { zone: name(), of: claims.zone });
     }
-    // Tokens without a scope are for everything. `kumactl` makes no others.
+    // Some versions of Kuma's `kumactl` create tokens without a scope.
     let scopes = claims.scope.unwrap_or_default();
-    if !scopes.is_empty() && !scopes.iter().any(|scope| scope == CONTROL_PLANE) {
+    if !scopes.is_empty() && !scopes.iter().any(|scope| scope == ZoneClaims::CONTROL_PLANE_SCOPE) {
         return Err(ZoneRefused::OtherScope { zone: name(), scopes: scopes.join(", ") });
     }
     Ok(())
@@ -126,6 +149,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_the_configured_keys_validate_tokens() {
+        let key = |id: &str| SigningKey { id: id.to_owned(), key: RsaPrivateKey::generate().unwrap() };
+        let (stored, offline, store) = (key("1"), key("offline"), MemoryStore::new());
+        let secret = Spec::of(secret_spec(stored.key.to_pem().unwrap().as_bytes())).unwrap();
+        store.commit(Txn::new().put(KeyRing::Zone.secret("1"), Labels::new(), secret)).await.unwrap();
+        let public = PublicKeyEntry { key_id: offline.id.clone(), mesh: String::new(), key: offline.key.public_key() };
+        let offline_only = ZoneTokenKeys { public_keys: Arc::new([public]), use_secrets: false };
+        let claims = ZoneClaims { zone: "east".to_owned(), scope: Some(vec!["cp".to_owned()]) };
+        for (keys, expected) in [(ZoneTokenKeys::default(), [true, false]), (offline_only, [false, true])] {
+            let is_valid = |key| {
+                let token = issue(&claims, SignedDuration::from_hours(1), key, Timestamp::now()).unwrap();
+                check("east", Some(&token), &keys, &store.snapshot(), Timestamp::now()).is_ok()
+            };
+            assert_eq!([&stored, &offline].map(is_valid), expected);
+        }
+    }
+
+    #[tokio::test]
     async fn a_replica_that_is_behind_lets_no_zone_in_whose_key_is_deleted() {
         let key = SigningKey { id: "1".to_owned(), key: RsaPrivateKey::generate().unwrap() };
         let secret = Spec::of(secret_spec(key.key.to_pem().unwrap().as_bytes())).unwrap();
@@ -134,10 +175,10 @@ mod tests {
         let replica = Behind { own: group.snapshot(), group };
         let claims = ZoneClaims { zone: "east".to_owned(), scope: None };
         let credential = ZoneCredential {
+            keys: ZoneTokenKeys::default(),
             token: Some(issue(&claims, SignedDuration::from_hours(1), &key, Timestamp::now()).unwrap()),
             zone: claims.zone,
-            budget: Budget::default(),
-            call: Arc::new(OpenCalls::at_most(1).open("east").unwrap()),
+            _call: Arc::new(OpenCalls::at_most(1).open("east").unwrap()),
             _stream: None,
         };
         credential.confirm(&replica).await.unwrap();
