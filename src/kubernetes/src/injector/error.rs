@@ -15,6 +15,9 @@ pub enum InjectionError {
     /// An annotation or label cannot be used.
     #[error(transparent)]
     Annotation(#[from] AnnotationError),
+    /// Its list of reachable services is invalid.
+    #[error("annotation \"kuma.io/reachable-backends\": {0}")]
+    ReachableBackends(String),
     /// Its mesh does not exist.
     #[error("meshes.kuma.io {0:?} not found")]
     MeshNotFound(String),

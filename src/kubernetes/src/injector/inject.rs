@@ -65,6 +65,7 @@ pub fn inject(
 
     let annotations = Annotations(&view.metadata.annotations);
     let options = PodOptions::read(annotations, settings, defaults)?;
+    super::reachable_backends::check(annotations)?;
     let (sidecar_patches, init_patches) = container_patch::find(&options.container_patches, facts.container_patches)?;
     let config_map = facts.transparent_proxy.filter(|text| !text.is_empty()).ok_or(InjectionError::NoTproxySettings)?;
     let mut redirection = traffic::redirection(config_map, annotations, &options, settings)?;

@@ -9,6 +9,7 @@ mod inject;
 mod network_setup;
 mod options;
 mod probes;
+mod reachable_backends;
 mod settings;
 mod sidecar;
 #[cfg(test)]

@@ -36,6 +36,9 @@ pub(super) fn to_rest(object: &Value) -> Result<Value> {
     if kind.scope == Scope::Mesh {
         document["mesh"] = mesh.into();
     }
+    if let Some(time) = metadata["creationTimestamp"].as_str().filter(|_| kind == registry::MESH) {
+        document["creationTime"] = time.into();
+    }
     Ok(document)
 }
 

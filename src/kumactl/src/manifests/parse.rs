@@ -94,7 +94,9 @@ fn parse(mut document: Value) -> Result<Manifest, String> {
     let submission = Submission::read_strict(kind, document).map_err(unparsable)?;
     check(kind, &submission)?;
     let warnings = submission.mesh_warning(kind).into_iter().collect();
-    let meta = Meta { labels: submission.labels, ..Meta::new(zero_time()) };
+    // The control plane recognizes an imported Mesh by its creation time.
+    let creation_time = submission.creation_time.unwrap_or_else(zero_time);
+    let meta = Meta { labels: submission.labels, creation_time, ..Meta::new(zero_time()) };
     let key = Key::new(kind, &submission.mesh, &submission.name);
     Ok(Manifest { resource: Resource { key, meta, spec: submission.spec, status: None }, namespace, warnings })
 }

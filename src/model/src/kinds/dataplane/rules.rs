@@ -267,7 +267,8 @@ impl Outbound {
 }
 
 impl ReachableBackendRef {
-    fn faults(&self) -> Violations {
+    /// Its validation errors.
+    pub fn faults(&self) -> Violations {
         let mut faults = Violations::new();
         let Self { kind, name, namespace, labels, .. } = self;
         if !REF_KINDS.contains(&kind.as_str()) {
@@ -277,7 +278,7 @@ impl ReachableBackendRef {
             faults.append(check_name(name));
         }
         if name.is_empty() && namespace.is_empty() && labels.is_empty() {
-            faults.add("name", "name or labels are required");
+            faults.add("labels", "must not be empty");
         }
         if name.is_empty() && !namespace.is_empty() {
             faults.add("name", "name is required, when namespace is defined");

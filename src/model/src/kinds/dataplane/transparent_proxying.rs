@@ -24,7 +24,7 @@ pub struct TransparentProxying {
     /// Services that are reached by the addresses of their proxies; `*` for all.
     #[serde(alias = "direct_access_services", skip_serializing_if = "Vec::is_empty")]
     pub direct_access_services: Vec<String>,
-    /// The only destinations that are configured; absent means all.
+    /// The only destinations that are configured. If absent, MeshScopes decide.
     #[serde(alias = "reachable_backends", skip_serializing_if = "Option::is_none")]
     pub reachable_backends: Option<ReachableBackendRefs>,
 }
@@ -45,16 +45,18 @@ pub struct ReachableBackendRef {
     /// Its kind.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub kind: String,
-    /// Its name.
+    /// Its name. Users cannot write it since Kuma 3.0, but stored Dataplanes and those of older zones have it.
+    #[schemars(skip)]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its Kubernetes namespace.
+    /// Its Kubernetes namespace. Removed like `name`.
+    #[schemars(skip)]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub namespace: String,
     /// One of its ports; absent means all.
     #[serde(deserialize_with = "proto_json::u32_value", skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
-    /// Its labels, when it is not named.
+    /// Labels that it must have.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
 }

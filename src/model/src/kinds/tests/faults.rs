@@ -95,7 +95,7 @@ fn dataplane_listeners() {
             (
                 json!({"networking": {"address": "10.0.0.1", "transparentProxying": {"reachableBackends": {"refs": [
                     {"kind": "MeshService"}, {"kind": "MeshService", "namespace": "a", "labels": {"a": "b"}}]}}}}),
-                "networking.transparentProxing.reachableBackends.refs[0].name: name or labels are required; \
+                "networking.transparentProxing.reachableBackends.refs[0].labels: must not be empty; \
                  networking.transparentProxing.reachableBackends.refs[1].name: name is required, when namespace is defined; \
                  networking.transparentProxing.reachableBackends.refs[1].labels: labels cannot be defined when name is specified",
             ),

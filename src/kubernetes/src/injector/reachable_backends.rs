@@ -1,0 +1,43 @@
+//! Validates the annotation `kuma.io/reachable-backends` of a new Pod. With a mistake in it, the Pod would reach no service.
+
+use model::kinds::dataplane::ReachableBackendRefs;
+use model::registry::DATAPLANE;
+use serde_json::json;
+
+use super::error::InjectionError;
+use crate::annotations::Annotations;
+
+pub(super) fn check(annotations: Annotations<'_>) -> Result<(), InjectionError> {
+    annotations.text("kuma.io/reachable-backends").map_or(Ok(()), validate).map_err(InjectionError::ReachableBackends)
+}
+
+fn validate(text: &str) -> Result<(), String> {
+    let backends = model::yaml::read(text).map_err(|error| error.to_string())?;
+    let dataplane = json!({"networking": {"transparentProxying": {"reachableBackends": backends}}});
+    let mut violations = model::input::unknown_fields(DATAPLANE, &dataplane);
+    let backends: Option<ReachableBackendRefs> = serde_json::from_value(backends).map_err(|error| error.to_string())?;
+    for (i, reference) in backends.unwrap_or_default().refs.iter().enumerate() {
+        violations.nest(&format!("refs[{i}]"), reference.faults());
+    }
+    violations.into_result().map_err(|violations| violations.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backends_are_selected_only_by_labels() {
+        for valid in ["", "{}", "refs: []", "refs: [{kind: MeshService, labels: {app: db}, port: 80}]"] {
+            assert_eq!(validate(valid), Ok(()));
+        }
+        for (text, remedy) in [
+            ("refs: [{kind: MeshService, name: db}]", "kuma.io/display-name"),
+            ("refs: [{kind: MeshService}]", "labels: must not be empty"),
+            ("refs: [{kind: Service, labels: {app: db}}]", "MeshService"),
+            ("ref: []", "refs"),
+        ] {
+            assert!(validate(text).unwrap_err().contains(remedy), "{text}");
+        }
+    }
+}
