@@ -1,6 +1,5 @@
 //! Determines from the store which certificate a proxy needs.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use identity::CertificatePair;

@@ -60,7 +60,14 @@ async fn case(input: &Path) -> Result<()> {
     let text = std::fs::read_to_string(input)?;
     let actions = actions(&text)?;
     let is_global = input.parent().is_some_and(|dir| dir.ends_with("global"));
-    let resources = documents::resources(input).into_iter().map(Arc::unwrap_or_clone);
+    let mut resources: Vec<_> = documents::resources(input).into_iter().map(Arc::unwrap_or_clone).collect();
+    // These cases are older than `defaults.restrictOutbound`, and expect the scope that a new mesh has.
+    if actions.iter().any(|action| action.uri.ends_with("/_layout")) {
+        resources.extend(model::defaults::mesh_policies("default", &[]).into_iter().map(|(kind, name, spec)| {
+            let meta = model::Meta::new(model::Timestamp::UNIX_EPOCH);
+            model::Resource { key: model::Key::new(kind, "default", &name), meta, spec, status: None }
+        }));
+    }
     let store = Arc::new(MemoryStore::with_state(State::restore(Revision(1), resources)));
     let site = if is_global { Site::Global } else { Site::universal_zone("default") };
     let gui = GuiSettings { enabled: false, ..Settings::default().gui };

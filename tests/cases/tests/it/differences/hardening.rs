@@ -8,6 +8,7 @@ use super::{CONNECTION_MANAGER, Difference, is_type, items, text};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     closed_passthrough,
+    no_internal_callers,
     handshakes_first,
     no_session_resumption,
     ingress,
@@ -42,6 +43,13 @@ fn closed_passthrough(_: &str, chain: &mut Value) {
         && cluster.starts_with("self_transparentproxy_passthrough_inbound")
     {
         "self_transparentproxy_no_destination_inbound".clone_into(cluster);
+    }
+}
+
+/// Callers choose `x-forwarded-for`, so no address counts as internal (`ipam.trustForwardedFor`).
+fn no_internal_callers(name: &str, manager: &mut Value) {
+    if !name.starts_with("system_") {
+        manager.as_object_mut().and_then(|fields| fields.remove("internalAddressConfig"));
     }
 }
 
