@@ -1,15 +1,15 @@
 //! Publishes the newest view of a mesh to the connected proxies.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use imbl::OrdMap;
-use model::{Key, Resource, Timestamp};
+use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::Rejection;
-use xds::{ExcludedPolicies, MeshView, PolicyFault, Touched};
+use xds::{ExcludedPolicies, MeshView, Touched};
 
 use super::registration_burst::RegistrationBurst;
 use crate::admission::{ConnectionSlot, TokenHash};
@@ -37,9 +37,21 @@ pub(crate) struct PublishedView {
     pub(crate) folded_at: Instant,
     /// The time from commit to ACK, for the kind of the changed resource; `Mesh` when the whole mesh was read again.
     pub(crate) propagation: metrics::Histogram,
+    /// Computed on first use.
+    pub(crate) unapplied: OnceLock<Vec<Unapplied>>,
 }
 
 impl PublishedView {
+    /// The resources of the mesh that are not in effect.
+    pub(crate) fn unapplied(&self) -> &[Unapplied] {
+        const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
+        self.unapplied.get_or_init(|| {
+            let unresolved = self.with_host_names.keys().filter(|key| self.view.resource(key).is_none());
+            let unresolved = unresolved.map(|key| Unapplied::new(key, UnappliedReason::UnresolvedHostname, WHY));
+            unresolved.chain(self.view.unapplied()).collect()
+        })
+    }
+
     /// A resource of the view, as it is stored.
     pub(crate) fn stored<'a>(&'a self, resource: &'a Resource) -> &'a Resource {
         self.with_host_names.get(&resource.key).map_or(resource, Arc::as_ref)
@@ -115,7 +127,7 @@ impl MeshPublisher {
             id: ProxyId { mesh: Arc::clone(&self.mesh), name: Arc::clone(name) },
             answered: subscriber.answered(),
             rejections: Arc::clone(subscriber.rejections()),
-            faults: Arc::clone(subscriber.faults()),
+            unapplied: Arc::clone(subscriber.unapplied()),
         });
         members.collect()
     }
@@ -191,8 +203,8 @@ impl MeshPublisher {
     }
 
     /// Records what could not be applied to the proxy.
-    pub(crate) fn faults(&self, slot: &ConnectionSlot, faults: &[PolicyFault]) {
-        self.subscribers().faults(&slot.id.name, slot.stream, faults);
+    pub(crate) fn unapplied(&self, slot: &ConnectionSlot, unapplied: &[Unapplied]) {
+        self.subscribers().unapplied(&slot.id.name, slot.stream, unapplied);
     }
 
     /// Adds the propagation in this mesh to `total`.

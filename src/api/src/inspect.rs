@@ -2,7 +2,6 @@
 
 pub(crate) mod config;
 mod dataplane_view;
-pub(crate) mod faults;
 mod hostnames;
 pub(crate) mod insights;
 mod layout;

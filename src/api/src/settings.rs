@@ -13,7 +13,9 @@ use xds::view::Mode;
 
 use crate::control_plane::{EnvoyAdmin, RunningControlPlane};
 use crate::replicas::replica_admin::Group;
+use crate::replicas::replica_question::ReplicaPeers;
 use crate::request::queues::Queues;
+use crate::status::list::UnappliedSource;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]
@@ -138,6 +140,10 @@ pub struct ApiState {
     pub zones: Option<Arc<dyn ZoneConnections>>,
     /// The Raft group that keeps the store; `None` for other stores.
     pub group: Option<Arc<dyn Group>>,
+    /// The other replicas of this control plane; `None` if the store cannot be shared.
+    pub peers: Option<Arc<dyn ReplicaPeers>>,
+    /// Further components that know of resources that are not in effect.
+    pub unapplied_sources: Vec<UnappliedSource>,
     pub(crate) queues: Queues,
 }
 
@@ -159,6 +165,8 @@ impl ApiState {
             envoy_admin: None,
             zones: None,
             group: None,
+            peers: None,
+            unapplied_sources: Vec::new(),
             queues: Queues::default(),
         }
     }

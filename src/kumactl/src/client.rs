@@ -87,7 +87,6 @@ pub(crate) struct Client {
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
     pub(crate) body: String,
 }
 
@@ -126,9 +125,9 @@ impl Client {
             request = request.header("Content-Type", "application/json").body(body);
         }
         let response = request.send().await.map_err(explain)?;
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
         let body = response.text().await.map_err(explain)?;
-        Ok(Answer { status, headers, body })
+        Ok(Answer { status, body })
     }
 
     /// Requests a path, and returns the response before its body is read.
@@ -140,9 +139,9 @@ impl Client {
         if response.status().as_u16() < 400 {
             return Ok(response);
         }
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
         let body = response.text().await.map_err(explain)?;
-        Err(Answer { status, headers, body }.error())
+        Err(Answer { status, body }.error())
     }
 
     /// Sends a body that is not JSON. It has its own timeout, because it may take long.
@@ -153,9 +152,9 @@ impl Client {
         let request = self.http.post(self.url(path)?).header("Accept", "application/json").timeout(UPLOAD_TIMEOUT);
         let request = request.header("Content-Type", "application/octet-stream").body(body);
         let response = request.send().await.map_err(explain)?;
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
         let body = response.text().await.map_err(explain)?;
-        Answer { status, headers, body }.success()
+        Answer { status, body }.success()
     }
 
     /// The body at a path.
@@ -259,8 +258,7 @@ mod tests {
     fn errors_of_the_control_plane_are_shown_with_their_fields() {
         let body = r#"{"status":400,"title":"Could not process a resource","detail":"Resource is not valid",
                        "invalid_parameters":[{"field":"name","reason":"cannot be empty"}]}"#;
-        let answer =
-            |body: &str| Answer { status: StatusCode::BAD_REQUEST, headers: HeaderMap::new(), body: body.to_owned() };
+        let answer = |body: &str| Answer { status: StatusCode::BAD_REQUEST, body: body.to_owned() };
         assert_eq!(
             answer(body).error().to_string(),
             "Could not process a resource (Resource is not valid)\n* name: cannot be empty"

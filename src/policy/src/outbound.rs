@@ -233,9 +233,17 @@ impl<'a> Named<'a> {
     }
 }
 
+/// What an item of `to` refers to; `None` for the whole mesh.
+pub fn targets_of(policy: &Policy, target: &TargetRef, all: &PolicyTargets) -> Option<Vec<Arc<PolicyTarget>>> {
+    match resolve(policy, target, all) {
+        Resolved::Mesh => None,
+        Resolved::Destinations(found, _) => Some(found),
+    }
+}
+
 /// Whether an item of `to` refers to no existing destination.
 pub(crate) fn selects_nothing(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> bool {
-    matches!(resolve(policy, target, destinations), Resolved::Destinations(found, _) if found.is_empty())
+    targets_of(policy, target, destinations).is_some_and(|found| found.is_empty())
 }
 
 fn resolve(policy: &Policy, target: &TargetRef, destinations: &PolicyTargets) -> Resolved {

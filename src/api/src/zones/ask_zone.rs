@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use store::State;
 use tokio::time::timeout;
 
-use crate::replicas::replica_question::{NamedQuestion, ReplicaQuestion};
+use crate::replicas::replica_question::ReplicaQuestion;
 use crate::settings::ApiState;
 use crate::zones::response_size::{ask_here, parse};
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
@@ -60,7 +60,7 @@ async fn ask_wherever_it_is(
     if let Some(answer) = outcome(here) {
         return answer;
     }
-    let forwarded = ReplicaQuestion::Named(NamedQuestion::Zone { zone: zone.to_owned(), question });
+    let forwarded = ReplicaQuestion::Zone { zone: zone.to_owned(), question };
     let mut replies: FuturesUnordered<_> = forwarded.ask::<ZoneReply>(api, patience).into_iter().collect();
     let mut silent = Vec::new();
     while let Some(reply) = replies.next().await {
