@@ -96,7 +96,8 @@ impl MeshView {
     }
 }
 
-fn of_scope(reference: &ScopeRef) -> Option<BackendSelector> {
+/// The destinations that a MeshScope refers to.
+pub(super) fn of_scope(reference: &ScopeRef) -> Option<BackendSelector> {
     let (kind, section) = (destination_kind(reference.kind.as_str())?, reference.port.map(|port| port.to_string()));
     Some(BackendSelector { kind, labels: reference.labels.clone(), section })
 }

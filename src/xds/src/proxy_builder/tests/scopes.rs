@@ -201,3 +201,14 @@ fn nobody_connects_to_an_old_virtual_address_while_the_range_changes() {
         }
     }
 }
+
+#[test]
+fn a_missing_scope_and_a_reference_to_nothing_are_reported() {
+    let reported =
+        |world: &World| world.view.unapplied().iter().map(|found| found.key.name.to_string()).collect::<Vec<_>>();
+    let mut world = World::new(&mesh());
+    world.delete(&open_defaults()[0]);
+    assert_eq!(reported(&world), ["backend", "db", "web", "web-2"]);
+    world.put(&scope(json!({"mode": "Matched", "refs": [named("db"), named("typo")]})));
+    assert_eq!(reported(&world), ["scope"]);
+}

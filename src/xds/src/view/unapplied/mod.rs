@@ -4,4 +4,5 @@
 
 mod policies;
 mod resources;
+mod scopes;
 mod services;

@@ -7,7 +7,7 @@ use model::labels::{NAMESPACE, WORKLOAD};
 use model::{Key, Resource, Unapplied, names, registry};
 use policy::backend::Unresolved;
 
-use super::{policies, services};
+use super::{policies, scopes, services};
 use crate::view::{DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
@@ -20,6 +20,7 @@ impl MeshView {
             found.extend(missing_service(self, entry));
         }
         policies::check(self, &mut found);
+        scopes::check(self, &mut found);
         services::check(self, &mut found);
         found.sort();
         found.dedup();
@@ -53,7 +54,8 @@ fn unresolved_outbounds<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> im
 
 fn unmatched_backends<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> impl Iterator<Item = Unapplied> + 'a {
     let targets = view.policies().destinations();
-    entry.reach.refs.iter().filter(|it| targets.select(it.kind, &it.labels).is_empty()).map(|reference| {
+    let refs = entry.own_backends.iter().flat_map(|own| &own.refs);
+    refs.filter(|it| targets.select(it.kind, &it.labels).is_empty()).map(|reference| {
         let message = format!("reachableBackends: no {} has the labels {:?}", reference.kind, reference.labels);
         Unapplied::new(&entry.resource.key, NoMatch, message)
     })
