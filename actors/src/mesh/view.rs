@@ -19,9 +19,11 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         kubernetes: settings.kubernetes,
         internal_addresses: settings.internal_addresses.clone(),
         virtual_ranges: settings.virtual_ranges.clone(),
+        reserved_ranges: Vec::new(),
+        restricts_outbound: settings.restricts_outbound,
         trusts_producers: settings.trusts_producers,
         resolves_backends_anywhere: settings.resolves_backends_anywhere,
-        hardens_listeners: settings.hardens_listeners,
+        allows_local_endpoints: settings.allows_local_endpoints,
         spire_socket_path: settings.spire_socket_path.clone(),
     })
 }

@@ -2,7 +2,7 @@
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
 //! `quotas`,
 //! `multizone.global.kds.sendAllSecrets`,
-//! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.hardenListeners`,
+//! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,
 //! `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 

@@ -101,10 +101,11 @@ impl Settings {
             kubernetes: self.kubernetes,
             internal_addresses: self.internal_addresses(),
             virtual_ranges: self.virtual_ranges(),
+            restricts_outbound: self.tree.flag("defaults.restrictOutbound"),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
-            hardens_listeners: self.tree.flag("policies.hardenListeners"),
+            allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
@@ -162,10 +163,11 @@ impl Settings {
         ViewSettings {
             internal_addresses: self.internal_addresses(),
             virtual_ranges: self.virtual_ranges(),
+            restricts_outbound: self.tree.flag("defaults.restrictOutbound"),
             spire_socket_path: self.spire_socket_path(),
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
-            hardens_listeners: self.tree.flag("policies.hardenListeners"),
+            allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
             ..base.clone()
         }
     }
@@ -178,7 +180,7 @@ impl Settings {
     }
 
     /// Invalid ones were refused when the settings were loaded.
-    fn virtual_ranges(&self) -> Vec<ipnet::IpNet> {
+    pub(crate) fn virtual_ranges(&self) -> Vec<ipnet::IpNet> {
         let kinds = ["meshService", "meshExternalService", "meshMultiZoneService"];
         kinds.iter().filter_map(|kind| self.tree.text(&format!("ipam.{kind}.cidr")).parse().ok()).collect()
     }
@@ -304,7 +306,6 @@ impl Settings {
             deregistration_delay: tree.time("xdsServer.dataplaneDeregistrationDelay").to_std(),
             dataplane_idle_timeout: tree.time("metrics.dataplane.idleTimeout").to_std(),
             local_sources: self.local_sources(),
-            hardens_listeners: tree.flag("policies.hardenListeners"),
         })
     }
 }

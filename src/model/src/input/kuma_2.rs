@@ -36,7 +36,6 @@ pub(super) const FIELDS: Successors = Successors(&[
     ("Mesh.networking", "use MeshPassthrough"),
     ("Mesh.routing", "use MeshLoadBalancingStrategy for locality; a zone egress is used when one runs"),
     ("Mesh.constraints", "dataplane tokens decide who joins a mesh"),
-    ("Mesh.skipCreatingInitialPolicies", "delete the default resources that you do not want"),
     ("Dataplane.probes", "kuma-dp forwards probes on KUMA_APPLICATION_PROBE_PROXY_PORT"),
     ("Dataplane.networking.advertisedAddress", "other proxies must be able to reach networking.address"),
     ("Dataplane.networking.gateway", GATEWAY),

@@ -41,8 +41,6 @@ pub struct ProxyTraits<'a> {
     pub passthrough: Option<&'a transparent_proxy::TransparentProxyInputs>,
     /// Source addresses that count as internal.
     pub internal: &'a InternalAddresses,
-    /// `policies.hardenListeners`: whether clients reach nothing before their TLS handshake is accepted.
-    pub hardens_listeners: bool,
     /// The node metadata.
     pub metadata: &'a ProxyMetadata,
     /// The MeshOpenTelemetryBackends of the mesh.

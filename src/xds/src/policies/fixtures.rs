@@ -188,7 +188,6 @@ impl World {
             zone_origins: &shared.zone_origins,
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
-            hardens_listeners: true,
             metadata: &shared.metadata,
             otel_backends: &shared.otel_backends,
         }

@@ -58,9 +58,7 @@ fn clusters(edit: &mut Edit<'_>) {
         if cluster.origin == Origin::Outbound && conf.locality_awareness.as_ref().is_some_and(locality::has_affinity) {
             cluster.cluster.common_lb_config.get_or_insert_default().locality_config_specifier =
                 Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(LocalityWeightedLbConfig::default()));
-            if edit.proxy.hardens_listeners {
-                limit_ring(&mut cluster.cluster);
-            }
+            limit_ring(&mut cluster.cluster);
         }
     }
 }

@@ -25,23 +25,21 @@ impl ProxyContext<'_> {
         let mut found = UnappliedPolicies::default();
         policies::apply(part, &self.rules, traits, set, &mut found);
         faults.extend(found.0);
-        if self.view.settings().hardens_listeners {
-            guards::wait_for_handshakes(set);
-            guards::refuse_resumption(set);
-            guards::protect_ingress(set);
-            guards::limit_open_ports(set);
-            guards::pace_accepts(set);
-            guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
-            guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);
-            guards::keep_no_session_tickets(set);
-            guards::health_checks::read_in_turns(set);
-            guards::health_checks::forget_removed_endpoints(set);
-            if self.inputs.metadata.has_old_envoy() {
-                guards::remove_known_forged_identities(set);
-            } else {
-                guards::remove_forged_identities(set);
-                guards::health_checks::keep_little_of_grpc_answers(set);
-            }
+        guards::wait_for_handshakes(set);
+        guards::refuse_resumption(set);
+        guards::protect_ingress(set);
+        guards::limit_open_ports(set);
+        guards::pace_accepts(set);
+        guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
+        guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);
+        guards::keep_no_session_tickets(set);
+        guards::health_checks::read_in_turns(set);
+        guards::health_checks::forget_removed_endpoints(set);
+        if self.inputs.metadata.has_old_envoy() {
+            guards::remove_known_forged_identities(set);
+        } else {
+            guards::remove_forged_identities(set);
+            guards::health_checks::keep_little_of_grpc_answers(set);
         }
         guards::limit_grpc_statistics(set);
         if self.inputs.metadata.has_old_envoy() {
@@ -59,6 +57,9 @@ impl ProxyContext<'_> {
             guards::end_ingress_loops(set);
         }
         if let Some(inputs) = &self.passthrough {
+            if let Some(services) = self.refused_addresses() {
+                guards::out_of_scope::refuse(&services.by_port, inputs.redirect_port_outbound, set);
+            }
             transparent_proxy::prevent_loops(inputs, set);
             if !self.inputs.metadata.has_old_envoy() {
                 guards::direct_access::serve_only_outbound(inputs.redirect_port_outbound, set);

@@ -23,6 +23,7 @@ use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
+use crate::view::scope::ServiceAddresses;
 
 impl ProxyContext<'_> {
     /// The base resources, before policies edit them.
@@ -30,11 +31,26 @@ impl ProxyContext<'_> {
         let mut set = self.admin(faults);
         if let Some(inputs) = &self.passthrough {
             set.append(transparent_proxy::generate(inputs));
+            if self.is_passthrough_closed_by_default() {
+                set.clusters.retain(|name, _| !name.starts_with(crate::names::PASSTHROUGH_OUTBOUND));
+            }
         }
         set.append(self.direct_access());
         self.zone_ingress(&mut set, faults);
         self.zone_egress(&mut set, faults);
         set
+    }
+
+    /// Whether `defaults.restrictOutbound` closes the outbound passthrough, because no MeshPassthrough selects the proxy.
+    fn is_passthrough_closed_by_default(&self) -> bool {
+        self.view.settings().restricts_outbound
+            && self.rules.get(&registry::MESH_PASSTHROUGH).is_none_or(|rules| rules.proxy.is_none())
+    }
+
+    /// The addresses that the outbound passthrough must refuse; `None` if no call to a service can take it.
+    pub(super) fn refused_addresses(&self) -> Option<&ServiceAddresses> {
+        let is_open = self.passthrough.is_some() && !self.is_passthrough_closed_by_default();
+        (is_open && self.view.is_scoped(self.entry, self.inputs.shadow)).then(|| self.view.service_addresses())
     }
 
     /// Certificates and trust bundles. Policies cannot edit them.
@@ -71,7 +87,7 @@ impl ProxyContext<'_> {
 
     /// Without any MeshTrust, the proxy accepts no certificate. `own_pem` is any certificate of its own.
     fn end_former_trust(&self, own_pem: &[u8], set: &mut ResourceSet) {
-        if self.view.trusted_cas().is_empty() && self.view.settings().hardens_listeners {
+        if self.view.trusted_cas().is_empty() {
             no_trust_secret(own_pem).into_iter().for_each(|bundle| set.add_secret(Origin::MeshTrust, bundle));
         }
     }

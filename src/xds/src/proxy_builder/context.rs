@@ -69,9 +69,9 @@ impl<'a> ProxyContext<'a> {
         };
         let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
-        let outbounds = cache
-            .outbounds(view, inputs, entry)
-            .unwrap_or_else(|| reachable_destinations::outbounds(view, entry, is_transparent || binds_outbounds));
+        let outbounds = cache.outbounds(view, inputs, entry).unwrap_or_else(|| {
+            reachable_destinations::outbounds(view, entry, inputs.shadow, is_transparent || binds_outbounds)
+        });
         let mut proxy = Self {
             outbounds,
             view,
@@ -133,7 +133,6 @@ impl<'a> ProxyContext<'a> {
             zone_origins: &self.zone_origins,
             passthrough: self.passthrough.as_ref(),
             internal: self.internal(),
-            hardens_listeners: self.view.settings().hardens_listeners,
             metadata: &self.inputs.metadata,
             otel_backends: &self.otel_backends,
         }

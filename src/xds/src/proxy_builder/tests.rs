@@ -8,6 +8,7 @@ mod namespaces;
 mod outbounds;
 mod policies;
 mod routes;
+mod scopes;
 mod zones;
 
 use serde_json::{Value, json};

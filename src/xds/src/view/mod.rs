@@ -17,6 +17,7 @@ pub mod label_index;
 mod mesh_view;
 mod policies;
 pub(crate) mod reachable_backends;
+pub(crate) mod scope;
 mod settings;
 #[cfg(test)]
 mod tests;

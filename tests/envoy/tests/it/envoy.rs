@@ -50,12 +50,18 @@ pub(crate) struct Envoy {
 impl Envoy {
     /// Starts the proxy `client`, and waits until it has a configuration.
     pub(crate) async fn connect(mesh: &Mesh) -> Result<Self> {
+        let [inbound, outbound] = sandbox::free_ports()?;
+        mesh.put(&documents::dataplane("client", [inbound, outbound])).await?;
+        mesh.reconcile()?;
+        Self::start(mesh).await
+    }
+
+    /// The same for a mesh that already has the Dataplane.
+    pub(crate) async fn start(mesh: &Mesh) -> Result<Self> {
         let test = std::env::current_exe()?;
         let binary = sandbox::envoy::find_or_fetch(test.ancestors().nth(2).unwrap_or(&test)).await?;
         let dir = tempfile::tempdir()?;
-        let [inbound, outbound, admin_listener, admin_port, readiness] = sandbox::free_ports()?;
-        mesh.put(&documents::dataplane("client", [inbound, outbound])).await?;
-        mesh.reconcile()?;
+        let [admin_listener, admin_port, readiness] = sandbox::free_ports()?;
         let metadata = json!({
             "dataplane.proxyType": "dataplane", "dataplane.admin.port": admin_listener.to_string(),
             "dataplane.readinessReporter.port": readiness.to_string(), "workdir": dir.path(),
@@ -64,7 +70,17 @@ impl Envoy {
         config["admin"] = json!({"address": {"socketAddress": {"address": "127.0.0.1", "portValue": admin_port}}});
         let path = dir.path().join("bootstrap.json").display().to_string();
         std::fs::write(&path, config.to_string()).context("no bootstrap")?;
-        let arguments = ["-c", &path, "--use-dynamic-base-id", "--concurrency", "1", "--log-level", "critical"];
+        let arguments = [
+            "-c",
+            &path,
+            "--use-dynamic-base-id",
+            "--concurrency",
+            "1",
+            "--log-level",
+            "critical",
+            "--drain-time-s",
+            "0",
+        ];
         let process = Process::start("Envoy", &binary, &arguments, &[], dir.path().join("envoy.log"))?;
         mesh.until_connected(1).await?;
         Ok(Self { process, binary, admin_port, _dir: dir })

@@ -5,4 +5,5 @@ mod envoy;
 mod mesh;
 mod patches;
 mod policies;
+mod scope;
 mod values;
