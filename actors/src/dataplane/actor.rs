@@ -165,7 +165,7 @@ impl DataplaneActor {
                 self.propagation_timer.made(&published, started);
                 self.offered = Some((published.number, Arc::clone(&config)));
                 self.session.offer(published.revision.0, Arc::clone(&config));
-                self.report_unapplied(&config.faults);
+                self.report_unapplied(&config.unapplied);
             }
             None => {
                 self.inputs.identity = former_identity;

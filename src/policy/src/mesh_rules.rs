@@ -122,8 +122,8 @@ impl MeshRules {
     }
 
     /// Policies that are ignored because they are invalid.
-    pub fn faults(&self) -> &[InvalidPolicy] {
-        self.set.faults()
+    pub fn invalid(&self) -> &[InvalidPolicy] {
+        self.set.invalid()
     }
 
     /// The rules of a dataplane.

@@ -32,7 +32,7 @@ pub struct PolicySet {
     kind: Kind,
     policies: Vec<Arc<Policy>>,
     to: Vec<ToEntry>,
-    faults: Vec<InvalidPolicy>,
+    invalid: Vec<InvalidPolicy>,
 }
 
 /// The policies that select a dataplane, as indexes into the set, lowest precedence first.
@@ -48,11 +48,11 @@ impl PolicySet {
     /// Collects the policies of `kind` among `resources`.
     pub fn new<'a>(kind: Kind, resources: impl IntoIterator<Item = &'a Arc<Resource>>) -> Self {
         let mut policies = Vec::new();
-        let mut faults = Vec::new();
+        let mut invalid = Vec::new();
         for resource in resources.into_iter().filter(|resource| resource.key.kind == kind) {
-            add(resource, &mut policies, &mut faults);
+            add(resource, &mut policies, &mut invalid);
         }
-        Self::sorted(kind, policies, faults)
+        Self::sorted(kind, policies, invalid)
     }
 
     /// A copy of the set after changes of policies; `None` removes one. Only the changed policies are decoded.
@@ -60,14 +60,14 @@ impl PolicySet {
     pub fn with(&self, changes: &BTreeMap<Key, Option<Arc<Resource>>>) -> Self {
         let is_kept = |key: &Key| !changes.contains_key(key);
         let mut policies: Vec<_> = self.policies.iter().filter(|p| is_kept(&p.resource.key)).cloned().collect();
-        let mut faults: Vec<_> = self.faults.iter().filter(|fault| is_kept(&fault.key)).cloned().collect();
+        let mut invalid: Vec<_> = self.invalid.iter().filter(|fault| is_kept(&fault.key)).cloned().collect();
         for after in changes.values().flatten() {
-            add(after, &mut policies, &mut faults);
+            add(after, &mut policies, &mut invalid);
         }
-        Self::sorted(self.kind, policies, faults)
+        Self::sorted(self.kind, policies, invalid)
     }
 
-    fn sorted(kind: Kind, mut policies: Vec<Arc<Policy>>, faults: Vec<InvalidPolicy>) -> Self {
+    fn sorted(kind: Kind, mut policies: Vec<Arc<Policy>>, invalid: Vec<InvalidPolicy>) -> Self {
         policies.sort_by(|a, b| a.precedence(b));
         let mut to = Vec::new();
         for (index, policy) in policies.iter().enumerate() {
@@ -79,7 +79,7 @@ impl PolicySet {
             let (policy, other) = (&policies[a.policy as usize], &policies[b.policy as usize]);
             policy.to_precedence(a.item as usize, other, b.item as usize)
         });
-        Self { kind, policies, to, faults }
+        Self { kind, policies, to, invalid }
     }
 
     /// The kind of the policies.
@@ -93,8 +93,8 @@ impl PolicySet {
     }
 
     /// Invalid policies. They are not in the set, except those that protect traffic.
-    pub fn faults(&self) -> &[InvalidPolicy] {
-        &self.faults
+    pub fn invalid(&self) -> &[InvalidPolicy] {
+        &self.invalid
     }
 
     /// Items of `to` with their index in the policy, lowest precedence first.
@@ -131,11 +131,11 @@ impl PolicySet {
 }
 
 /// Decodes one policy into the new set.
-fn add(resource: &Arc<Resource>, policies: &mut Vec<Arc<Policy>>, faults: &mut Vec<InvalidPolicy>) {
+fn add(resource: &Arc<Resource>, policies: &mut Vec<Arc<Policy>>, invalid: &mut Vec<InvalidPolicy>) {
     match Policy::read(resource) {
         Ok(policy) => policies.push(Arc::new(policy)),
         Err(e) => {
-            faults.push(InvalidPolicy { key: resource.key.clone(), message: e.to_string() });
+            invalid.push(InvalidPolicy { key: resource.key.clone(), message: e.to_string() });
             policies.extend(Policy::unreadable(resource).map(Arc::new));
         }
     }

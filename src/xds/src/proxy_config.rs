@@ -163,12 +163,12 @@ pub struct ProxyConfig {
     /// By type, in the order of [`ResourceType::ALL`].
     types: [TypeConfig; ResourceType::ALL.len()],
     /// What could not be applied. The rest is in force.
-    pub faults: Vec<Unapplied>,
+    pub unapplied: Vec<Unapplied>,
 }
 
 impl ProxyConfig {
-    pub fn new(types: impl IntoIterator<Item = (ResourceType, TypeConfig)>, faults: Vec<Unapplied>) -> Self {
-        let mut config = Self { faults, ..Self::default() };
+    pub fn new(types: impl IntoIterator<Item = (ResourceType, TypeConfig)>, unapplied: Vec<Unapplied>) -> Self {
+        let mut config = Self { unapplied, ..Self::default() };
         for (ty, resources) in types {
             config.types[ty as usize] = resources;
         }
@@ -182,7 +182,7 @@ impl ProxyConfig {
 
     /// Whether both configurations have equal content and share all lists of resources.
     pub(crate) fn shares_all(&self, other: &Self) -> bool {
-        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b)) && self.faults == other.faults
+        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b)) && self.unapplied == other.unapplied
     }
 
     pub fn get(&self, ty: ResourceType, name: &str) -> Option<&VersionedResource> {

@@ -64,7 +64,7 @@ fn an_invalid_permission_still_selects_its_dataplanes() {
     assert!(rule.matched.is_none());
     assert!(rule.conf.typed::<Vec<u8>>().is_err(), "nobody can read it");
     assert!(rules(&[Arc::clone(&permission)], &[], &web(&["app=db"])).inbound.is_empty());
-    assert_eq!(mesh_rules(&[permission], &[]).faults().len(), 1);
+    assert_eq!(mesh_rules(&[permission], &[]).invalid().len(), 1);
 
     let nowhere = resource(registry::MESH_TRAFFIC_PERMISSION, "mtp", &[], json!({"targetRef": 1, "rules": []}));
     assert_eq!(rules(&[nowhere], &[], &web(&["app=db"])).inbound.len(), 2, "it could mean anyone");

@@ -45,7 +45,7 @@ fn an_invalid_policy_does_not_affect_the_others() {
     let (good, bad) = (timeout("good", &[], json!({})), timeout("bad", &[], json!({"to": 1})));
     let set = PolicySet::new(good.key.kind, [&good, &bad]);
     assert_eq!(set.policies().len(), 1);
-    assert_eq!(set.faults()[0].key, bad.key);
+    assert_eq!(set.invalid()[0].key, bad.key);
 }
 
 #[derive(Debug, Deserialize, PartialEq)]

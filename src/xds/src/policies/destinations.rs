@@ -119,7 +119,7 @@ impl Clusters {
 
 /// Reads the merged conf of a route. If it is invalid, the policy with the highest precedence is
 /// reported.
-pub(super) fn read_conf<T>(rule: &ResourceRule, faults: &mut Vec<Unapplied>) -> Option<Arc<T>>
+pub(super) fn read_conf<T>(rule: &ResourceRule, unapplied: &mut Vec<Unapplied>) -> Option<Arc<T>>
 where
     T: DeserializeOwned + Send + Sync + 'static,
 {
@@ -128,13 +128,13 @@ where
         Err(error) => error.to_string(),
     };
     if let Some(origin) = rule.origin.last() {
-        let fault = Unapplied {
+        let problem = Unapplied {
             key: origin.policy.resource.key.clone(),
             reason: UnappliedReason::InvalidConfiguration,
             message: error,
         };
-        if !faults.contains(&fault) {
-            faults.push(fault);
+        if !unapplied.contains(&problem) {
+            unapplied.push(problem);
         }
     }
     None

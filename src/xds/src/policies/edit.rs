@@ -103,13 +103,13 @@ impl UnappliedPolicies {
     /// Reports an error of a policy, once.
     pub fn blame(&mut self, policy: Option<&Arc<Policy>>, message: &str) {
         if let Some(policy) = policy {
-            let fault = Unapplied {
+            let problem = Unapplied {
                 key: policy.resource.key.clone(),
                 reason: UnappliedReason::InvalidConfiguration,
                 message: message.to_owned(),
             };
-            if !self.0.contains(&fault) {
-                self.0.push(fault);
+            if !self.0.contains(&problem) {
+                self.0.push(problem);
             }
         }
     }
@@ -142,7 +142,7 @@ pub struct Edit<'a> {
     /// The resources to edit.
     pub set: &'a mut ResourceSet,
     /// What could not be applied.
-    pub faults: &'a mut UnappliedPolicies,
+    pub unapplied: &'a mut UnappliedPolicies,
 }
 
 /// Finds the rules for the routes of outbounds.

@@ -119,17 +119,17 @@ impl World {
         rules.collect()
     }
 
-    /// The resources after this policy, and its faults.
+    /// The resources after this policy, and what was not applied.
     pub(super) fn edited_by(mut self, policy: PolicyPlugin) -> (ResourceSet, UnappliedPolicies) {
         let mut rules = self.rules();
         let own = rules.remove(&policy.kind).unwrap_or_else(|| Rules::none(policy.kind));
         let mut set = std::mem::take(&mut self.set);
-        let mut faults = UnappliedPolicies::default();
+        let mut unapplied = UnappliedPolicies::default();
         let shared = shared_traits();
         let upstream_tls = super::mesh_tls::upstream_params(&own, &self.inbounds, &mut UnappliedPolicies::default());
         let proxy = ProxyTraits { upstream_tls: upstream_tls.as_ref(), ..self.traits(&shared) };
-        (policy.edit)(&mut super::Edit { rules: &own, proxy: &proxy, set: &mut set, faults: &mut faults });
-        (set, faults)
+        (policy.edit)(&mut super::Edit { rules: &own, proxy: &proxy, set: &mut set, unapplied: &mut unapplied });
+        (set, unapplied)
     }
 
     /// The part `set` after a policy that could read everything, and after the same policy with its

@@ -52,7 +52,7 @@ fn inbounds(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
         let destination =
             if is_named { proxy.kri().with_section(&inbound.section).to_string() } else { own.to_owned() };
         let operators = Operators::new(proxy, Direction::Inbound, UNKNOWN, &destination, inbound.protocol.is_http());
-        clusters.extend(log_rules(listener, rules, &operators, proxy, edit.faults));
+        clusters.extend(log_rules(listener, rules, &operators, proxy, edit.unapplied));
     }
     clusters
 }
@@ -65,7 +65,7 @@ fn zone_listeners(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
         let Some(rules) = edit.rules.inbound(&at.address, u32::from(at.port)) else { continue };
         let Some(listener) = edit.set.listener_at_mut(&at.address, at.port) else { continue };
         let operators = Operators::new(proxy, Direction::Unspecified, UNKNOWN, UNKNOWN, false);
-        clusters.extend(log_rules(listener, rules, &operators, proxy, edit.faults));
+        clusters.extend(log_rules(listener, rules, &operators, proxy, edit.unapplied));
         for tcp in listener.tcp_proxies_mut().filter(|tcp| !tcp.access_log.is_empty()) {
             tcp.access_log_options =
                 Some(TcpAccessLogOptions { flush_access_log_on_connected: true, ..Default::default() });
@@ -80,12 +80,12 @@ fn log_rules(
     rules: &InboundRules,
     operators: &Operators,
     proxy: &ProxyTraits<'_>,
-    faults: &mut UnappliedPolicies,
+    unapplied: &mut UnappliedPolicies,
 ) -> Vec<ClusterResource> {
     let mut loggers = Vec::new();
     let mut clusters = Vec::new();
     for rule in &rules.rules {
-        let Some(conf) = faults.read::<AccessLogConf>(&rule.conf, Some(&rule.origin.policy)) else { continue };
+        let Some(conf) = unapplied.read::<AccessLogConf>(&rule.conf, Some(&rule.origin.policy)) else { continue };
         let made = Loggers::of(&conf, operators, proxy);
         let filter = rule.matched.as_ref().and_then(filter::of_client);
         loggers.extend(made.filtered(filter.as_ref()));
@@ -116,13 +116,13 @@ fn outbounds(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
         let source = proxy.workload().unwrap_or(UNKNOWN);
         let is_http = listener.protocol.is_http();
         let operators = Operators::new(proxy, Direction::Outbound, source, &destination.name, is_http);
-        let conf = edit.faults.to::<AccessLogConf>(edit.rules.to.for_destination(&destination)).unwrap_or_default();
+        let conf = edit.unapplied.to::<AccessLogConf>(edit.rules.to.for_destination(&destination)).unwrap_or_default();
         let shared = Loggers::of(&conf, &operators, proxy);
         for tcp in listener.tcp_proxies_mut() {
             tcp.access_log.extend(shared.loggers.iter().cloned());
         }
         for hcm in listener.hcms_mut() {
-            clusters.extend(routes::log(hcm, &shared, &edit.rules.to, &destination, &operators, proxy, edit.faults));
+            clusters.extend(routes::log(hcm, &shared, &edit.rules.to, &destination, &operators, proxy, edit.unapplied));
         }
         clusters.extend(shared.clusters);
     }
@@ -134,7 +134,7 @@ fn passthrough(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
     let proxy = edit.proxy;
     let mesh = model::Kri::mesh(proxy.mesh);
     let rule = edit.rules.to.get(&mesh);
-    let Some(conf) = edit.faults.to::<AccessLogConf>(rule) else { return Vec::new() };
+    let Some(conf) = edit.unapplied.to::<AccessLogConf>(rule) else { return Vec::new() };
     let source = proxy.workload().unwrap_or(UNKNOWN);
     let mut clusters = Vec::new();
     let outbound = [names::passthrough_outbound(4), names::passthrough_outbound(6)];

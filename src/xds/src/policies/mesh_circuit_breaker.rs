@@ -26,13 +26,13 @@ fn edit(edit: &mut Edit<'_>) {
     }
     for inbound in edit.proxy.inbounds {
         let Some(rules) = edit.rules.inbound(&inbound.address, u32::from(inbound.port)) else { continue };
-        let Some(conf) = edit.faults.catch_all::<CircuitBreakerConf>(rules) else { continue };
+        let Some(conf) = edit.unapplied.catch_all::<CircuitBreakerConf>(rules) else { continue };
         if let Some(cluster) = edit.set.clusters.get_mut(&names::inbound(&inbound.section)) {
             apply(&conf, &mut cluster.cluster);
         }
     }
     for (destination, cluster) in edit.set.destination_clusters_mut() {
-        if let Some(conf) = edit.faults.to::<CircuitBreakerConf>(edit.rules.to.compute(&destination)) {
+        if let Some(conf) = edit.unapplied.to::<CircuitBreakerConf>(edit.rules.to.compute(&destination)) {
             apply(&conf, &mut cluster.cluster);
         }
     }

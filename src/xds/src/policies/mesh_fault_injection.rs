@@ -29,15 +29,15 @@ fn edit(edit: &mut Edit<'_>) {
     for (address, port) in inbounds.chain(listeners) {
         let Some(rules) = edit.rules.inbound(address, u32::from(port)) else { continue };
         let Some(listener) = edit.set.listener_at_mut(address, port) else { continue };
-        inject(listener, rules, edit.faults);
+        inject(listener, rules, edit.unapplied);
     }
 }
 
 /// Each fault of each rule becomes its own filter. They apply one after another.
-fn inject(listener: &mut ListenerResource, rules: &InboundRules, faults: &mut UnappliedPolicies) {
+fn inject(listener: &mut ListenerResource, rules: &InboundRules, unapplied: &mut UnappliedPolicies) {
     for rule in &rules.rules {
         let policy = &rule.origin.policy;
-        let Some(conf) = faults.read::<FaultInjectionConf>(&rule.conf, Some(policy)) else { continue };
+        let Some(conf) = unapplied.read::<FaultInjectionConf>(&rule.conf, Some(policy)) else { continue };
         let Some(matcher) = matcher(rule.matched.as_ref()) else { continue };
         for fault in conf.http.iter().flatten() {
             let config = filter(fault, matcher.clone());
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
     use crate::policies::fixtures::{World, listener};
 
-    fn faults(rules: Value) -> Vec<Value> {
+    fn unapplied(rules: Value) -> Vec<Value> {
         let (set, _) = World::new().policy(POLICY.kind, json!({ "rules": rules })).edited_by(POLICY);
         let inbound = listener(&set, "self_inbound_dp_80");
         let filters = inbound["filterChains"][0]["filters"][0]["typedConfig"]["httpFilters"].as_array().cloned();
@@ -116,7 +116,7 @@ mod tests {
         let delay = json!({"delay": {"value": "5s", "percentage": 50},
             "responseBandwidth": {"limit": "50 Mbps", "percentage": "0.0001"}});
         let client = json!({"spiffeID": {"type": "Exact", "value": "spiffe://td/a"}});
-        let filters = faults(json!([
+        let filters = unapplied(json!([
             {"default": {"http": [delay]}},
             {"matches": [client], "default": {"http": [abort]}}]));
         let names: Vec<_> = filters.iter().map(|filter| filter["name"].clone()).collect();
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn a_limit_that_cannot_be_read_spares_the_other_faults() {
         let broken = json!({"abort": {"httpStatus": 500, "percentage": 100}, "responseBandwidth": {"limit": "kbps", "percentage": 1}});
-        let filters = faults(json!([{"default": {"http": [broken]}}]));
+        let filters = unapplied(json!([{"default": {"http": [broken]}}]));
         let fault = &filters[0]["typedConfig"]["extensionConfig"]["typedConfig"];
         assert_eq!((&fault["abort"]["httpStatus"], &fault["responseRateLimit"]), (&json!(500), &Value::Null));
     }

@@ -20,7 +20,7 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 fn edit(edit: &mut Edit<'_>) {
     let labels = edit.proxy.labels;
     for (destination, cluster) in edit.set.destination_clusters_mut() {
-        let Some(conf) = edit.faults.to::<HealthCheckConf>(edit.rules.to.compute(&destination)) else { continue };
+        let Some(conf) = edit.unapplied.to::<HealthCheckConf>(edit.rules.to.compute(&destination)) else { continue };
         if let Some(check) = checker::health_check(&conf, cluster.protocol, labels) {
             cluster.cluster.health_checks.push(check);
         }

@@ -45,8 +45,8 @@ pub struct HttpRules {
 
 impl HttpRules {
     /// Reads the merged rule for a destination. An invalid conf is reported and ignored.
-    pub fn of(rule: &ResourceRule, faults: &mut Vec<Unapplied>) -> Option<Self> {
-        let conf: Arc<HttpRouteConf> = read_conf(rule, faults)?;
+    pub fn of(rule: &ResourceRule, unapplied: &mut Vec<Unapplied>) -> Option<Self> {
+        let conf: Arc<HttpRouteConf> = read_conf(rule, unapplied)?;
         let matches = rule.conf.value()["rules"].as_array().into_iter().flatten().map(|rule| &rule["matches"]);
         let source = |matches| {
             let origin = rule.origin_by_matches.get(&matches_hash(matches)).or(rule.origin.last());

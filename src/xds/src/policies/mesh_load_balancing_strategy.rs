@@ -50,7 +50,7 @@ fn edit(edit: &mut Edit<'_>) {
 fn clusters(edit: &mut Edit<'_>) {
     for (destination, cluster) in edit.set.destination_clusters_mut() {
         let rule = edit.rules.to.for_destination(&destination);
-        let Some(conf) = edit.faults.to::<LoadBalancingConf>(rule) else { continue };
+        let Some(conf) = edit.unapplied.to::<LoadBalancingConf>(rule) else { continue };
         if let Some(balancer) = &conf.load_balancer {
             balance(&mut cluster.cluster, balancer);
         }
@@ -80,7 +80,7 @@ fn limit_ring(cluster: &mut Cluster) {
 fn endpoints(edit: &mut Edit<'_>) {
     let proxy = edit.proxy;
     for (destination, endpoints) in edit.set.outbound_endpoints_mut() {
-        let conf = edit.faults.to::<LoadBalancingConf>(edit.rules.to.for_destination(&destination));
+        let conf = edit.unapplied.to::<LoadBalancingConf>(edit.rules.to.for_destination(&destination));
         let awareness = conf.as_ref().and_then(|conf| conf.locality_awareness.as_ref());
         let external = destination.kind == registry::MESH_EXTERNAL_SERVICE;
         match awareness.filter(|awareness| locality::regroups(awareness) && !external) {
@@ -102,7 +102,7 @@ fn outbound_routes(edit: &mut Edit<'_>) {
         for route in listener.routes_mut() {
             let own = rules.own(route, &destination);
             if let Some(conf) =
-                edit.faults.to::<LoadBalancingConf>(own.as_ref().or(edit.rules.to.for_destination(&destination)))
+                edit.unapplied.to::<LoadBalancingConf>(own.as_ref().or(edit.rules.to.for_destination(&destination)))
             {
                 hash(route, conf.hash_policies.as_deref().unwrap_or_default());
             }
@@ -118,7 +118,7 @@ fn egress_routes(edit: &mut Edit<'_>) {
     for listener in edit.set.listeners_of_mut(Origin::Egress) {
         for chain in &mut listener.chains {
             let Ok(destination) = chain.chain.name.parse::<Kri>() else { continue };
-            let Some(conf) = edit.faults.to::<LoadBalancingConf>(edit.rules.to.for_destination(&destination)) else {
+            let Some(conf) = edit.unapplied.to::<LoadBalancingConf>(edit.rules.to.for_destination(&destination)) else {
                 continue;
             };
             let Some(hcm) = chain.hcm_mut() else { continue };

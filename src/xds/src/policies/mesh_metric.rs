@@ -33,14 +33,14 @@ const CONNECT_TIMEOUT_S: i64 = 5;
 
 fn edit(edit: &mut Edit<'_>) {
     let Some(rules) = &edit.rules.proxy else { return };
-    let Some(conf) = edit.faults.read::<MetricConf>(&rules.conf, rules.origin.last()) else { return };
+    let Some(conf) = edit.unapplied.read::<MetricConf>(&rules.conf, rules.origin.last()) else { return };
     let backends = conf.backends.as_deref().unwrap_or_default();
     if backends.is_empty() {
         return;
     }
     for prometheus in backends.iter().filter_map(|backend| backend.prometheus()) {
         if let Err(why) = serve(prometheus, edit.proxy, edit.set) {
-            edit.faults.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"));
+            edit.unapplied.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"));
         }
     }
     let body = document::body(&conf, edit.proxy);

@@ -25,7 +25,7 @@ pub(super) const POLICY: PolicyPlugin =
 fn edit(edit: &mut Edit<'_>) {
     let is_redirected = edit.proxy.passthrough.is_some() && !edit.proxy.metadata.has(Feature::BindOutbounds);
     let Some(rules) = edit.rules.proxy.as_ref().filter(|_| is_redirected) else { return };
-    let Some(conf) = edit.faults.read::<PassthroughConf>(&rules.conf, rules.origin.last()) else { return };
+    let Some(conf) = edit.unapplied.read::<PassthroughConf>(&rules.conf, rules.origin.last()) else { return };
     let items = match conf.passthrough_mode.as_ref().unwrap_or(&PassthroughMode::Matched) {
         PassthroughMode::All => return,
         PassthroughMode::Matched => conf.append_match.as_deref().unwrap_or_default(),
@@ -37,7 +37,7 @@ fn edit(edit: &mut Edit<'_>) {
     }
     let (matchers, refused) = Matchers::of(items);
     for message in refused {
-        edit.faults.blame(rules.origin.last(), &message);
+        edit.unapplied.blame(rules.origin.last(), &message);
     }
     for (family, version) in [(IpFamily::V4, 4), (IpFamily::V6, 6)] {
         replace_chains(edit, &matchers, family, &passthrough_outbound(version));

@@ -39,18 +39,19 @@ const MODIFICATIONS_MAX: usize = 1000;
 
 fn edit(edit: &mut Edit<'_>) {
     let Some(rules) = &edit.rules.proxy else { return };
-    let Some(conf) = edit.faults.read::<ProxyPatchConf>(&rules.conf, rules.origin.last()) else { return };
+    let Some(conf) = edit.unapplied.read::<ProxyPatchConf>(&rules.conf, rules.origin.last()) else { return };
     let budget = Budget::of(edit.set.clusters.len() + edit.set.listeners.len());
     for (i, modification) in conf.append_modifications.iter().flatten().enumerate().take_while(|_| !budget.is_spent()) {
         if i == MODIFICATIONS_MAX {
-            edit.faults.blame(rules.origin.last(), &format!("only the first {i} modifications of a proxy are applied"));
+            edit.unapplied
+                .blame(rules.origin.last(), &format!("only the first {i} modifications of a proxy are applied"));
             break;
         }
         if modification.is_patch() && !budget.begin_patch() {
             continue;
         }
         if let Err(why) = modify(modification, edit.set, &budget) {
-            edit.faults.blame(rules.origin.last(), &format!("could not apply {i} modification: {why}"));
+            edit.unapplied.blame(rules.origin.last(), &format!("could not apply {i} modification: {why}"));
         }
     }
     edit.set.listeners.values_mut().flat_map(ListenerResource::hcms_mut).for_each(keep_last_upgrades);

@@ -33,21 +33,21 @@ fn edit(edit: &mut Edit<'_>) {
     for inbound in edit.proxy.inbounds {
         let Some(rules) = edit.rules.inbound(&inbound.address, u32::from(inbound.port)) else { continue };
         let Some(listener) = edit.set.listener_at_mut(&inbound.address, inbound.port) else { continue };
-        listener.chains.iter_mut().for_each(|chain| limit(chain, rules, &[], edit.faults));
+        listener.chains.iter_mut().for_each(|chain| limit(chain, rules, &[], edit.unapplied));
     }
     for at in edit.proxy.zone_listeners {
         let Some(rules) = edit.rules.inbound(&at.address, u32::from(at.port)) else { continue };
         let Some(listener) = edit.set.listener_at_mut(&at.address, at.port) else { continue };
         for chain in &mut listener.chains {
             let names = chain.chain.filter_chain_match.as_ref().map(|m| m.server_names.clone()).unwrap_or_default();
-            limit(chain, rules, &names, edit.faults);
+            limit(chain, rules, &names, edit.unapplied);
         }
     }
 }
 
 /// Limits a filter chain: with the rules for all clients, those for the SNI of the chain, and those for
 /// particular clients.
-fn limit(chain: &mut Chain, rules: &InboundRules, server_names: &[String], faults: &mut UnappliedPolicies) {
+fn limit(chain: &mut Chain, rules: &InboundRules, server_names: &[String], unapplied: &mut UnappliedPolicies) {
     let applies = |matched: Option<&Match>| match matched {
         None => true,
         Some(Match { spiffe_id: None, sni: Some(sni) }) => server_names.contains(&sni.value),
@@ -56,7 +56,8 @@ fn limit(chain: &mut Chain, rules: &InboundRules, server_names: &[String], fault
     let mut stated: Vec<_> = rules.rules.iter().filter(|rule| applies(rule.matched.as_ref())).collect();
     stated.sort_by_key(|rule| rule.matched.is_some());
     let base = policy::Conf::new(merge(Strategy::Patch, stated.iter().map(|rule| rule.conf.value())));
-    let conf = faults.read::<RateLimitConf>(&base, stated.last().map(|rule| &rule.origin.policy)).unwrap_or_default();
+    let conf =
+        unapplied.read::<RateLimitConf>(&base, stated.last().map(|rule| &rule.origin.policy)).unwrap_or_default();
     let local = conf.local.clone().unwrap_or_default();
     let tcp = local.tcp.filter(|tcp| tcp.disabled != Some(true)).and_then(|tcp| tcp.connection_rate);
     if let Some(rate) = tcp {

@@ -19,10 +19,10 @@ fn edit(edit: &mut Edit<'_>) {
     let rules = RouteRules::new(&edit.rules.to, edit.set);
     for (destination, listener) in edit.set.outbound_listeners_mut() {
         let protocol = listener.protocol;
-        let of_service = edit.faults.to::<RetryConf>(edit.rules.to.for_destination(&destination));
+        let of_service = edit.unapplied.to::<RetryConf>(edit.rules.to.for_destination(&destination));
         for proxy in listener.tcp_proxies_mut() {
             let own = rules.of_tcp(proxy, &destination);
-            let conf = edit.faults.to::<RetryConf>(own.as_ref()).or_else(|| of_service.clone());
+            let conf = edit.unapplied.to::<RetryConf>(own.as_ref()).or_else(|| of_service.clone());
             if let Some(attempts) = conf.and_then(|conf| conf.tcp.as_ref()?.max_connect_attempt) {
                 proxy.max_connect_attempts = Some(UInt32Value { value: attempts });
             }
@@ -31,7 +31,8 @@ fn edit(edit: &mut Edit<'_>) {
             let mut routes = Vec::with_capacity(host.routes.len() * 2);
             for route in host.routes.drain(..) {
                 let own = rules.own(&route, &destination);
-                let conf = own.and_then(|rule| edit.faults.to::<RetryConf>(Some(&rule))).or_else(|| of_service.clone());
+                let conf =
+                    own.and_then(|rule| edit.unapplied.to::<RetryConf>(Some(&rule))).or_else(|| of_service.clone());
                 routes.extend(retried(route, conf.as_deref(), protocol));
             }
             host.routes = routes;

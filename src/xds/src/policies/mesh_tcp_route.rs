@@ -26,11 +26,11 @@ pub struct TcpRules {
 
 impl TcpRules {
     /// The rules of the matching policies for a destination.
-    pub fn of(tcp: &Rules, http: &Rules, destination: &Kri, faults: &mut Vec<Unapplied>) -> Self {
+    pub fn of(tcp: &Rules, http: &Rules, destination: &Kri, unapplied: &mut Vec<Unapplied>) -> Self {
         let rule = tcp.to.compute(destination);
         let last = rule.and_then(|rule| rule.origin.last());
         Self {
-            rule: rule.and_then(|rule| read_conf(rule, faults)),
+            rule: rule.and_then(|rule| read_conf(rule, unapplied)),
             namespace: last.map(|origin| origin.policy.kri.namespace.to_string()).unwrap_or_default(),
             has_http_route: http.to.compute(destination).is_some(),
         }

@@ -111,10 +111,10 @@ fn edit(edit: &mut Edit<'_>) {
 
 /// The conf of an inbound for all clients. Without any rule for the inbound these are the defaults; if
 /// all rules are for particular clients, there is none.
-fn conf_for_all(rules: Option<&InboundRules>, faults: &mut UnappliedPolicies) -> Option<Arc<TimeoutConf>> {
+fn conf_for_all(rules: Option<&InboundRules>, unapplied: &mut UnappliedPolicies) -> Option<Arc<TimeoutConf>> {
     match rules {
         Some(rules) if rules.rules.iter().all(|rule| rule.matched.is_some()) && !rules.rules.is_empty() => None,
-        Some(rules) => Some(faults.catch_all(rules).unwrap_or_default()),
+        Some(rules) => Some(unapplied.catch_all(rules).unwrap_or_default()),
         None => Some(Arc::default()),
     }
 }
@@ -124,7 +124,7 @@ fn inbounds(edit: &mut Edit<'_>) {
         let name = names::inbound(&inbound.section);
         let Some(listener) = edit.set.listeners.get_mut(&name) else { continue };
         let rules = edit.rules.inbound(&inbound.address, u32::from(inbound.port));
-        if let Some(conf) = conf_for_all(rules, edit.faults) {
+        if let Some(conf) = conf_for_all(rules, edit.unapplied) {
             let timeouts = Timeouts::of_inbound(&conf);
             listener.chains.iter_mut().for_each(|chain| timeouts.edit_chain(chain));
             if let Some(cluster) = edit.set.clusters.get_mut(&name) {
@@ -132,7 +132,7 @@ fn inbounds(edit: &mut Edit<'_>) {
             }
         }
         if let Some(rules) = rules {
-            clients::edit(rules, listener.chains.iter_mut(), edit.faults);
+            clients::edit(rules, listener.chains.iter_mut(), edit.unapplied);
         }
     }
 }
@@ -148,36 +148,36 @@ fn zone_listeners(edit: &mut Edit<'_>) {
         }
         for chain in &mut listener.chains {
             let names = chain.chain.filter_chain_match.as_ref().map(|m| m.server_names.clone()).unwrap_or_default();
-            let conf = clients::conf_of_server_names(rules, &names, edit.faults);
+            let conf = clients::conf_of_server_names(rules, &names, edit.unapplied);
             if let Some(conf) = conf {
                 Timeouts::of_inbound(&conf).edit_chain(chain);
             }
         }
-        clients::edit(rules, listener.chains.iter_mut(), edit.faults);
+        clients::edit(rules, listener.chains.iter_mut(), edit.unapplied);
     }
 }
 
 fn destinations(edit: &mut Edit<'_>) {
     let rules = &edit.rules.to;
-    let timeouts = |rule: Option<&Arc<ResourceRule>>, faults: &mut UnappliedPolicies| {
-        Timeouts::of(&faults.to::<TimeoutConf>(rule).unwrap_or_default())
+    let timeouts = |rule: Option<&Arc<ResourceRule>>, unapplied: &mut UnappliedPolicies| {
+        Timeouts::of(&unapplied.to::<TimeoutConf>(rule).unwrap_or_default())
     };
     for (destination, cluster) in edit.set.destination_clusters_mut() {
         let protocol = cluster.protocol;
-        timeouts(rules.for_destination(&destination), edit.faults).edit_cluster(cluster, protocol);
+        timeouts(rules.for_destination(&destination), edit.unapplied).edit_cluster(cluster, protocol);
     }
     let of_routes = RouteRules::new(rules, edit.set);
     for (destination, listener) in edit.set.outbound_listeners_mut() {
-        let of_all = timeouts(rules.for_destination(&destination), edit.faults);
+        let of_all = timeouts(rules.for_destination(&destination), edit.unapplied);
         listener.chains.iter_mut().for_each(|chain| of_all.edit_chain(chain));
         for proxy in listener.tcp_proxies_mut() {
             if let Some(own) = of_routes.of_tcp(proxy, &destination) {
-                proxy.idle_timeout = Some(duration(timeouts(Some(&own), edit.faults).idle.to_std()));
+                proxy.idle_timeout = Some(duration(timeouts(Some(&own), edit.unapplied).idle.to_std()));
             }
         }
         for route in listener.routes_mut() {
             if let Some(own) = of_routes.own(route, &destination) {
-                timeouts(Some(&own), edit.faults).edit_route(route);
+                timeouts(Some(&own), edit.unapplied).edit_route(route);
             }
         }
     }

@@ -35,7 +35,7 @@ fn edit(edit: &mut Edit<'_>) {
     let Some(identity) = edit.proxy.identity else { return };
     let mut strict_ports = BTreeSet::new();
     for inbound in edit.proxy.inbounds {
-        let conf = conf_of(edit.rules, inbound, edit.faults);
+        let conf = conf_of(edit.rules, inbound, edit.unapplied);
         let own_mode = conf.mode.clone().unwrap_or(TlsMode::Strict);
         if let Some(listener) = edit.set.listeners.get_mut(&names::inbound(&inbound.section)) {
             protect(listener, &own_mode, identity, edit.proxy.trust_domains, tls_params(&conf).as_ref());
@@ -50,9 +50,9 @@ fn edit(edit: &mut Edit<'_>) {
     }
 }
 
-fn conf_of(rules: &Rules, inbound: &InboundListener, faults: &mut UnappliedPolicies) -> Arc<TlsConf> {
+fn conf_of(rules: &Rules, inbound: &InboundListener, unapplied: &mut UnappliedPolicies) -> Arc<TlsConf> {
     let rules = rules.inbound(&inbound.address, u32::from(inbound.port));
-    rules.and_then(|rules| faults.catch_all(rules)).unwrap_or_default()
+    rules.and_then(|rules| unapplied.catch_all(rules)).unwrap_or_default()
 }
 
 /// The TLS settings of a proxy as a client. MeshTLS sets versions and ciphers for whole meshes, so the proxy uses for
@@ -60,12 +60,12 @@ fn conf_of(rules: &Rules, inbound: &InboundListener, faults: &mut UnappliedPolic
 pub(crate) fn upstream_params(
     rules: &Rules,
     inbounds: &[InboundListener],
-    faults: &mut UnappliedPolicies,
+    unapplied: &mut UnappliedPolicies,
 ) -> Option<TlsParameters> {
     if inbounds.is_empty() {
-        return tls_params(&*faults.read(&rules.without_inbound(), rules.policies.last())?);
+        return tls_params(&*unapplied.read(&rules.without_inbound(), rules.policies.last())?);
     }
-    inbounds.iter().rev().find_map(|inbound| tls_params(&conf_of(rules, inbound, faults)))
+    inbounds.iter().rev().find_map(|inbound| tls_params(&conf_of(rules, inbound, unapplied)))
 }
 
 /// Replaces the filter chains of an inbound according to the mode. Unknown modes are strict.

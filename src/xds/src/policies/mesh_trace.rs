@@ -29,12 +29,12 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 
 fn edit(edit: &mut Edit<'_>) {
     let Some(rules) = &edit.rules.proxy else { return };
-    let Some(conf) = edit.faults.read::<TraceConf>(&rules.conf, rules.origin.last()) else { return };
+    let Some(conf) = edit.unapplied.read::<TraceConf>(&rules.conf, rules.origin.last()) else { return };
     let Some(backend) = conf.backends.as_ref().and_then(|backends| backends.first()) else { return };
     let tracer = match Tracer::of(backend, edit.proxy) {
         Ok(Some(tracer)) => tracer,
         Ok(None) => return,
-        Err(why) => return edit.faults.blame(rules.origin.last(), &why),
+        Err(why) => return edit.unapplied.blame(rules.origin.last(), &why),
     };
     let service = service_name(edit.proxy);
     for listener in edit.set.listeners.values_mut() {

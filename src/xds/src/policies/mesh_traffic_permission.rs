@@ -35,27 +35,27 @@ fn edit(edit: &mut Edit<'_>) {
     let listeners = edit.set.listeners.values_mut();
     for listener in listeners.filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress)) {
         let rules = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
-        let mut permissions = permissions(rules, edit.faults);
+        let mut permissions = permissions(rules, edit.unapplied);
         if listener.origin == Origin::Inbound {
             permissions.remove_external_services();
         }
         for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
             let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
             let longest = rules.and_then(|rules| rules.rules.iter().max_by_key(denials));
-            edit.faults.blame(longest.map(|rule| &rule.origin.policy), why);
+            edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), why);
         }
         protect(listener, &permissions);
     }
 }
 
-fn permissions(rules: Option<&InboundRules>, faults: &mut UnappliedPolicies) -> Permissions {
+fn permissions(rules: Option<&InboundRules>, unapplied: &mut UnappliedPolicies) -> Permissions {
     let rules = rules.map(|rules| rules.rules.as_slice()).unwrap_or_default();
-    Permissions(rules.iter().map(|rule| permission(rule, faults)).collect())
+    Permissions(rules.iter().map(|rule| permission(rule, unapplied)).collect())
 }
 
-fn permission(rule: &InboundRule, faults: &mut UnappliedPolicies) -> Permission {
+fn permission(rule: &InboundRule, unapplied: &mut UnappliedPolicies) -> Permission {
     let policy = &rule.origin.policy;
-    let conf: Option<Arc<TrafficPermissionConf>> = faults.read(&rule.conf, Some(policy));
+    let conf: Option<Arc<TrafficPermissionConf>> = unapplied.read(&rule.conf, Some(policy));
     Permission { policy: policy.kri.to_string(), conf }
 }
 

@@ -37,18 +37,18 @@ pub const POLICIES: &[PolicyPlugin] = &[
     super::mesh_proxy_patch::POLICY,
 ];
 
-/// Applies all policies to a part of the configuration. `faults` lists what could not be applied; the
+/// Applies all policies to a part of the configuration. `unapplied` lists what could not be applied; the
 /// rest is in force.
 pub fn apply(
     part: Part,
     rules: &BTreeMap<Kind, Rules>,
     proxy: &ProxyTraits<'_>,
     set: &mut ResourceSet,
-    faults: &mut UnappliedPolicies,
+    unapplied: &mut UnappliedPolicies,
 ) {
     for policy in POLICIES {
         let none = Rules::none(policy.kind);
-        policy.apply(part, rules.get(&policy.kind).unwrap_or(&none), proxy, set, faults);
+        policy.apply(part, rules.get(&policy.kind).unwrap_or(&none), proxy, set, unapplied);
     }
 }
 

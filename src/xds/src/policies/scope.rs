@@ -93,11 +93,11 @@ impl PolicyPlugin {
         rules: &Rules,
         proxy: &ProxyTraits<'_>,
         set: &mut ResourceSet,
-        faults: &mut UnappliedPolicies,
+        unapplied: &mut UnappliedPolicies,
     ) {
         if let Some(visible) = self.visible_rules(part, rules) {
             let proxy = self.visible_traits(part, rules, proxy);
-            (self.edit)(&mut Edit { rules: &visible, proxy: &proxy, set, faults });
+            (self.edit)(&mut Edit { rules: &visible, proxy: &proxy, set, unapplied });
         }
     }
 

@@ -10,8 +10,8 @@ use crate::resource_set::ResourceSet;
 
 impl ProxyContext<'_> {
     /// Lets the policies edit a part of the configuration.
-    pub(super) fn edit(&self, part: Part, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
-        self.edit_as(&self.traits(), part, set, faults);
+    pub(super) fn edit(&self, part: Part, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
+        self.edit_as(&self.traits(), part, set, unapplied);
     }
 
     /// The same, with what the policies may know of the proxy.
@@ -20,11 +20,11 @@ impl ProxyContext<'_> {
         traits: &ProxyTraits<'_>,
         part: Part,
         set: &mut ResourceSet,
-        faults: &mut Vec<Unapplied>,
+        unapplied: &mut Vec<Unapplied>,
     ) {
         let mut found = UnappliedPolicies::default();
         policies::apply(part, &self.rules, traits, set, &mut found);
-        faults.extend(found.0);
+        unapplied.extend(found.0);
         guards::wait_for_handshakes(set);
         guards::refuse_resumption(set);
         guards::protect_ingress(set);
@@ -70,10 +70,10 @@ impl ProxyContext<'_> {
 
     /// Removes resources that Envoy would reject. A cluster without endpoints, or endpoints without a
     /// cluster, would block all endpoints of the proxy.
-    pub(super) fn drop_invalid(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
+    pub(super) fn drop_invalid(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
         let key = &self.entry.resource.key;
         let mut refuse = |what: &str, name: &str, why: &str| {
-            faults.push(Unapplied {
+            unapplied.push(Unapplied {
                 key: key.clone(),
                 reason: UnappliedReason::InvalidConfiguration,
                 message: format!("{what} \"{name}\" is left out: {why}"),

@@ -16,14 +16,14 @@ const TYPES: [ResourceType; 4] =
 #[derive(Debug, Default)]
 pub(super) struct EncodedPart {
     layers: [Layer; TYPES.len()],
-    faults: Vec<Unapplied>,
+    unapplied: Vec<Unapplied>,
     /// Whether it contains the DNS names of destinations.
     pub(super) has_names: bool,
 }
 
 impl EncodedPart {
     /// A part with these resources. The version of each is the hash of its content.
-    pub(super) fn new(resources: Vec<Arc<EncodedResource>>, faults: Vec<Unapplied>) -> Self {
+    pub(super) fn new(resources: Vec<Arc<EncodedResource>>, unapplied: Vec<Unapplied>) -> Self {
         let clusters = resources.iter().filter(|resource| resource.ty == ResourceType::Cluster);
         let clusters: BTreeMap<_, _> = clusters.map(|cluster| (&cluster.name, cluster)).collect();
         let entry = |resource: &Arc<EncodedResource>| match clusters
@@ -34,7 +34,7 @@ impl EncodedPart {
             None => VersionedResource { resource: Arc::clone(resource), version: resource.hash },
         };
         let layer = |ty| resources.iter().filter(|resource| resource.ty == ty).map(entry).collect();
-        Self { layers: TYPES.map(layer), faults, has_names: false }
+        Self { layers: TYPES.map(layer), unapplied, has_names: false }
     }
 
     /// Marks the part as containing the DNS names of destinations.
@@ -81,11 +81,11 @@ impl ProxyParts {
             let config = TypeConfig::new(layers);
             (ty, if let Some(former) = former { config.or_same(former.of(ty)) } else { config })
         };
-        let of_own = self.all().into_iter().flatten().flat_map(|part| &part.faults);
-        let mut faults: Vec<_> = of_own.chain(&outbounds.faults).cloned().collect();
-        faults.sort();
-        faults.dedup();
-        let config = ProxyConfig::new(TYPES.into_iter().enumerate().map(resources), faults);
+        let of_own = self.all().into_iter().flatten().flat_map(|part| &part.unapplied);
+        let mut unapplied: Vec<_> = of_own.chain(&outbounds.unapplied).cloned().collect();
+        unapplied.sort();
+        unapplied.dedup();
+        let config = ProxyConfig::new(TYPES.into_iter().enumerate().map(resources), unapplied);
         match former {
             Some(former) if former.shares_all(&config) => Arc::clone(former),
             Some(_) | None => Arc::new(config),

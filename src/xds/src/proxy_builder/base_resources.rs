@@ -27,8 +27,8 @@ use crate::view::scope::ServiceAddresses;
 
 impl ProxyContext<'_> {
     /// The base resources, before policies edit them.
-    pub(super) fn base_resources(&self, faults: &mut Vec<Unapplied>) -> ResourceSet {
-        let mut set = self.admin(faults);
+    pub(super) fn base_resources(&self, unapplied: &mut Vec<Unapplied>) -> ResourceSet {
+        let mut set = self.admin(unapplied);
         if let Some(inputs) = &self.passthrough {
             set.append(transparent_proxy::generate(inputs));
             if self.is_passthrough_closed_by_default() {
@@ -36,8 +36,8 @@ impl ProxyContext<'_> {
             }
         }
         set.append(self.direct_access());
-        self.zone_ingress(&mut set, faults);
-        self.zone_egress(&mut set, faults);
+        self.zone_ingress(&mut set, unapplied);
+        self.zone_egress(&mut set, unapplied);
         set
     }
 
@@ -54,7 +54,7 @@ impl ProxyContext<'_> {
     }
 
     /// Certificates and trust bundles. Policies cannot edit them.
-    pub(super) fn secrets(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
+    pub(super) fn secrets(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
         let identity = self.inputs.identity.as_deref();
         match identity.map(|identity| (identity, &identity.source)) {
             Some((identity, IdentitySource::Issued { chain_pem, key_pem })) => {
@@ -77,8 +77,8 @@ impl ProxyContext<'_> {
         {
             set.add_secret(Origin::MeshTrust, bundle);
         }
-        let of_trusts = self.view.faults().filter(|(key, _)| key.kind == model::registry::MESH_TRUST);
-        faults.extend(of_trusts.map(|(key, why)| Unapplied {
+        let of_trusts = self.view.invalid().filter(|(key, _)| key.kind == model::registry::MESH_TRUST);
+        unapplied.extend(of_trusts.map(|(key, why)| Unapplied {
             key: key.clone(),
             reason: UnappliedReason::InvalidResource,
             message: why.to_owned(),
@@ -92,7 +92,7 @@ impl ProxyContext<'_> {
         }
     }
 
-    fn fault(&self, message: impl ToString) -> Unapplied {
+    fn problem(&self, message: impl ToString) -> Unapplied {
         Unapplied {
             key: self.entry.resource.key.clone(),
             reason: UnappliedReason::InvalidConfiguration,
@@ -100,7 +100,7 @@ impl ProxyContext<'_> {
         }
     }
 
-    fn admin(&self, faults: &mut Vec<Unapplied>) -> ResourceSet {
+    fn admin(&self, unapplied: &mut Vec<Unapplied>) -> ResourceSet {
         let metadata = &self.inputs.metadata;
         let none = AdminCerts::default();
         let readiness_socket_path = if self.has(Feature::ReadinessUnixSocket) {
@@ -118,7 +118,7 @@ impl ProxyContext<'_> {
             certs: self.inputs.admin.as_deref().unwrap_or(&none),
         };
         admin::generate(&inputs).unwrap_or_else(|error| {
-            faults.push(self.fault(error));
+            unapplied.push(self.problem(error));
             ResourceSet::new()
         })
     }
@@ -161,7 +161,7 @@ impl ProxyContext<'_> {
         ListenerLocation { work_dir: &self.inputs.metadata.work_dir, ipv6: self.inputs.metadata.ipv6_enabled }
     }
 
-    fn zone_egress(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
+    fn zone_egress(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
         let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneEgress);
         let Some(identity) = self.identity.as_ref().filter(|_| !listeners.is_empty()) else { return };
         let mut services = Vec::new();
@@ -171,7 +171,7 @@ impl ProxyContext<'_> {
             match external_destination(resource, spec, |name, takes| self.view.secret_material(name, takes)) {
                 Ok(service) => services.push(service),
                 Err(error) => {
-                    faults.push(Unapplied {
+                    unapplied.push(Unapplied {
                         key: destination.key.clone(),
                         reason: UnappliedReason::InvalidConfiguration,
                         message: error.to_string(),
@@ -193,7 +193,7 @@ impl ProxyContext<'_> {
                     || Key::new(registry::MESH_EXTERNAL_SERVICE, self.view.mesh(), &kri.name),
                     |destination| destination.key.clone(),
                 );
-                faults.push(Unapplied {
+                unapplied.push(Unapplied {
                     key,
                     reason: UnappliedReason::InvalidConfiguration,
                     message: error.to_string(),

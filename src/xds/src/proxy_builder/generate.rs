@@ -36,18 +36,19 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
 impl ProxyContext<'_> {
     /// The whole configuration in one part, for policies that can edit anything.
     fn whole_part(&self) -> EncodedPart {
-        let mut faults = self.outbounds.faults.clone();
-        let mut set = self.base_resources(&mut faults);
+        let mut unapplied = self.outbounds.unapplied.clone();
+        let mut set = self.base_resources(&mut unapplied);
         self.dns(&mut set);
         set.append(self.inbound_resources());
         let usable = self.usable_endpoints();
-        let outbounds = self.routed(&self.outbounds.list, &usable, &mut faults);
-        faults.extend(outbounds.clusters.values().filter_map(|cluster| usable.fault(cluster.destination.as_ref()?)));
+        let outbounds = self.routed(&self.outbounds.list, &usable, &mut unapplied);
+        unapplied
+            .extend(outbounds.clusters.values().filter_map(|cluster| usable.problem(cluster.destination.as_ref()?)));
         set.append(outbounds);
         self.view.cache.count(Count::Proxy);
-        let (mut set, mut faults) = self.edited(Part::Whole, set, faults);
-        self.secrets(&mut set, &mut faults);
-        self.encoded_part(set, faults)
+        let (mut set, mut unapplied) = self.edited(Part::Whole, set, unapplied);
+        self.secrets(&mut set, &mut unapplied);
+        self.encoded_part(set, unapplied)
     }
 
     /// Leaves out the DNS names when they can be shared, that is, when policies add no other documents to
@@ -56,16 +57,16 @@ impl ProxyContext<'_> {
         self.view.cache.count(Count::Proxy);
         // This part is not cached when it depends on other dataplanes, so policies may read everything.
         let part = if self.depends_on_others() { Part::Whole } else { Part::Base };
-        let mut faults = Vec::new();
-        let set = self.base_resources(&mut faults);
-        let (set, faults) = self.edited(part, set, faults);
+        let mut unapplied = Vec::new();
+        let set = self.base_resources(&mut unapplied);
+        let (set, unapplied) = self.edited(part, set, unapplied);
         if !set.listeners.contains_key(DYNAMIC_CONFIG) {
-            return self.encoded_part(set, faults);
+            return self.encoded_part(set, unapplied);
         }
-        let mut faults = Vec::new();
-        let mut set = self.base_resources(&mut faults);
+        let mut unapplied = Vec::new();
+        let mut set = self.base_resources(&mut unapplied);
         self.dns(&mut set);
-        self.finished(part, set, faults).with_names()
+        self.finished(part, set, unapplied).with_names()
     }
 
     /// The DNS names of destinations, shared by all proxies with the same ones; `None` when the proxy
@@ -82,24 +83,24 @@ impl ProxyContext<'_> {
     }
 
     pub(super) fn secret_part(&self) -> EncodedPart {
-        let (mut set, mut faults) = (ResourceSet::new(), Vec::new());
-        self.secrets(&mut set, &mut faults);
-        self.encoded_part(set, faults)
+        let (mut set, mut unapplied) = (ResourceSet::new(), Vec::new());
+        self.secrets(&mut set, &mut unapplied);
+        self.encoded_part(set, unapplied)
     }
 
     /// Applies policies to a part, checks it, and encodes it.
-    pub(super) fn finished(&self, part: Part, set: ResourceSet, faults: Vec<Unapplied>) -> EncodedPart {
-        let (set, faults) = self.edited(part, set, faults);
-        self.encoded_part(set, faults)
+    pub(super) fn finished(&self, part: Part, set: ResourceSet, unapplied: Vec<Unapplied>) -> EncodedPart {
+        let (set, unapplied) = self.edited(part, set, unapplied);
+        self.encoded_part(set, unapplied)
     }
 
     pub(super) fn edited(
         &self,
         part: Part,
         mut set: ResourceSet,
-        mut faults: Vec<Unapplied>,
+        mut unapplied: Vec<Unapplied>,
     ) -> (ResourceSet, Vec<Unapplied>) {
-        self.edit(part, &mut set, &mut faults);
+        self.edit(part, &mut set, &mut unapplied);
         if part != Part::Inbounds {
             let rules = |kind: Kind| {
                 let policy = POLICIES.iter().find(|policy| policy.kind == kind)?;
@@ -107,11 +108,11 @@ impl ProxyContext<'_> {
             };
             otel::publish(rules, &self.traits(), &mut set);
         }
-        self.drop_invalid(&mut set, &mut faults);
-        (set, faults)
+        self.drop_invalid(&mut set, &mut unapplied);
+        (set, unapplied)
     }
 
-    pub(super) fn encoded_part(&self, mut set: ResourceSet, faults: Vec<Unapplied>) -> EncodedPart {
+    pub(super) fn encoded_part(&self, mut set: ResourceSet, unapplied: Vec<Unapplied>) -> EncodedPart {
         guards::keep_sockets_private(&mut set);
         let messages = set.finish();
         let mut resources = Vec::new();
@@ -127,7 +128,7 @@ impl ProxyContext<'_> {
         for message in &messages.secrets {
             resources.push(self.encoded(ResourceType::Secret, &message.name, message));
         }
-        EncodedPart::new(resources, faults)
+        EncodedPart::new(resources, unapplied)
     }
 }
 

@@ -22,7 +22,7 @@ use crate::view::InboundFields;
 pub(super) struct InboundTemplates {
     listeners: Vec<Template>,
     clusters: Vec<Template>,
-    faults: Vec<Unapplied>,
+    unapplied: Vec<Unapplied>,
 }
 
 impl ProxyContext<'_> {
@@ -55,7 +55,7 @@ impl ProxyContext<'_> {
         };
         let listeners = class.listeners.iter().filter_map(|common| filled(common, |own| &own.listener));
         let clusters = class.clusters.iter().filter_map(|common| filled(common, |own| &own.cluster));
-        EncodedPart::new(listeners.chain(clusters).collect(), class.faults.clone())
+        EncodedPart::new(listeners.chain(clusters).collect(), class.unapplied.clone())
     }
 
     fn inbound_fields(&self) -> Box<[InboundFields]> {
@@ -69,9 +69,9 @@ impl ProxyContext<'_> {
 
     fn make_inbound_templates(&self) -> InboundTemplates {
         self.view.cache.count(Count::Inbounds);
-        let (mut set, mut faults) = (self.inbound_resources(), Vec::new());
-        self.edit(Part::Inbounds, &mut set, &mut faults);
-        self.drop_invalid(&mut set, &mut faults);
+        let (mut set, mut unapplied) = (self.inbound_resources(), Vec::new());
+        self.edit(Part::Inbounds, &mut set, &mut unapplied);
+        self.drop_invalid(&mut set, &mut unapplied);
         let messages = set.finish();
         let listener = |message| {
             let common = inbound::common_of_listener(message);
@@ -82,7 +82,7 @@ impl ProxyContext<'_> {
             Template::new(ResourceType::Cluster, &common.name, &common)
         };
         let listeners = messages.listeners.into_iter().map(listener).collect();
-        InboundTemplates { listeners, clusters: messages.clusters.into_iter().map(cluster).collect(), faults }
+        InboundTemplates { listeners, clusters: messages.clusters.into_iter().map(cluster).collect(), unapplied }
     }
 
     /// Hash of all inputs of the templates; `None` when policies read more of the proxy, so that the

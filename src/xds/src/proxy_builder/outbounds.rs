@@ -37,14 +37,17 @@ pub(super) struct OutboundResources {
     clusters: Vec<(Arc<EncodedResource>, Option<Kri>)>,
     /// Other destinations that its routes lead to, and the hash of the rules with which their clusters were made.
     backends: Vec<(Kri, InputsHash)>,
-    faults: Vec<Unapplied>,
+    unapplied: Vec<Unapplied>,
 }
 
 impl OutboundResources {
     /// About its memory, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let resources = self.listeners.iter().chain(self.clusters.iter().map(|(cluster, _)| cluster));
-        resources.map(|resource| resource.body.len()).chain(self.faults.iter().map(|fault| fault.message.len())).sum()
+        resources
+            .map(|resource| resource.body.len())
+            .chain(self.unapplied.iter().map(|problem| problem.message.len()))
+            .sum()
     }
 }
 
@@ -54,7 +57,7 @@ pub(super) struct OutboundPart {
     pub(super) listeners: Layer,
     pub(super) clusters: Layer,
     pub(super) endpoints: Layer,
-    pub(super) faults: Vec<Unapplied>,
+    pub(super) unapplied: Vec<Unapplied>,
     /// Keeps the cached pieces alive while a view uses them.
     _kept: Vec<Arc<OutboundResources>>,
     _affinity: Option<Arc<Affinity>>,
@@ -172,7 +175,7 @@ impl ProxyContext<'_> {
 
     fn make_outbound_part(&self, traits: InputsHash, affinity: Option<Arc<Affinity>>) -> OutboundPart {
         self.view.cache.count(Count::OutboundPart);
-        let mut part = OutboundPart { faults: self.outbounds.faults.clone(), ..OutboundPart::default() };
+        let mut part = OutboundPart { unapplied: self.outbounds.unapplied.clone(), ..OutboundPart::default() };
         let outbounds = self.outbound_resources(traits, &mut part._kept);
         let (mut listeners, mut clusters, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
         let destinations = self.usable_endpoints();
@@ -187,10 +190,10 @@ impl ProxyContext<'_> {
                     let resource =
                         self.endpoint_set(&destinations, &cluster.name, destination, endpoint_traits, &labels);
                     endpoints.push(VersionedResource::endpoints(resource, cluster));
-                    part.faults.extend(destinations.fault(destination));
+                    part.unapplied.extend(destinations.problem(destination));
                 }
             }
-            part.faults.extend(resources.faults.iter().cloned());
+            part.unapplied.extend(resources.unapplied.iter().cloned());
         }
         part._affinity = affinity;
         let cache = &self.view.cache;
@@ -213,10 +216,10 @@ impl ProxyContext<'_> {
 
     fn make_outbound_resources(&self, outbound: &OutboundListener) -> OutboundResources {
         self.view.cache.count(Count::Outbound);
-        let mut faults = Vec::new();
-        let mut set = self.routed(std::slice::from_ref(outbound), &WithoutEndpoints(self.view), &mut faults);
-        self.edit(Part::Outbound, &mut set, &mut faults);
-        self.drop_invalid(&mut set, &mut faults);
+        let mut unapplied = Vec::new();
+        let mut set = self.routed(std::slice::from_ref(outbound), &WithoutEndpoints(self.view), &mut unapplied);
+        self.edit(Part::Outbound, &mut set, &mut unapplied);
+        self.drop_invalid(&mut set, &mut unapplied);
         let backends = set.clusters.values().filter_map(|cluster| cluster.destination.as_ref());
         let backends = backends.filter(|backend| **backend != outbound.destination);
         let backends = backends.map(|backend| (backend.clone(), self.rules_digest(backend))).collect();
@@ -230,7 +233,7 @@ impl ProxyContext<'_> {
             let message = cluster.pack();
             (self.encoded(ResourceType::Cluster, &message.name, &message), destination)
         });
-        OutboundResources { listeners, clusters: clusters.collect(), backends, faults }
+        OutboundResources { listeners, clusters: clusters.collect(), backends, unapplied }
     }
 
     /// Listeners, clusters and endpoints of outbounds, with routes applied.
@@ -238,7 +241,7 @@ impl ProxyContext<'_> {
         &self,
         outbounds: &[OutboundListener],
         destinations: &dyn Destinations,
-        faults: &mut Vec<Unapplied>,
+        unapplied: &mut Vec<Unapplied>,
     ) -> ResourceSet {
         let inputs =
             OutboundInputs { outbounds, traits: &self.outbound_traits, identity: self.identity.as_ref(), destinations };
@@ -247,23 +250,23 @@ impl ProxyContext<'_> {
         let mut set = ResourceSet::new();
         mesh_http_route::generate(
             &inputs,
-            |outbound| HttpRules::of(http.to.compute(&outbound.destination)?, faults),
+            |outbound| HttpRules::of(http.to.compute(&outbound.destination)?, unapplied),
             &mut set,
         );
         mesh_tcp_route::generate(
             &inputs,
-            |outbound| TcpRules::of(&tcp, &http, &outbound.destination, faults),
+            |outbound| TcpRules::of(&tcp, &http, &outbound.destination, unapplied),
             &mut set,
         );
         for outbound in outbounds {
-            faults
-                .extend([&http, &tcp].into_iter().flat_map(|rules| self.backend_faults(rules, &outbound.destination)));
+            unapplied
+                .extend([&http, &tcp].into_iter().flat_map(|rules| self.unused_backends(rules, &outbound.destination)));
         }
         set
     }
 
     /// The first backend of each item of a route that would have a destination if it named its namespace and zone.
-    fn backend_faults(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = Unapplied> {
+    fn unused_backends(&self, routes: &Rules, called: &Kri) -> impl Iterator<Item = Unapplied> {
         routes.to.compute(called).into_iter().flat_map(|rule| &rule.origin).filter_map(move |item| {
             let referrer = self.view.settings().referrer(&item.policy.kri.namespace, Some(called));
             let (index, why) = (item.rule_index, Unresolved::OnlyElsewhere);

@@ -87,7 +87,7 @@ impl ProxyContext<'_> {
     }
 }
 
-/// Faults have the name of the last policy.
+/// Errors have the name of the last policy.
 fn proxy_conf(rules: &Rules) -> impl Hash {
     let proxy = rules.proxy.as_ref();
     (

@@ -26,13 +26,13 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow,
 /// The outbounds that a Dataplane lists itself. One whose destination is not there is left out.
 fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
     let referrer = view.settings().referrer(entry.resource.label(NAMESPACE).unwrap_or_default(), None);
-    let mut fault = None;
+    let mut problem = None;
     let outbound = |(index, outbound): (usize, &model::kinds::dataplane::Outbound)| {
         let reference = reachable_backends::of_outbound(outbound.backend_ref.as_ref()?, &entry.labels)?;
         let meant = referrer.choose(reference.kind, &reference.labels, view.policies().destinations());
         if let Err(why @ Unresolved::OnlyElsewhere) = meant {
             let message = format!("networking.outbound[{index}].backendRef is not used: {why}");
-            fault = Some(Unapplied {
+            problem = Some(Unapplied {
                 key: entry.resource.key.clone(),
                 reason: UnappliedReason::UnresolvedReference,
                 message,
@@ -57,5 +57,5 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
             format!("networking.outbound with port {port} is not used: a later outbound leads to {destination} too");
         Unapplied { key: entry.resource.key.clone(), reason: UnappliedReason::InvalidResource, message }
     });
-    Outbounds::new(list, Vec::new(), fault.into_iter().chain(of_repeated).collect())
+    Outbounds::new(list, Vec::new(), problem.into_iter().chain(of_repeated).collect())
 }

@@ -85,7 +85,7 @@ fn a_sidecar_has_its_admin_passthrough_inbound_dns_outbounds_and_secrets() {
     }
     assert_eq!(world.names("web", ResourceType::Endpoint), [BACKEND, "kri_msvc_m_east__db_http"]);
     assert_eq!(world.names("web", ResourceType::Secret), ["kri_mid_m___identity_", "system_trust_bundle"]);
-    assert_eq!(world.config("web").unwrap().faults, []);
+    assert_eq!(world.config("web").unwrap().unapplied, []);
 }
 
 #[test]

@@ -113,8 +113,8 @@ impl ProxyContext<'_> {
 }
 
 impl UsableEndpoints<'_> {
-    /// A fault of the destination, if it loses endpoints because they are not on other machines.
-    pub(super) fn fault(&self, destination: &Kri) -> Option<Unapplied> {
+    /// Reports the destination if it loses endpoints because they are not on other machines.
+    pub(super) fn problem(&self, destination: &Kri) -> Option<Unapplied> {
         const WHY: &str = "callers connect to no link-local address, to none in ipam.*.cidr, and to loopback only if they are on \
             loopback themselves: give its Dataplanes, or the MeshZoneAddress of its zone, other addresses";
         let endpoints = &self.view.port(destination)?.endpoints;

@@ -85,7 +85,7 @@ impl<'a> Fold<'a> {
             Some(after) => self.view.resources.insert(key.clone(), Arc::clone(after)),
             None => self.view.resources.remove(key),
         };
-        self.view.faults.remove(key);
+        self.view.invalid.remove(key);
         match key.kind {
             kind if kind == registry::DATAPLANE => self.dataplane(key, after),
             kind if kind.is_destination => self.destination(key, after, stored.as_ref()),
@@ -105,7 +105,7 @@ impl<'a> Fold<'a> {
         let entry = after.and_then(|resource| match DataplaneEntry::read(resource, &self.view.settings) {
             Ok(entry) => Some(Arc::new(entry)),
             Err(why) => {
-                self.view.faults.insert(key.clone(), why);
+                self.view.invalid.insert(key.clone(), why);
                 None
             }
         });
@@ -145,7 +145,7 @@ impl<'a> Fold<'a> {
         let read = after.and_then(|resource| match Destination::read(resource) {
             Ok(destination) => Some(Arc::new(self.view.with_confirmed_addresses(destination))),
             Err(why) => {
-                self.view.faults.insert(key.clone(), why);
+                self.view.invalid.insert(key.clone(), why);
                 None
             }
         });
@@ -252,18 +252,18 @@ impl<'a> Fold<'a> {
 
     fn trust(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
         let after = after.map(Trust::read);
-        let fault = after.as_ref().and_then(|trust| trust.fault.clone());
+        let problem = after.as_ref().and_then(|trust| trust.problem.clone());
         let before = match after {
             Some(after) => self.view.trusts.insert(Arc::clone(&key.name), Arc::new(after)),
             None => self.view.trusts.remove(&key.name),
         };
         let cas = trusted_cas(&self.view.trusts);
-        // Proxies report the fault with their secrets, which they make again when this is another `Arc`.
-        if cas != *self.view.trusted_cas || fault != before.and_then(|trust| trust.fault.clone()) {
+        // Proxies report the problem with their secrets, which they make again when this is another `Arc`.
+        if cas != *self.view.trusted_cas || problem != before.and_then(|trust| trust.problem.clone()) {
             self.view.trusted_cas = Arc::new(cas);
             self.touched = Touched::All;
         }
-        self.view.faults.extend(fault.map(|why| (key.clone(), why)));
+        self.view.invalid.extend(problem.map(|why| (key.clone(), why)));
     }
 
     fn zone_address(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {

@@ -37,17 +37,17 @@ pub(super) struct Trust {
     /// The valid bundles (PEM).
     cas: Vec<String>,
     /// Why a bundle is left out.
-    pub(super) fault: Option<String>,
+    pub(super) problem: Option<String>,
 }
 
 impl Trust {
     pub(super) fn read(resource: &Arc<Resource>) -> Self {
         let bundles = resource.spec::<MeshTrust>().into_iter().flat_map(|spec| &spec.ca_bundles);
         let read: Vec<_> = bundles.map(certificates).collect();
-        let fault = read.iter().position(Option::is_none).map(|index| {
+        let problem = read.iter().position(Option::is_none).map(|index| {
             format!("spec.caBundles[{index}] is not trusted: expected only X.509 certificates and revocation lists")
         });
-        Self { resource: Arc::clone(resource), cas: read.into_iter().flatten().collect(), fault }
+        Self { resource: Arc::clone(resource), cas: read.into_iter().flatten().collect(), problem }
     }
 }
 

@@ -50,7 +50,7 @@ pub struct MeshView {
     /// The cache that all proxies of the mesh share.
     pub(crate) cache: crate::proxy_builder::MeshCache,
     /// Invalid resources, with the reason. They are ignored.
-    pub(super) faults: OrdMap<Key, String>,
+    pub(super) invalid: OrdMap<Key, String>,
 }
 
 /// Identifies the destinations of a view with their endpoints, and all that policies can refer to.
@@ -87,7 +87,7 @@ impl MeshView {
             service_addresses: Arc::default(),
             vips: Arc::default(),
             cache: crate::proxy_builder::MeshCache::default(),
-            faults: OrdMap::new(),
+            invalid: OrdMap::new(),
         }
     }
 
@@ -266,8 +266,8 @@ impl MeshView {
     }
 
     /// Invalid resources, with the reason. They are ignored.
-    pub fn faults(&self) -> impl Iterator<Item = (&Key, &str)> {
-        self.faults.iter().map(|(key, why)| (key, why.as_str()))
+    pub fn invalid(&self) -> impl Iterator<Item = (&Key, &str)> {
+        self.invalid.iter().map(|(key, why)| (key, why.as_str()))
     }
 
     /// The same view, built from scratch. Used by tests, and when views are verified.
@@ -297,7 +297,7 @@ impl MeshView {
             ("scopes", self.scopes.is_same(&other.scopes)),
             ("permitted callers", self.access == other.access),
             ("policies", policies(self) == policies(other)),
-            ("faults", self.faults == other.faults),
+            ("invalid", self.invalid == other.invalid),
         ];
         named.into_iter().find(|(_, equal)| !equal).map(|(name, _)| format!("{name} differ"))
     }

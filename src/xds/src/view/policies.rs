@@ -74,7 +74,7 @@ impl Policies {
             backends_of(route).iter().for_each(|labels| routes.insert(&route.resource.key, labels));
         }
         let mut sets = self.sets.clone();
-        if set.policies().is_empty() && set.faults().is_empty() {
+        if set.policies().is_empty() && set.invalid().is_empty() {
             sets.remove(&kind);
         } else {
             sets.insert(kind, Arc::new(set));
@@ -115,8 +115,8 @@ impl Policies {
     }
 
     /// Policies that cannot be read, and so have no effect on anyone.
-    pub fn faults(&self) -> impl Iterator<Item = &policy::InvalidPolicy> {
-        self.sets.values().flat_map(|set| set.faults())
+    pub fn invalid(&self) -> impl Iterator<Item = &policy::InvalidPolicy> {
+        self.sets.values().flat_map(|set| set.invalid())
     }
 
     /// The kinds that have policies.
@@ -177,7 +177,7 @@ impl Policies {
 }
 
 /// The hash of each rule is that of its items. The merged conf is not enough: items are merged again for routes, those of producers
-/// are restricted, and routes and faults have the names of their policies.
+/// are restricted, and routes and errors have the names of their policies.
 fn rule_digests(rules: &ResourceRules) -> BTreeMap<Kri, InputsHash> {
     let mut known = BTreeMap::new();
     let mut of_item = |RuleOrigin { policy, rule_index }: &RuleOrigin| {

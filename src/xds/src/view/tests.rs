@@ -248,9 +248,9 @@ fn every_single_change_gives_scoped_proxies_what_a_rebuild_gives() {
 fn the_small_mesh_is_read_without_faults() {
     let first: Vec<_> = universe().iter().map(|variants| variants[0].clone()).collect();
     let mut world = World::new(&first);
-    assert_eq!(world.view.faults().collect::<Vec<_>>(), []);
+    assert_eq!(world.view.invalid().collect::<Vec<_>>(), []);
     for name in PROXIES {
-        assert_eq!(world.config(name).unwrap().faults, [], "{name}");
+        assert_eq!(world.config(name).unwrap().unapplied, [], "{name}");
     }
 }
 
@@ -350,7 +350,7 @@ fn a_zone_ingress_does_not_connect_to_zone_ingresses() {
     {
         world.put(&dataplane("web", address));
         assert_eq!(versions(&mut world) != without_endpoints, is_used, "{address}");
-        assert_eq!(world.config("a").unwrap().faults.is_empty(), is_used, "{address}");
+        assert_eq!(world.config("a").unwrap().unapplied.is_empty(), is_used, "{address}");
     }
 }
 
@@ -378,12 +378,12 @@ fn a_zone_ingress_leads_nobody_to_its_own_machine() {
         let endpoints = |world: &mut World| {
             let config = world.config("in").unwrap();
             let versions: Vec<_> = config.of(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect();
-            (versions, config.faults.iter().map(|fault| fault.key.name.to_string()).collect::<Vec<_>>())
+            (versions, config.unapplied.iter().map(|problem| problem.key.name.to_string()).collect::<Vec<_>>())
         };
         let (none, _) = endpoints(&mut world);
         world.put(&dataplane("web", endpoint));
-        let (versions, faults) = endpoints(&mut world);
-        assert_eq!((versions != none, faults == ["web"]), (is_used, !is_used), "{own:?} {endpoint}");
+        let (versions, unapplied) = endpoints(&mut world);
+        assert_eq!((versions != none, unapplied == ["web"]), (is_used, !is_used), "{own:?} {endpoint}");
     }
 }
 
@@ -420,13 +420,13 @@ fn a_trust_without_certificates_is_left_out() {
         let spec = json!({"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": text}}]});
         let other = json!({"type": "MeshTrust", "name": "other", "spec": spec});
         let mut world = World::new(&[dataplane("web", "10.0.0.1"), trust("own")]);
-        assert_eq!(world.config("web").unwrap().faults, []);
+        assert_eq!(world.config("web").unwrap().unapplied, []);
         world.put(&other);
         assert_eq!(world.view.trusted_cas().get("other"), is_trusted.then(|| vec![good.clone()]).as_ref(), "{text}");
-        assert_eq!(world.config("web").unwrap().faults.len(), usize::from(!is_trusted));
+        assert_eq!(world.config("web").unwrap().unapplied.len(), usize::from(!is_trusted));
         assert!(world.view.trusted_cas().contains_key("m.east.mesh.local"));
         world.delete(&other);
-        assert_eq!(world.config("web").unwrap().faults, []);
+        assert_eq!(world.config("web").unwrap().unapplied, []);
     }
 }
 

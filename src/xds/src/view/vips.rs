@@ -20,15 +20,19 @@ pub struct Outbounds {
     /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
-    pub faults: Vec<Unapplied>,
+    pub unapplied: Vec<Unapplied>,
     /// A hash of the other fields.
     pub hash: InputsHash,
 }
 
 impl Outbounds {
-    pub(crate) fn new(list: Vec<OutboundListener>, names_only: Vec<OutboundListener>, faults: Vec<Unapplied>) -> Self {
-        let hash = digest((&list, &names_only, &faults));
-        Self { list: Arc::new(list), names_only: Arc::new(names_only), faults, hash }
+    pub(crate) fn new(
+        list: Vec<OutboundListener>,
+        names_only: Vec<OutboundListener>,
+        unapplied: Vec<Unapplied>,
+    ) -> Self {
+        let hash = digest((&list, &names_only, &unapplied));
+        Self { list: Arc::new(list), names_only: Arc::new(names_only), unapplied, hash }
     }
 
     /// The same without listeners at these addresses.
@@ -39,7 +43,7 @@ impl Outbounds {
         }
         let (mut names_only, list): (Vec<_>, _) = self.list.iter().cloned().partition(is_left_out);
         names_only.extend_from_slice(&self.names_only);
-        Self::new(list, names_only, self.faults.clone())
+        Self::new(list, names_only, self.unapplied.clone())
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) fn log(
     destination: &Kri,
     operators: &Operators,
     proxy: &ProxyTraits<'_>,
-    faults: &mut UnappliedPolicies,
+    unapplied: &mut UnappliedPolicies,
 ) -> Vec<ClusterResource> {
     hcm.access_log.extend(shared.filtered(Some(&of_other_routes())));
     let mut own: BTreeMap<String, Loggers> = BTreeMap::new();
@@ -44,7 +44,7 @@ pub(super) fn log(
             continue;
         }
         let rule = rules.for_route(&kri, destination);
-        let Some(conf) = faults.to::<AccessLogConf>(rule.as_ref()) else { continue };
+        let Some(conf) = unapplied.to::<AccessLogConf>(rule.as_ref()) else { continue };
         // Kuma reads the section without its underscores, and writes it so.
         let text = kri.with_section(&kri.section.replace('_', "")).to_string();
         let note = string_struct([(ROUTE_KEY, text.as_str())]);

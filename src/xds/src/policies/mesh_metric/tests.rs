@@ -44,9 +44,9 @@ fn prometheus_reads_through_a_listener_of_its_own() {
 fn metrics_that_should_have_tls_are_not_served_in_plain_text() {
     for (mode, is_served) in [("Disabled", true), ("ProvidedTLS", false)] {
         let spec = json!({"default": {"backends": [{"type": "Prometheus", "prometheus": {"tls": {"mode": mode}}}]}});
-        let (set, faults) = World::new().policy(POLICY.kind, spec).edited_by(POLICY);
+        let (set, unapplied) = World::new().policy(POLICY.kind, spec).edited_by(POLICY);
         let has_port = set.listeners.contains_key("system_meshmetric_prometheus_default-backend");
-        assert_eq!((has_port, faults.0.is_empty()), (is_served, is_served), "{mode}");
+        assert_eq!((has_port, unapplied.0.is_empty()), (is_served, is_served), "{mode}");
     }
 }
 

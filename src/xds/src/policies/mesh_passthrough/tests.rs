@@ -9,8 +9,8 @@ use crate::resource_set::ResourceSet;
 const PASSTHROUGH: &str = "self_transparentproxy_passthrough_outbound_ipv4";
 
 fn edited(default: Value) -> ResourceSet {
-    let (set, faults) = World::new().policy(POLICY.kind, json!({ "default": default })).edited_by(POLICY);
-    assert!(faults.0.is_empty(), "{faults:?}");
+    let (set, unapplied) = World::new().policy(POLICY.kind, json!({ "default": default })).edited_by(POLICY);
+    assert!(unapplied.0.is_empty(), "{unapplied:?}");
     set
 }
 

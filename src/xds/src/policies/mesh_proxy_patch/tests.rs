@@ -14,11 +14,11 @@ fn patched(modifications: Value) -> (ResourceSet, UnappliedPolicies) {
 
 #[test]
 fn clusters_are_added_removed_and_merged() {
-    let (set, faults) = patched(json!([
+    let (set, unapplied) = patched(json!([
         {"cluster": {"operation": "Add", "value": "{name: extra, connect_timeout: 3s, type: STATIC}"}},
         {"cluster": {"operation": "Remove", "match": {"name": "self_inbound_dp_db"}}},
         {"cluster": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "connectTimeout: 0.5s"}}]));
-    assert_eq!(faults, UnappliedPolicies::default());
+    assert_eq!(unapplied, UnappliedPolicies::default());
     assert_eq!(cluster(&set, "extra"), json!({"name": "extra", "connectTimeout": "3s", "type": "STATIC"}));
     assert!(!set.clusters.contains_key("self_inbound_dp_db"));
     let inbound = cluster(&set, "self_inbound_dp_80");
@@ -40,8 +40,9 @@ fn thresholds_are_merged_by_priority() {
 
 #[test]
 fn a_member_of_a_oneof_replaces_the_others() {
-    let (set, faults) = patched(json!([{"cluster": {"operation": "Patch", "value": "cluster_type: {name: other}"}}]));
-    assert_eq!(faults, UnappliedPolicies::default());
+    let (set, unapplied) =
+        patched(json!([{"cluster": {"operation": "Patch", "value": "cluster_type: {name: other}"}}]));
+    assert_eq!(unapplied, UnappliedPolicies::default());
     let cluster = cluster(&set, &kri_of("api"));
     assert_eq!((cluster.get("type"), &cluster["clusterType"]), (None, &json!({"name": "other"})));
     assert!(set.endpoints.is_empty());
@@ -49,11 +50,11 @@ fn a_member_of_a_oneof_replaces_the_others() {
 
 #[test]
 fn go_durations_and_snake_case_paths_are_accepted() {
-    let (set, faults) = patched(json!([
+    let (set, unapplied) = patched(json!([
         {"cluster": {"operation": "Patch", "value": "{outlierDetection: {interval: 3h}, altStatName: 3h}"}},
         {"cluster": {"operation": "Patch", "jsonPatches": [
             {"op": "add", "path": "/outlier_detection/base_ejection_time", "value": "1m500ms"}]}}]));
-    assert_eq!(faults, UnappliedPolicies::default());
+    assert_eq!(unapplied, UnappliedPolicies::default());
     let cluster = cluster(&set, &kri_of("api"));
     assert_eq!(cluster["outlierDetection"], json!({"interval": "10800s", "baseEjectionTime": "60.500s"}));
     assert_eq!(cluster["altStatName"], "3h");
@@ -61,12 +62,12 @@ fn go_durations_and_snake_case_paths_are_accepted() {
 
 #[test]
 fn json_patches_may_reach_what_is_not_there() {
-    let (set, faults) = patched(json!([
+    let (set, unapplied) = patched(json!([
         {"listener": {"operation": "Patch", "match": {"name": "inbound:passthrough:ipv4"}, "jsonPatches": [
             {"op": "add", "path": "/metadata/filterMetadata/a/b", "value": "c"},
             {"op": "remove", "path": "/nothing/here"},
             {"op": "replace", "path": "/filterChains/-1/filters/0/name", "value": "renamed"}]}}]));
-    assert_eq!(faults, UnappliedPolicies::default());
+    assert_eq!(unapplied, UnappliedPolicies::default());
     let passthrough = listener(&set, "self_transparentproxy_passthrough_inbound_ipv4");
     assert_eq!(passthrough["metadata"], json!({"filterMetadata": {"a": {"b": "c"}}}));
     assert_eq!(passthrough["filterChains"][0]["filters"][0]["name"], "renamed");
@@ -77,10 +78,10 @@ fn filters_are_placed_and_merged_by_their_configuration() {
     let lua = "{name: envoy.filters.http.lua, typedConfig: {'@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua, defaultSourceCode: {inlineString: x}}}";
     let tcp = "{typedConfig: {'@type': type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy, idleTimeout: 9s}}";
     let router = json!({"name": "envoy.filters.http.router", "listenerTags": {"app": "*"}});
-    let (set, faults) = patched(json!([
+    let (set, unapplied) = patched(json!([
         {"httpFilter": {"operation": "AddBefore", "match": router, "value": lua}},
         {"networkFilter": {"operation": "Patch", "match": {"name": "envoy.filters.network.tcp_proxy", "origin": "inbound"}, "value": tcp}}]));
-    assert_eq!(faults, UnappliedPolicies::default());
+    assert_eq!(unapplied, UnappliedPolicies::default());
     let names = |name: &str| {
         let filters = listener(&set, name)["filterChains"][0]["filters"][0]["typedConfig"]["httpFilters"].clone();
         filters.as_array().expect("filters").iter().map(|filter| filter["name"].clone()).collect::<Vec<_>>()
@@ -95,9 +96,9 @@ fn filters_are_placed_and_merged_by_their_configuration() {
 fn a_patch_for_websockets_takes_the_place_of_what_proxies_allow_by_themselves() {
     let hcm = "{typedConfig: {'@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager, upgradeConfigs: [{upgradeType: WebSocket, enabled: false}]}}";
     let name = "envoy.filters.network.http_connection_manager";
-    let (set, faults) =
+    let (set, unapplied) =
         patched(json!([{"networkFilter": {"operation": "Patch", "match": {"name": name}, "value": hcm}}]));
-    assert_eq!(faults, UnappliedPolicies::default());
+    assert_eq!(unapplied, UnappliedPolicies::default());
     let inbound = listener(&set, "self_inbound_dp_80");
     let upgrades = &inbound["filterChains"][0]["filters"][0]["typedConfig"]["upgradeConfigs"];
     let expected =
@@ -107,10 +108,10 @@ fn a_patch_for_websockets_takes_the_place_of_what_proxies_allow_by_themselves() 
 
 #[test]
 fn virtual_hosts_are_found_by_origin_and_name() {
-    let (set, faults) = patched(json!([
+    let (set, unapplied) = patched(json!([
         {"virtualHost": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "retryPolicy: {retryOn: 5xx}"}},
         {"virtualHost": {"operation": "Add", "match": {"routeConfigurationName": "self_inbound_dp_80"}, "value": "{name: more, domains: [x]}"}}]));
-    assert_eq!(faults, UnappliedPolicies::default());
+    assert_eq!(unapplied, UnappliedPolicies::default());
     let hosts = |name: &str| {
         listener(&set, name)["filterChains"][0]["filters"][0]["typedConfig"]["routeConfig"]["virtualHosts"].clone()
     };
@@ -121,17 +122,17 @@ fn virtual_hosts_are_found_by_origin_and_name() {
 
 #[test]
 fn a_modification_that_fails_is_reported_and_the_next_applies() {
-    let (set, faults) = patched(json!([
+    let (set, unapplied) = patched(json!([
         {"cluster": {"operation": "Add", "value": "{name: a, colour: red}"}},
         {"cluster": {"operation": "Add", "value": "{name: b}"}}]));
     assert!(!set.clusters.contains_key("a") && set.clusters.contains_key("b"));
-    assert!(faults.0[0].message.starts_with("could not apply 0 modification: "), "{faults:?}");
+    assert!(unapplied.0[0].message.starts_with("could not apply 0 modification: "), "{unapplied:?}");
 }
 
 /// Why these operations are not applied to clusters.
 fn fault_of(operations: &[Value]) -> String {
-    let (_, faults) = patched(json!([{"cluster": {"operation": "Patch", "jsonPatches": operations}}]));
-    faults.0.first().map(|fault| fault.message.clone()).unwrap_or_default()
+    let (_, unapplied) = patched(json!([{"cluster": {"operation": "Patch", "jsonPatches": operations}}]));
+    unapplied.0.first().map(|fault| fault.message.clone()).unwrap_or_default()
 }
 
 #[test]
@@ -175,9 +176,9 @@ fn many_modifications_take_no_long_time() {
         json!({"cluster": {"operation": "Add", "value": format!("{{name: a, altStatName: {}}}", "a".repeat(1 << 20))}});
     let patch = |name| json!({"cluster": {"operation": "Patch", "match": {"name": name}, "value": "{}"}});
     for (name, texts) in [("a", &["change too much", "only the first 1000"][..]), ("none", &["only the first 1000"])] {
-        let (_, faults) = patched(json!([vec![large.clone()], vec![patch(name); 2000]].concat()));
-        assert_eq!(faults.0.len(), texts.len(), "{faults:?}");
-        assert!(faults.0.iter().zip(texts).all(|(fault, text)| fault.message.contains(text)), "{faults:?}");
+        let (_, unapplied) = patched(json!([vec![large.clone()], vec![patch(name); 2000]].concat()));
+        assert_eq!(unapplied.0.len(), texts.len(), "{unapplied:?}");
+        assert!(unapplied.0.iter().zip(texts).all(|(fault, text)| fault.message.contains(text)), "{unapplied:?}");
     }
 }
 
@@ -185,8 +186,8 @@ fn many_modifications_take_no_long_time() {
 fn comments_count_each_time_that_they_are_parsed() {
     let value = format!("{{}} # {}", "a".repeat(500_000));
     let patch = json!({"cluster": {"operation": "Patch", "value": value}});
-    let (_, faults) = patched(json!([patch, patch]));
-    assert!(matches!(&faults.0[..], [only] if only.message.contains("add too much")), "{faults:?}");
+    let (_, unapplied) = patched(json!([patch, patch]));
+    assert!(matches!(&unapplied.0[..], [only] if only.message.contains("add too much")), "{unapplied:?}");
 }
 
 #[test]

@@ -21,7 +21,7 @@ const NAMESPACE: &str = "kuma.mesh_timeout";
 pub(super) fn conf_of_server_names(
     rules: &InboundRules,
     names: &[String],
-    faults: &mut UnappliedPolicies,
+    unapplied: &mut UnappliedPolicies,
 ) -> Option<Arc<TimeoutConf>> {
     let applies = |matched: Option<&Match>| match matched {
         None => true,
@@ -32,19 +32,20 @@ pub(super) fn conf_of_server_names(
     stated.sort_by_key(|rule| rule.matched.is_some());
     let last = stated.last()?;
     let conf = policy::Conf::new(merge(Strategy::Patch, stated.iter().map(|rule| rule.conf.value())));
-    faults.read(&conf, Some(&last.origin.policy))
+    unapplied.read(&conf, Some(&last.origin.policy))
 }
 
 /// Adds the routes for particular clients.
 pub(super) fn edit<'c>(
     rules: &InboundRules,
     chains: impl Iterator<Item = &'c mut Chain>,
-    faults: &mut UnappliedPolicies,
+    unapplied: &mut UnappliedPolicies,
 ) {
     let mut stated: Vec<(&Match, &InboundRule)> = Vec::new();
     for rule in &rules.rules {
         let Some(matched) = rule.matched.as_ref().filter(|matched| matched.spiffe_id.is_some()) else { continue };
-        let http = faults.read::<TimeoutConf>(&rule.conf, Some(&rule.origin.policy)).and_then(|conf| conf.http.clone());
+        let http =
+            unapplied.read::<TimeoutConf>(&rule.conf, Some(&rule.origin.policy)).and_then(|conf| conf.http.clone());
         if http.is_some_and(|http| http.request_timeout.is_some() || http.stream_idle_timeout.is_some()) {
             stated.push((matched, rule));
         }

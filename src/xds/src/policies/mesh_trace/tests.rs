@@ -68,9 +68,9 @@ fn an_address_that_cannot_be_read_is_the_policys_fault_alone() {
     let spec = json!({"default": {"backends": [{"type": "Zipkin", "zipkin": {"url": "zipkin.obs/api"}}]}});
     let world = World::new();
     let before = world.set.clone();
-    let (set, faults) = world.policy(POLICY.kind, spec).edited_by(POLICY);
+    let (set, unapplied) = world.policy(POLICY.kind, spec).edited_by(POLICY);
     assert_eq!(set, before);
-    assert_eq!(faults.0[0].message, "URL of Zipkin must begin with http:// or https://: zipkin.obs/api");
+    assert_eq!(unapplied.0[0].message, "URL of Zipkin must begin with http:// or https://: zipkin.obs/api");
 }
 
 #[test]

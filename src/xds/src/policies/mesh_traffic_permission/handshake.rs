@@ -50,7 +50,7 @@ pub(super) struct Accepted {
     pub(super) lacks_denials: bool,
 }
 
-/// Lets a chain with a TCP proxy accept only the certificates of permitted clients. The error is a fault of the policies.
+/// Lets a chain with a TCP proxy accept only the certificates of permitted clients. The error is one of the policies.
 pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(), &'static str> {
     if chain.tcp_proxy_mut().is_some()
         && let Some(socket) = &mut chain.chain.transport_socket

@@ -49,7 +49,7 @@ impl UsableAddresses<'_> {
 }
 
 impl ProxyContext<'_> {
-    pub(super) fn zone_ingress(&self, set: &mut ResourceSet, faults: &mut Vec<Unapplied>) {
+    pub(super) fn zone_ingress(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
         let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneIngress);
         if listeners.is_empty() {
             return;
@@ -81,7 +81,7 @@ impl ProxyContext<'_> {
             let endpoints = load_assignment(&kri.to_string(), &endpoints).into();
             destinations.push(IngressDestination { kri, endpoints });
         }
-        faults.extend(by_service.into_iter().map(|(key, message)| Unapplied {
+        unapplied.extend(by_service.into_iter().map(|(key, message)| Unapplied {
             key,
             reason: UnappliedReason::UnusableEndpoint,
             message,

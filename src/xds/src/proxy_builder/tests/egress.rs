@@ -36,7 +36,7 @@ fn world(ca: &str) -> World {
 fn a_field_gets_out_of_a_secret_only_what_it_takes() {
     let mut world = world("bundle");
     let config = world.config("egress").unwrap();
-    assert!(config.faults.is_empty(), "{:?}", config.faults);
+    assert!(config.unapplied.is_empty(), "{:?}", config.unapplied);
     let clusters = to_json(&config).unwrap()[ResourceType::Cluster.type_url()].to_string();
     assert!(clusters.contains(&format!(r#""trustedCa":{{"inlineBytes":"{}"}}"#, STANDARD.encode(CERTIFICATE))));
     assert!(clusters.contains(&format!(r#""privateKey":{{"inlineBytes":"{}"}}"#, STANDARD.encode(KEY))));
@@ -47,8 +47,8 @@ fn secrets_of_the_control_plane_and_keys_are_no_certificate() {
     for name in ["dataplane-token-signing-key-m-1", "key", "missing"] {
         let mut world = world(name);
         let config = world.config("egress").unwrap();
-        let fault = config.faults.first().map(|fault| fault.message.clone());
-        assert_eq!(fault, Some(format!("secret {name} not found, or it does not hold a certificate")));
+        let problem = config.unapplied.first().map(|problem| problem.message.clone());
+        assert_eq!(problem, Some(format!("secret {name} not found, or it does not hold a certificate")));
         let shown = serde_json::to_string(&to_json(&config).unwrap()).unwrap();
         assert!(!shown.contains(&STANDARD.encode(KEY)) && !shown.contains(&STANDARD.encode(CERTIFICATE)), "{name}");
     }

@@ -18,7 +18,7 @@ fn world(documents: impl IntoIterator<Item = Value>) -> World {
     let base = [identity, web, in_namespace("shop", service("api", "api", "241.0.0.1"))];
     let mut world = World::new(&base.into_iter().chain(documents).collect::<Vec<_>>());
     world.set_memory("web", 512 << 20);
-    assert_eq!(world.config("web").unwrap().faults, []);
+    assert_eq!(world.config("web").unwrap().unapplied, []);
     world
 }
 

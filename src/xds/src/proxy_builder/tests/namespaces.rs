@@ -53,7 +53,7 @@ fn a_producer_mirrors_the_calls_of_all_clients() {
             let config = world.config(client).unwrap();
             let listener = &config.get(ResourceType::Listener, "kri_msvc_m_east_shop_api_http").unwrap().resource;
             let has = |backend| String::from_utf8_lossy(&listener.body.bytes()).contains(backend);
-            let found = [has("_canary_"), has("_shadow_"), config.faults.is_empty()];
+            let found = [has("_canary_"), has("_shadow_"), config.unapplied.is_empty()];
             assert_eq!(found, [true; 3], "{origin} {client}");
         }
     }

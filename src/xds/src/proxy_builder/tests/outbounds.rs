@@ -50,9 +50,9 @@ fn an_outbound_that_a_later_one_hides_is_a_fault() {
     let mut web = dataplane("web", "10.0.0.2");
     web["spec"]["networking"] = json!({"address": "10.0.0.2", "outbound": [to_db(1000), to_db(1001)]});
     let config = World::new(&[web, service("db", "db", "241.0.0.1")]).config("web").unwrap();
-    let faults: Vec<_> = config.faults.iter().map(|fault| fault.message.as_str()).collect();
+    let unapplied: Vec<_> = config.unapplied.iter().map(|problem| problem.message.as_str()).collect();
     assert_eq!(
-        faults,
+        unapplied,
         ["networking.outbound with port 1000 is not used: a later outbound leads to kri_msvc_m_east__db_http too"]
     );
 }
@@ -83,12 +83,12 @@ fn calls_do_not_go_to_another_zone_when_their_service_is_gone() {
         let all = [web, pay.clone(), of_west, service("front", "front", "241.0.0.3")];
         let mut world = World::new(&all.into_iter().chain(route).collect::<Vec<_>>());
         assert!(outbounds(&mut world, "web", ResourceType::Cluster).concat().contains("east__pay"));
-        assert_eq!(world.config("web").unwrap().faults, []);
+        assert_eq!(world.config("web").unwrap().unapplied, []);
 
         world.delete(&pay);
         assert!(!outbounds(&mut world, "web", ResourceType::Cluster).concat().contains("pay"));
         let config = world.config("web").unwrap();
-        assert_eq!(config.faults.iter().map(|fault| &*fault.key.name).collect::<Vec<_>>(), [blamed]);
+        assert_eq!(config.unapplied.iter().map(|problem| &*problem.key.name).collect::<Vec<_>>(), [blamed]);
     }
 }
 
@@ -199,7 +199,11 @@ fn no_caller_connects_to_what_only_its_machine_reaches() {
                 let config = world.config(proxy).unwrap();
                 let mut sets = config.of(ResourceType::Endpoint).iter();
                 let has = sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains(endpoint));
-                assert_ne!(config.faults.iter().any(|fault| &*fault.key.name == "api"), has, "{proxy} {endpoint}");
+                assert_ne!(
+                    config.unapplied.iter().any(|problem| &*problem.key.name == "api"),
+                    has,
+                    "{proxy} {endpoint}"
+                );
                 has
             };
             assert_eq!(["far", "near"].map(has_endpoint), expected, "{endpoint} {has_identity} {tls}");
@@ -241,7 +245,7 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
     let config = world.config("web").unwrap();
     let mut sets = config.of(ResourceType::Endpoint).iter();
     assert!(!sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("127.0.0.7")));
-    assert_eq!(config.faults.len(), 1);
+    assert_eq!(config.unapplied.len(), 1);
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn every_policy_changes_what_proxies_run() {
             let policy = json!({"type": kind.name, "name": "p", "spec": spec});
             world.put(&policy);
             let with = world.config("web").unwrap();
-            assert_eq!(with.faults, [], "{policy}");
+            assert_eq!(with.unapplied, [], "{policy}");
             if with == before {
                 without_effect.insert(policy.to_string());
             }

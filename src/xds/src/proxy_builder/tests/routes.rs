@@ -139,7 +139,7 @@ fn clients_prefer_their_own_node_however_many_nodes_there_are() {
         changes.iter().for_each(|change| _ = world.put(change));
         let prefers_own_node = [1, 2].map(|node| {
             let config = world.config(&format!("client-{node}")).unwrap();
-            assert_eq!(config.faults, []);
+            assert_eq!(config.unapplied, []);
             let endpoints = &config.get(ResourceType::Endpoint, "kri_msvc_m_east_shop_api_http").unwrap().resource;
             String::from_utf8_lossy(&endpoints.body.bytes()).contains(&format!("node={node}"))
         });

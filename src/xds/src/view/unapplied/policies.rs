@@ -17,7 +17,7 @@ use crate::view::{DataplaneEntry, MeshView, Touched};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     let all = view.policies();
-    found.extend(all.faults().map(|invalid| Unapplied::new(&invalid.key, InvalidResource, &invalid.message)));
+    found.extend(all.invalid().map(|invalid| Unapplied::new(&invalid.key, InvalidResource, &invalid.message)));
     let lacks_identity = |entry: &&Arc<DataplaneEntry>| {
         !entry.spec.inbounds().is_empty() && !view.identity_of(entry).is_some_and(has_provider)
     };

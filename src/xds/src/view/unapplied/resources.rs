@@ -13,7 +13,7 @@ use crate::view::{DataplaneEntry, MeshView, reachable_backends};
 impl MeshView {
     /// The resources that are not in effect, sorted. It visits the whole mesh, so keep the result.
     pub fn unapplied(&self) -> Vec<Unapplied> {
-        let mut found: Vec<_> = self.faults().map(|(key, why)| Unapplied::new(key, InvalidResource, why)).collect();
+        let mut found: Vec<_> = self.invalid().map(|(key, why)| Unapplied::new(key, InvalidResource, why)).collect();
         found.extend(self.identities().filter_map(|identity| failed_identity(identity)));
         for entry in self.dataplanes() {
             found.extend(unresolved_outbounds(self, entry).chain(unmatched_backends(self, entry)));
