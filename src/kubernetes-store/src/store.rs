@@ -1,24 +1,25 @@
 //! [`KubernetesStore`]: the resources of a control plane, kept by Kubernetes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
 use kubernetes_api::{KubernetesApi, Watcher};
-use model::Kind;
 use model::registry::KINDS;
+use model::{Key, Kind};
 use store::{
     Atomicity, CommitError, Committed, KindFilter, Leadership, ReadError, ReadPosition, Revision, Snapshot, Store, Txn,
     Watch,
 };
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use crate::access::{self, KubernetesStoreError};
 use crate::commit::Writer;
 use crate::lease::{Candidate, ElectionSettings};
-use crate::location::Locations;
+use crate::location::{Locations, ObjectId};
 use crate::mirror::Mirror;
 use crate::object::StoredObject;
 
@@ -40,6 +41,8 @@ struct Inner {
     mirror: Mirror,
     leadership: watch::Receiver<Leadership>,
     epoch: String,
+    /// Anonymous clients can cause reads of single objects, so only one runs at a time.
+    single_reads: Semaphore,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -77,6 +80,7 @@ impl KubernetesStore {
             locations,
             leadership: candidate.leadership(),
             epoch: uuid::Uuid::new_v4().to_string(),
+            single_reads: Semaphore::new(1),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         });
@@ -124,6 +128,23 @@ impl Store for KubernetesStore {
             self.inner.mirror.catch_up(kind, list);
         }
         Ok(self.snapshot())
+    }
+
+    /// Reads the version of the object, and waits until the watch has delivered it.
+    async fn consistent_for(&self, key: &Key) -> Result<Snapshot, ReadError> {
+        const TIMEOUT: Duration = Duration::from_secs(5);
+        let Ok(path) = self.inner.locations.path(&ObjectId::of(key)) else { return Ok(self.snapshot()) };
+        let read = async {
+            let permit = self.inner.single_reads.acquire().await;
+            let object = self.inner.api.find::<StoredObject>(&path).await.map_err(|error| error.to_string())?;
+            drop(permit);
+            let version = object.filter(|it| it.is_resource(key.kind)).map(|it| it.metadata.resource_version);
+            let version: u64 = version.and_then(|version| version.parse().ok()).unwrap_or_default();
+            self.inner.mirror.reach(&ReadPosition::from([(key.kind.name.to_owned(), version)])).await;
+            Ok::<_, String>(self.snapshot())
+        };
+        let state = tokio::time::timeout(TIMEOUT, read).await.unwrap_or_else(|_| Err("timeout".to_owned()));
+        state.map_err(ReadError::Unavailable)
     }
 
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {

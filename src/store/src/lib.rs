@@ -123,6 +123,14 @@ pub trait Store: Send + Sync + 'static {
         }
     }
 
+    /// A state with every write of one resource that was acknowledged anywhere before the call.
+    ///
+    /// # Errors
+    /// Those of [`Store::consistent`].
+    async fn consistent_for(&self, _key: &model::Key) -> Result<Snapshot, ReadError> {
+        self.consistent().await
+    }
+
     /// Applies all of a transaction or none of it, as far as [`Store::atomicity`] goes. It returns when the transaction
     /// is stored durably and this process has applied it, so a later [`Store::snapshot`] includes it.
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError>;

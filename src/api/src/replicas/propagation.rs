@@ -49,9 +49,9 @@ async fn awaited(call: &Call) -> Result<Awaited, Problem> {
     let kind = kind.ok_or_else(|| Problem::bad_request("type: expected a type of resource, such as MeshTimeout"))?;
     call.may_access(kind)?;
     let key = Key::new(kind, param("mesh").unwrap_or_default(), param("name").unwrap_or_default());
-    // Another replica may have stored the write.
+    // Another replica, or `kubectl`, may have stored the write.
     let store = &call.api.store;
-    let state = store.caught_up().await.map_err(|error| Problem::from_read(&error))?;
+    let state = store.consistent_for(&key).await.map_err(|error| Problem::from_read(&error))?;
     if state.get(&key).is_none() && !store.ignored().iter().any(|ignored| ignored.key == key) {
         return Err(Problem::not_found_because(TITLE, format!("{key} does not exist")));
     }

@@ -144,6 +144,8 @@ async fn propagation_covers_the_proxies_of_all_zones() {
     let refused = server.local(&format!("GET /propagation?revision={newest}"), None).await.json();
     let refusal = json!({"zone": "east", "type": "MeshTimeout", "mesh": "default", "name": "slow", "reason": "no"});
     assert_eq!(refused["refusedByZones"], json!([refusal]));
+    let list = server.local("GET /meshes/default/meshtimeouts/slow/_faults", None).await.json();
+    assert_eq!((&list["items"][0]["reason"], &list["unknown"]), (&json!("RefusedByZoneSync"), &silent));
 }
 
 #[tokio::test]

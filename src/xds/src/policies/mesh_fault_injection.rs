@@ -101,7 +101,7 @@ mod tests {
     use super::*;
     use crate::policies::fixtures::{World, listener};
 
-    fn unapplied(rules: Value) -> Vec<Value> {
+    fn faults(rules: Value) -> Vec<Value> {
         let (set, _) = World::new().policy(POLICY.kind, json!({ "rules": rules })).edited_by(POLICY);
         let inbound = listener(&set, "self_inbound_dp_80");
         let filters = inbound["filterChains"][0]["filters"][0]["typedConfig"]["httpFilters"].as_array().cloned();
@@ -116,7 +116,7 @@ mod tests {
         let delay = json!({"delay": {"value": "5s", "percentage": 50},
             "responseBandwidth": {"limit": "50 Mbps", "percentage": "0.0001"}});
         let client = json!({"spiffeID": {"type": "Exact", "value": "spiffe://td/a"}});
-        let filters = unapplied(json!([
+        let filters = faults(json!([
             {"default": {"http": [delay]}},
             {"matches": [client], "default": {"http": [abort]}}]));
         let names: Vec<_> = filters.iter().map(|filter| filter["name"].clone()).collect();
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn a_limit_that_cannot_be_read_spares_the_other_faults() {
         let broken = json!({"abort": {"httpStatus": 500, "percentage": 100}, "responseBandwidth": {"limit": "kbps", "percentage": 1}});
-        let filters = unapplied(json!([{"default": {"http": [broken]}}]));
+        let filters = faults(json!([{"default": {"http": [broken]}}]));
         let fault = &filters[0]["typedConfig"]["extensionConfig"]["typedConfig"];
         assert_eq!((&fault["abort"]["httpStatus"], &fault["responseRateLimit"]), (&json!(500), &Value::Null));
     }

@@ -32,8 +32,8 @@ async fn start(sandbox: &Sandbox, cluster: &TestCluster, name: &str) -> Result<C
     ControlPlaneProcess::start(sandbox, name, ControlPlaneSettings { variables }).await
 }
 
-/// Creates or replaces the MeshProxyPatch, and returns it as `kumactl` reads it once `asked` has it.
-async fn write_patch(cluster: &TestCluster, asked: &ControlPlaneProcess, address: &str) -> Result<Value> {
+/// Creates or replaces the MeshProxyPatch, and returns it as `kumactl` reads it.
+async fn write_patch(cluster: &TestCluster, address: &str) -> Result<Value> {
     let (all, spec) = (format!("{OBJECTS}/meshproxypatches"), patch(address)["spec"].take());
     let own = format!("{all}/patch");
     let new = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshProxyPatch", "metadata": {"name": "patch"}});
@@ -41,7 +41,6 @@ async fn write_patch(cluster: &TestCluster, asked: &ControlPlaneProcess, address
     let (method, path, mut object) = stored.map_or((Method::POST, &all, new), |stored| (Method::PUT, &own, stored));
     object["spec"] = spec.clone();
     cluster.request(method, path, &object).await?;
-    asked.until("/meshes/default/meshproxypatches/patch.kuma-system", SOON, |it| it["spec"] == spec).await?;
     Ok(resource("MeshProxyPatch", "patch.kuma-system", spec))
 }
 
@@ -88,14 +87,14 @@ async fn replicas_on_kubernetes_report_on_each_others_proxies() -> Result<()> {
     let trust = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTrust", "metadata": {"name": "misplaced"},
         "spec": {"trustDomain": "other", "caBundles": [{"type": "Pem", "pem": {"value": "x"}}]}});
     cluster.request(Method::POST, trusts, &trust).await?;
-    let rejected = write_patch(&cluster, &first, "no-address").await?;
+    let rejected = write_patch(&cluster, "no-address").await?;
     expect(&kumactl, WAIT, &rejected, 2, "default/web.kuma-system").await?;
     expect(&kumactl, &["check"], &Value::Null, 1, "RejectedByEnvoy").await?;
     until_event(&cluster, "patch", "RejectedByEnvoy").await?;
     until_event(&cluster, "misplaced", "InvalidResource").await?;
 
     cluster.request(Method::DELETE, &format!("{trusts}/misplaced"), &Value::Null).await?;
-    let fixed = write_patch(&cluster, &first, "127.0.0.1").await?;
+    let fixed = write_patch(&cluster, "127.0.0.1").await?;
     expect(&kumactl, WAIT, &fixed, 0, "has reached the one proxy").await?;
     expect(&kumactl, &["check"], &Value::Null, 0, "all resources are applied").await?;
     until_event(&cluster, "patch", "Applied").await?;
