@@ -3,7 +3,8 @@
 //! Every fault is one line of text, `spec.to[0].targetRef.kind in body should be one of [Mesh]`.
 //! Fields that a schema does not name are reported by [`crate::input`].
 //!
-//! It is our own because clients know the words of Kubernetes, and a check must stop after enough faults.
+//! The schemas of kinds are derived from their structs. The checker is our own because
+//! clients know the words of Kubernetes, and a check must stop after enough faults.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +18,13 @@ mod derive;
 mod openapi;
 mod sample;
 
-pub(crate) use derive::{derived, same_schema};
+pub(crate) use derive::{derive_schema, scalar_schema};
 pub use sample::Draw;
 
 /// The schema of a JSON value.
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
+    description: Option<String>,
     /// Its JSON type; `None` for any.
     kind: Option<JsonType>,
     /// Width of an integer, as `int32`.
@@ -41,7 +43,7 @@ pub struct Schema {
     items_max: Option<usize>,
     pattern: Option<Regex>,
     properties: Vec<(String, Schema)>,
-    required: Vec<&'static str>,
+    required: Vec<String>,
     /// The schema of a list's items.
     items: Option<Box<Schema>>,
     /// The schema of a map's values.
@@ -102,41 +104,11 @@ pub fn choice(texts: &[&str]) -> Schema {
     Schema { choices: texts.iter().map(|text| Value::from(*text)).collect(), ..string() }
 }
 
-/// A whole number.
-pub fn integer() -> Schema {
-    of(JsonType::Integer)
-}
-
-/// A whole number of 32 bits.
-pub fn int32() -> Schema {
-    Schema { format: Some("int32"), ..integer() }
-}
-
-/// A whole number of 64 bits.
-pub fn int64() -> Schema {
-    Schema { format: Some("int64"), ..integer() }
-}
-
-/// True or false.
-pub fn boolean() -> Schema {
-    of(JsonType::Boolean)
-}
-
-/// A number or a text.
-pub fn int_or_string() -> Schema {
-    Schema { int_or_string: true, ..Schema::default() }
-}
-
-/// Anything.
-pub fn any() -> Schema {
-    Schema::default()
-}
-
 impl Schema {
     /// The fields that must be there.
     #[must_use]
     pub fn required(mut self, names: &[&'static str]) -> Self {
-        self.required.extend(names);
+        self.required.extend(names.iter().map(|name| (*name).to_owned()));
         self
     }
 
@@ -144,63 +116,6 @@ impl Schema {
     #[must_use]
     pub fn default_to(mut self, value: impl Into<Value>) -> Self {
         self.default = Some(value.into());
-        self
-    }
-
-    /// The numbers that it may be.
-    #[must_use]
-    pub fn one_of(mut self, numbers: &[i64]) -> Self {
-        self.choices = numbers.iter().map(|number| Value::from(*number)).collect();
-        self
-    }
-
-    /// The least number.
-    #[must_use]
-    pub fn at_least(mut self, minimum: u32) -> Self {
-        self.minimum = Some(f64::from(minimum));
-        self
-    }
-
-    /// The greatest number.
-    #[must_use]
-    pub fn at_most(mut self, maximum: u32) -> Self {
-        self.maximum = Some(f64::from(maximum));
-        self
-    }
-
-    /// The least number of characters.
-    #[must_use]
-    pub fn min_len(mut self, len: usize) -> Self {
-        self.len_min = Some(len);
-        self
-    }
-
-    /// The greatest number of characters.
-    #[must_use]
-    pub fn max_len(mut self, len: usize) -> Self {
-        self.len_max = Some(len);
-        self
-    }
-
-    /// The least number of items.
-    #[must_use]
-    pub fn min_items(mut self, len: usize) -> Self {
-        self.items_min = Some(len);
-        self
-    }
-
-    /// The greatest number of items.
-    #[must_use]
-    pub fn max_items(mut self, len: usize) -> Self {
-        self.items_max = Some(len);
-        self
-    }
-
-    /// An expression that the text must match.
-    #[must_use]
-    pub fn pattern(mut self, expression: &str) -> Self {
-        debug_assert!(Regex::new(expression).is_ok(), "{expression}");
-        self.pattern = Regex::new(expression).ok();
         self
     }
 

@@ -1,10 +1,10 @@
 //! Where a secret value comes from.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::MUST_BE_DEFINED;
 use super::text_enum::text_enum;
-use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
 text_enum! {
@@ -22,7 +22,7 @@ text_enum! {
 }
 
 /// A value that is kept outside of the resource, or inline for tests.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecureDataSource {
     /// Which branch counts.
@@ -43,7 +43,7 @@ pub struct SecureDataSource {
 }
 
 /// A file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FileSource {
     /// Its absolute path.
     pub path: String,
@@ -58,7 +58,7 @@ text_enum! {
 }
 
 /// A Secret of the same mesh.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretRef {
     /// Always `Secret`.
     pub kind: SecretRefKind,
@@ -67,34 +67,17 @@ pub struct SecretRef {
 }
 
 /// An environment variable.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EnvVarSource {
     /// Its name.
     pub name: String,
 }
 
 /// An inline value.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InlineSource {
     /// The value.
     pub value: String,
-}
-
-/// Schema of a [`SecureDataSource`].
-pub(crate) fn schema() -> Schema {
-    let branch = |name: &'static str| schema::object([(name, schema::string())]).required(&[name]);
-    schema::object([
-        ("type", schema::choice(DataSourceType::TEXTS)),
-        ("file", branch("path")),
-        ("envVar", branch("name")),
-        ("insecureInline", branch("value")),
-        (
-            "secretRef",
-            schema::object([("kind", schema::choice(SecretRefKind::TEXTS)), ("name", schema::string())])
-                .required(&["kind", "name"]),
-        ),
-    ])
-    .required(&["type"])
 }
 
 impl SecureDataSource {

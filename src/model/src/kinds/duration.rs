@@ -170,6 +170,8 @@ impl Serialize for GoDuration {
     }
 }
 
+crate::schema::scalar_schema!(GoDuration, {"type": "string"});
+
 impl<'de> Deserialize<'de> for GoDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         read(deserializer)
@@ -222,7 +224,7 @@ impl Serialize for ProtoDuration {
     }
 }
 
-crate::schema::same_schema!(ProtoDuration, String);
+crate::schema::scalar_schema!(ProtoDuration, {"type": "string"});
 
 impl<'de> Deserialize<'de> for ProtoDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -1,12 +1,15 @@
 //! HTTP headers in policies: names, matches and changes.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::{self, MUST_NOT_BE_EMPTY};
 use super::text_enum::text_enum;
 use crate::envoy::format;
-use crate::schema::{self, Schema};
 use crate::violation::Violations;
+
+/// A header name in lower case.
+pub(crate) const NAME_PATTERN: &str = r"^[a-z0-9!#$%&'*+\-.^_\x60|~]+$";
 
 text_enum! {
     /// How a header is compared.
@@ -25,12 +28,14 @@ text_enum! {
 }
 
 /// A match of a header.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HeaderMatch {
     /// How it is compared; absent means equal.
     #[serde(rename = "type", default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "Exact"))]
     pub kind: Option<HeaderMatchType>,
     /// Its name.
+    #[schemars(length(min = 1, max = 256), pattern(NAME_PATTERN))]
     pub name: String,
     /// Its value, the beginning of it or an expression.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -54,10 +59,12 @@ impl HeaderMatch {
 }
 
 /// A header.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct HeaderKeyValue {
     /// Its name.
+    #[schemars(length(min = 1, max = 256), pattern(NAME_PATTERN))]
     pub name: String,
     /// Its value.
     pub value: String,
@@ -71,14 +78,16 @@ impl HeaderKeyValue {
 }
 
 /// Headers that are set and added.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HeaderAdditions {
     /// Headers that replace what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
     pub set: Option<Vec<HeaderKeyValue>>,
     /// Headers beside what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
     pub add: Option<Vec<HeaderKeyValue>>,
 }
 
@@ -142,34 +151,3 @@ pub(crate) const ADDED_MAX: usize = 1000;
 
 /// Most headers that one list may change.
 const CHANGES_MAX: usize = 16;
-
-/// Schema of a header's name.
-pub(crate) fn name_schema() -> Schema {
-    schema::string().min_len(1).max_len(256).pattern(r"^[a-z0-9!#$%&'*+\-.^_\x60|~]+$")
-}
-
-/// Schema of a [`HeaderMatch`].
-pub(crate) fn match_schema() -> Schema {
-    schema::object([
-        ("type", schema::choice(HeaderMatchType::TEXTS).default_to("Exact")),
-        ("name", name_schema()),
-        ("value", schema::string()),
-    ])
-    .required(&["name"])
-}
-
-fn list_schema() -> Schema {
-    let header = schema::object([("name", name_schema()), ("value", schema::string())]);
-    schema::array(header.required(&["name", "value"])).max_items(CHANGES_MAX)
-}
-
-/// Schema of [`HeaderAdditions`].
-pub(crate) fn additions_schema() -> Schema {
-    schema::object([("set", list_schema()), ("add", list_schema())])
-}
-
-/// Schema of headers that are set, added and removed.
-pub(crate) fn modifier_schema() -> Schema {
-    let remove = schema::array(schema::string()).max_items(CHANGES_MAX);
-    schema::object([("set", list_schema()), ("add", list_schema()), ("remove", remove)])
-}

@@ -1,23 +1,23 @@
 //! HostnameGenerator: hostnames of destinations from a template.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::mesh_external_service::TypedExtension;
-use super::mesh_external_service::extension_schema;
 use super::registered::{SpecType, plain};
 use super::rules::MUST_NOT_BE_EMPTY;
 use super::selector::LabelSelector;
 use crate::codec::Codec;
 use crate::identifiers::names::dns_1123_subdomain;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::templates::go_template::{Data, GoTemplate};
 use crate::violation::Violations;
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
 /// Spec of a HostnameGenerator.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(extend("required" = ["template"]))]
 pub struct HostnameGenerator {
     /// The destinations that get a hostname.
     pub selector: GeneratorSelector,
@@ -29,7 +29,7 @@ pub struct HostnameGenerator {
 }
 
 /// The destinations of a generator: exactly one of the three.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GeneratorSelector {
     /// MeshServices by label.
@@ -44,25 +44,7 @@ pub struct GeneratorSelector {
 }
 
 impl SpecType for HostnameGenerator {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let selector = || schema::object([("matchLabels", schema::map(schema::string()))]);
-            schema::object([
-                (
-                    "selector",
-                    schema::object([
-                        ("meshService", selector()),
-                        ("meshExternalService", selector()),
-                        ("meshMultiZoneService", selector()),
-                    ]),
-                ),
-                ("template", schema::string()),
-                ("extension", extension_schema()),
-            ])
-            .required(&["template"])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(HostnameGenerator);
 
     fn check(&self, faults: &mut Violations) {
         let GeneratorSelector { mesh_service, mesh_external_service, mesh_multi_zone_service } = &self.selector;

@@ -12,6 +12,8 @@ pub enum IntOrString {
     Text(String),
 }
 
+crate::schema::scalar_schema!(IntOrString, {"x-kubernetes-int-or-string": true});
+
 impl IntOrString {
     /// The number, also when it was given as decimal text without a fraction.
     pub fn as_int(&self) -> Option<i32> {

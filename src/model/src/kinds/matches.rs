@@ -1,12 +1,12 @@
 //! Matches of inbound rules: who calls, and for which server name.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::MUST_BE_SET;
 use super::text_enum::text_enum;
 use crate::identifiers::names::dns_1123_subdomain;
 use crate::identifiers::spiffe;
-use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
 text_enum! {
@@ -28,7 +28,7 @@ text_enum! {
 }
 
 /// The caller's SPIFFE ID.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SpiffeIdMatch {
     /// How it is compared.
     #[serde(rename = "type")]
@@ -38,7 +38,7 @@ pub struct SpiffeIdMatch {
 }
 
 /// The server name of the TLS handshake.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SniMatch {
     /// How it is compared.
     #[serde(rename = "type")]
@@ -48,7 +48,7 @@ pub struct SniMatch {
 }
 
 /// One match: all of its fields must hold.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Match {
     /// The caller's SPIFFE ID.
@@ -64,14 +64,6 @@ impl Match {
     pub fn is_empty(&self) -> bool {
         self.spiffe_id.is_none() && self.sni.is_none()
     }
-}
-
-/// Schema of a [`Match`].
-pub(crate) fn schema() -> Schema {
-    let field = |types: &[&str]| {
-        schema::object([("type", schema::choice(types)), ("value", schema::string())]).required(&["type", "value"])
-    };
-    schema::object([("spiffeID", field(SpiffeMatchType::TEXTS)), ("sni", field(SniMatchType::TEXTS))])
 }
 
 impl Match {

@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 use super::proto_json::{is_default, proto_enum};
 use super::registered::{SpecType, proto};
 use crate::codec::{Codec, Document};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a Mesh. The removed fields of older versions are ignored.
+/// Spec of a Mesh.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Mesh {
@@ -45,9 +46,7 @@ proto_enum! {
 }
 
 impl SpecType for Mesh {
-    fn schema() -> Option<&'static crate::schema::Schema> {
-        Some(crate::schema::derived!(Mesh))
-    }
+    derive_schema!(Mesh);
 
     fn check(&self, faults: &mut Violations) {
         if self.mesh_services.is_some_and(|services| services.mode != MeshServicesMode::Exclusive) {

@@ -1,5 +1,6 @@
 //! MeshAccessLog: which calls are logged, where and how.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -26,22 +27,25 @@ pub const KUMA_OPERATORS: [&str; 8] = [
 ];
 
 /// Spec of a MeshAccessLog.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshAccessLog {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Logs of calls that they make.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(transform = super::policy_parts::require_default)]
     pub to: Vec<To<AccessLogConf>>,
     /// Logs of calls that they take.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(transform = super::policy_parts::require_default)]
     pub rules: Vec<Rule<AccessLogConf>>,
 }
 
 /// Where calls are logged.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessLogConf {
     /// The backends; none switches logging off.
@@ -62,7 +66,7 @@ text_enum! {
 }
 
 /// Where calls are logged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessLogBackend {
     /// Which branch counts.
@@ -87,24 +91,28 @@ impl AccessLogBackend {
 }
 
 /// A TCP server.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct TcpBackend {
     /// What is logged; absent means the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
     /// Host and port.
+    #[schemars(length(min = 1))]
     pub address: String,
 }
 
 /// A file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct FileBackend {
     /// What is logged; absent means the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
     /// Its absolute path.
+    #[schemars(length(min = 1))]
     pub path: String,
 }
 
@@ -119,7 +127,7 @@ text_enum! {
 }
 
 /// What is logged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Format {
     /// Which branch is meant; when both are there, `plain` counts.
@@ -133,12 +141,14 @@ pub struct Format {
     pub json: Option<Vec<KeyValue>>,
     /// Whether fields without a value are left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = false))]
     pub omit_empty_values: Option<bool>,
 }
 
 /// A field or an attribute with placeholders.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct KeyValue {
     /// Its key.
     pub key: String,
@@ -147,11 +157,12 @@ pub struct KeyValue {
 }
 
 /// An OpenTelemetry collector.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelAccessLogBackend {
     /// Attributes of each record.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = attribute_keys)]
     pub attributes: Option<Vec<KeyValue>>,
     /// The body of each record.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -159,6 +170,11 @@ pub struct OtelAccessLogBackend {
     /// The collector.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OtelBackendRef>,
+}
+
+/// Restricts the schema of attributes to the keys that OpenTelemetry allows.
+fn attribute_keys(list: &mut schemars::Schema) {
+    list.ensure_object()["items"]["properties"]["key"]["pattern"] = "^[a-z]([a-z0-9]|[._][a-z0-9])*$".into();
 }
 
 pub(crate) const CODEC: Codec = with_status::<MeshAccessLog, ConditionsStatus>();

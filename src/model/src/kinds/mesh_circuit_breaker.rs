@@ -1,7 +1,6 @@
 //! MeshCircuitBreaker: limits of connections, and endpoints that are left out for a while.
 
-use std::sync::LazyLock;
-
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::duration::GoDuration;
@@ -13,15 +12,16 @@ use super::rules::{
 };
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Spec of a MeshCircuitBreaker.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshCircuitBreaker {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Confs for calls that they make.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -32,7 +32,7 @@ pub struct MeshCircuitBreaker {
 }
 
 /// A conf for calls that are taken.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CircuitBreakerRule {
     /// The conf.
@@ -40,7 +40,7 @@ pub struct CircuitBreakerRule {
 }
 
 /// Limits, and endpoints that are left out.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CircuitBreakerConf {
     /// Limits of connections and requests.
@@ -52,7 +52,7 @@ pub struct CircuitBreakerConf {
 }
 
 /// Limits of connections and requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConnectionLimits {
     /// Connections to all endpoints.
@@ -73,7 +73,7 @@ pub struct ConnectionLimits {
 }
 
 /// Endpoints that are left out for a while.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OutlierDetection {
     /// Whether it is switched off.
@@ -100,7 +100,7 @@ pub struct OutlierDetection {
 }
 
 /// What makes an endpoint an outlier.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Detectors {
     /// Failures of any kind in a row.
@@ -121,7 +121,7 @@ pub struct Detectors {
 }
 
 /// Failures in a row.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Consecutive {
     /// How many.
@@ -130,7 +130,7 @@ pub struct Consecutive {
 }
 
 /// Fewer successes than others.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SuccessRate {
     /// Endpoints that must have been called.
@@ -145,7 +145,7 @@ pub struct SuccessRate {
 }
 
 /// A share of failures.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePercentage {
     /// Endpoints that must have been called.
@@ -160,17 +160,7 @@ pub struct FailurePercentage {
 }
 
 impl SpecType for MeshCircuitBreaker {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let rule = schema::object([("default", conf_schema())]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", policy_parts::to_schema(conf_schema(), &["targetRef"])),
-                ("rules", schema::array(rule)),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshCircuitBreaker);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), !self.rules.is_empty());
@@ -183,33 +173,6 @@ impl SpecType for MeshCircuitBreaker {
             faults.nest(&format!("spec.from[{i}].default"), rule.default.faults());
         }
     }
-}
-
-fn conf_schema() -> Schema {
-    let counts = |names: &[&'static str]| schema::object(names.iter().map(|name| (*name, schema::int32())));
-    let success_rate = schema::object([
-        ("minimumHosts", schema::int32()),
-        ("requestVolume", schema::int32()),
-        ("standardDeviationFactor", schema::int_or_string()),
-    ]);
-    let detectors = schema::object([
-        ("totalFailures", counts(&["consecutive"])),
-        ("gatewayFailures", counts(&["consecutive"])),
-        ("localOriginFailures", counts(&["consecutive"])),
-        ("successRate", success_rate),
-        ("failurePercentage", counts(&["minimumHosts", "requestVolume", "threshold"])),
-    ]);
-    let outlier_detection = schema::object([
-        ("disabled", schema::boolean()),
-        ("interval", schema::string()),
-        ("baseEjectionTime", schema::string()),
-        ("maxEjectionPercent", schema::int32()),
-        ("splitExternalAndLocalErrors", schema::boolean()),
-        ("detectors", detectors),
-        ("healthyPanicThreshold", schema::int_or_string()),
-    ]);
-    let limits = counts(&["maxConnections", "maxConnectionPools", "maxPendingRequests", "maxRetries", "maxRequests"]);
-    schema::object([("connectionLimits", limits), ("outlierDetection", outlier_detection)])
 }
 
 impl CircuitBreakerConf {

@@ -1,26 +1,27 @@
 //! MeshExternalService: a destination outside the mesh.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::data_source::{self, DataSourceType, SecureDataSource};
+use super::data_source::{DataSourceType, SecureDataSource};
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
 use super::destination_ports;
 use super::protocol::Protocol;
 use super::registered::{SpecType, with_status};
 use super::rules::{self, MUST_NOT_BE_EMPTY, one_of};
 use super::text_enum::text_enum;
-use super::tls_version::{TlsVersionRange, range_schema};
+use super::tls_version::TlsVersionRange;
 use crate::codec::{Codec, Document};
 use crate::identifiers::names::is_dns_name;
 use crate::registry;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
-use std::sync::LazyLock;
 
 /// Spec of a MeshExternalService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct MeshExternalService {
     /// How proxies of the mesh see it.
     #[serde(rename = "match")]
@@ -57,16 +58,20 @@ text_enum! {
 }
 
 /// How proxies of the mesh see an external service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(extend("required" = ["port"]))]
 pub struct ExternalMatch {
     /// How it is recognised.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "HostnameGenerator"))]
     pub kind: Option<ExternalMatchType>,
     /// Its port in the mesh.
+    #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
     /// Its protocol.
     #[serde(skip_serializing_if = "String::is_empty")]
+    #[schemars(extend("default" = "tcp", "enum" = ["tcp", "grpc", "http", "http2"]))]
     pub protocol: String,
 }
 
@@ -83,8 +88,9 @@ impl ExternalMatch {
 }
 
 /// An extension by type, with free configuration.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct TypedExtension {
     /// Its type.
     #[serde(rename = "type")]
@@ -95,28 +101,34 @@ pub struct TypedExtension {
 }
 
 /// Where an external service runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct ExternalEndpoint {
     /// An IP address or a name.
+    #[schemars(length(min = 1))]
     pub address: String,
     /// A port.
+    #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
     /// Envoy's priority; lower is preferred.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 128))]
     pub priority: Option<i32>,
 }
 
 /// TLS towards an external service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExternalServiceTls {
     /// Whether it is used.
+    #[schemars(extend("default" = false))]
     pub enabled: bool,
     /// Versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<TlsVersionRange>,
     /// Whether the server may renegotiate.
+    #[schemars(extend("default" = false))]
     pub allow_renegotiation: bool,
     /// How the server is verified.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -138,11 +150,12 @@ text_enum! {
 }
 
 /// How a server is verified.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Verification {
     /// What is verified.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "Secured"))]
     pub mode: Option<VerificationMode>,
     /// The server name to send and to expect.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -172,10 +185,11 @@ text_enum! {
 }
 
 /// A subject alternative name to expect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SanMatch {
     /// How it is compared.
     #[serde(rename = "type", default = "exact")]
+    #[schemars(extend("default" = "Exact"))]
     pub kind: SanMatchType,
     /// The name or its beginning.
     pub value: String,
@@ -200,29 +214,7 @@ pub struct MeshExternalServiceStatus {
 }
 
 impl SpecType for MeshExternalService {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let port = || schema::int32().at_least(1).at_most(65535);
-            let matched = schema::object([
-                ("type", schema::choice(ExternalMatchType::TEXTS).default_to("HostnameGenerator")),
-                ("port", port()),
-                ("protocol", schema::choice(PROTOCOLS).default_to("tcp")),
-            ]);
-            let endpoint = schema::object([
-                ("address", schema::string().min_len(1)),
-                ("port", port()),
-                ("priority", schema::int32().at_least(0).at_most(128)),
-            ]);
-            schema::object([
-                ("match", matched.required(&["port"])),
-                ("extension", extension_schema()),
-                ("endpoints", schema::array(endpoint.required(&["address", "port"]))),
-                ("tls", tls_schema()),
-            ])
-            .required(&["match"])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshExternalService);
 
     fn check(&self, faults: &mut Violations) {
         if let Some(ExternalMatchType::Unknown(kind)) = &self.matched.kind {
@@ -259,32 +251,6 @@ impl SpecType for MeshExternalService {
 }
 
 const PROTOCOLS: &[&str] = &["tcp", "grpc", "http", "http2"];
-
-/// Schema of a [`TypedExtension`].
-pub(crate) fn extension_schema() -> Schema {
-    schema::object([("type", schema::string()), ("config", schema::any())]).required(&["type"])
-}
-
-fn tls_schema() -> Schema {
-    let san = schema::object([
-        ("type", schema::choice(SanMatchType::TEXTS).default_to("Exact")),
-        ("value", schema::string()),
-    ]);
-    let verification = schema::object([
-        ("mode", schema::choice(VerificationMode::TEXTS).default_to("Secured")),
-        ("serverName", schema::string()),
-        ("subjectAltNames", schema::array(san.required(&["value"]))),
-        ("caCert", data_source::schema()),
-        ("clientCert", data_source::schema()),
-        ("clientKey", data_source::schema()),
-    ]);
-    schema::object([
-        ("enabled", schema::boolean().default_to(false)),
-        ("version", range_schema()),
-        ("allowRenegotiation", schema::boolean().default_to(false)),
-        ("verification", verification),
-    ])
-}
 
 impl ExternalServiceTls {
     /// The faults; with an extension only those of data sources.

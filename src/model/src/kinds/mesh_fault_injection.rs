@@ -1,7 +1,6 @@
 //! MeshFaultInjection: faults that are made on purpose.
 
-use std::sync::LazyLock;
-
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::duration::GoDuration;
@@ -11,26 +10,28 @@ use super::registered::{SpecType, plain};
 use super::rules::{MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, not_negative, percentage};
 use super::target_ref::{self, RefKind, TargetRef};
 use crate::codec::{Codec, Document};
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Spec of a MeshFaultInjection.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshFaultInjection {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Faults of calls that they make.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<To<FaultInjectionConf>>,
     /// Faults of calls that they take.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(transform = super::policy_parts::require_default)]
     pub rules: Vec<Rule<FaultInjectionConf>>,
 }
 
 /// Faults.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FaultInjectionConf {
     /// Faults of HTTP requests.
@@ -39,7 +40,7 @@ pub struct FaultInjectionConf {
 }
 
 /// Faults of HTTP requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct InjectedFault {
     /// Requests that are answered at once.
@@ -54,7 +55,7 @@ pub struct InjectedFault {
 }
 
 /// Requests that are answered at once.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Abort {
     /// The status.
@@ -64,7 +65,7 @@ pub struct Abort {
 }
 
 /// Requests that are held up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Delay {
     /// For how long.
     pub value: GoDuration,
@@ -73,7 +74,7 @@ pub struct Delay {
 }
 
 /// Responses that are slowed down.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResponseBandwidth {
     /// To how much: a number with `kbps`, `Mbps` or `Gbps`.
     pub limit: String,
@@ -92,26 +93,7 @@ impl ResponseBandwidth {
 }
 
 impl SpecType for MeshFaultInjection {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let fault = |field: &'static str, schema: Schema| {
-                schema::object([(field, schema), ("percentage", schema::int_or_string())])
-                    .required(&[field, "percentage"])
-            };
-            let http = schema::object([
-                ("abort", fault("httpStatus", schema::int32())),
-                ("delay", fault("value", schema::string())),
-                ("responseBandwidth", fault("limit", schema::string())),
-            ]);
-            let conf = schema::object([("http", schema::array(http))]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", policy_parts::to_schema(conf.clone(), &["targetRef"])),
-                ("rules", policy_parts::rules_schema(conf, &["default"])),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshFaultInjection);
 
     fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
         policy_parts::ignored_to(&self.to).into_iter().collect()

@@ -1,8 +1,8 @@
 //! MeshHealthCheck: active checks of endpoints.
 
-use std::sync::LazyLock;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::duration::GoDuration;
@@ -13,7 +13,7 @@ use super::rules::{MUST_BE_DEFINED, PERCENT, POSITIVE_WHEN_DEFINED, at_least_one
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
 use crate::envoy::size;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Maximum of the times that the first check of an endpoint may take. Until it has ended, Envoy acknowledges no clusters,
@@ -21,11 +21,12 @@ use crate::violation::Violations;
 const FIRST_CHECK_MAX: Duration = Duration::from_mins(1);
 
 /// Spec of a MeshHealthCheck.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshHealthCheck {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Confs by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -33,7 +34,7 @@ pub struct MeshHealthCheck {
 }
 
 /// How endpoints are checked.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HealthCheckConf {
     /// Time between checks.
@@ -84,7 +85,7 @@ pub struct HealthCheckConf {
 }
 
 /// Checks of TCP.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TcpCheck {
     /// Whether they are switched off.
@@ -99,7 +100,7 @@ pub struct TcpCheck {
 }
 
 /// Checks of HTTP.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpCheck {
     /// Whether they are switched off.
@@ -117,7 +118,7 @@ pub struct HttpCheck {
 }
 
 /// Checks of gRPC.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GrpcCheck {
     /// Whether they are switched off.
@@ -132,57 +133,13 @@ pub struct GrpcCheck {
 }
 
 impl SpecType for MeshHealthCheck {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", policy_parts::to_schema(conf_schema(), &["targetRef"])),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshHealthCheck);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
         size::check(faults, &self.to);
         policy_parts::check_to(faults, &self.to, target_ref::MESH_AND_DESTINATIONS, |to| to.default.faults());
     }
-}
-
-fn conf_schema() -> Schema {
-    let tcp = schema::object([
-        ("disabled", schema::boolean()),
-        ("send", schema::string()),
-        ("receive", schema::array(schema::string())),
-    ]);
-    let http = schema::object([
-        ("disabled", schema::boolean()),
-        ("path", schema::string()),
-        ("requestHeadersToAdd", headers::additions_schema()),
-        ("expectedStatuses", schema::array(schema::int32())),
-    ]);
-    let grpc = schema::object([
-        ("disabled", schema::boolean()),
-        ("serviceName", schema::string()),
-        ("authority", schema::string()),
-    ]);
-    schema::object([
-        ("interval", schema::string()),
-        ("timeout", schema::string()),
-        ("unhealthyThreshold", schema::int32()),
-        ("healthyThreshold", schema::int32()),
-        ("initialJitter", schema::string()),
-        ("intervalJitter", schema::string()),
-        ("intervalJitterPercent", schema::int32()),
-        ("failTrafficOnPanic", schema::boolean()),
-        ("eventLogPath", schema::string()),
-        ("alwaysLogHealthCheckFailures", schema::boolean()),
-        ("noTrafficInterval", schema::string()),
-        ("tcp", tcp),
-        ("http", http),
-        ("grpc", grpc),
-        ("reuseConnection", schema::boolean()),
-    ])
 }
 
 impl HealthCheckConf {

@@ -1,5 +1,6 @@
 //! MeshHTTPRoute: where requests to a destination go, and how they are changed on the way.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use super::headers::{HeaderKeyValue, HeaderMatch, HeaderMatchType};
@@ -11,12 +12,15 @@ use crate::codec::Codec;
 
 mod rules;
 
+const HOSTNAME_PATTERN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
+
 /// Spec of a MeshHTTPRoute.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshHttpRoute {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Routes by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -24,10 +28,12 @@ pub struct MeshHttpRoute {
 }
 
 /// Routes of a destination.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["rules", "targetRef"]))]
 pub struct HttpRouteTo {
     /// The destination.
+    #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// Not supported; must be empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -37,17 +43,19 @@ pub struct HttpRouteTo {
 }
 
 /// A rule: requests and what becomes of them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct HttpRouteRule {
     /// The requests: one of these must hold.
+    #[schemars(length(min = 1))]
     pub matches: Vec<RouteMatch>,
     /// What becomes of them.
     pub default: HttpRouteRuleConf,
 }
 
 /// A match of requests: all of its parts must hold.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteMatch {
     /// The path.
@@ -55,6 +63,7 @@ pub struct RouteMatch {
     pub path: Option<PathMatch>,
     /// The method.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"]))]
     pub method: Option<String>,
     /// Query parameters.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,9 +86,10 @@ text_enum! {
 }
 
 /// A match of the path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PathMatch {
     /// The path, its beginning or an expression.
+    #[schemars(length(min = 1))]
     pub value: String,
     /// How it is compared.
     #[serde(rename = "type")]
@@ -97,19 +107,20 @@ text_enum! {
 }
 
 /// A match of a query parameter.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QueryParamMatch {
     /// How it is compared.
     #[serde(rename = "type")]
     pub kind: QueryParamMatchType,
     /// Its name.
+    #[schemars(length(min = 1))]
     pub name: String,
     /// Its value or an expression.
     pub value: String,
 }
 
 /// What becomes of requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpRouteRuleConf {
     /// Changes on the way.
@@ -137,7 +148,7 @@ text_enum! {
 }
 
 /// A change on the way.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Filter {
     /// Which branch counts.
@@ -161,38 +172,45 @@ pub struct Filter {
 }
 
 /// Changes of headers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HeaderModifier {
     /// Headers that replace what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
     pub set: Option<Vec<HeaderKeyValue>>,
     /// Headers beside what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
     pub add: Option<Vec<HeaderKeyValue>>,
     /// Names of headers to remove.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
     pub remove: Option<Vec<String>>,
 }
 
 /// A redirection.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestRedirect {
     /// `http` or `https`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = ["http", "https"]))]
     pub scheme: Option<String>,
     /// The host.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), pattern(HOSTNAME_PATTERN))]
     pub hostname: Option<String>,
     /// The path.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
     /// The port.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,
     /// The status.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = 302, "enum" = [301, 302, 303, 307, 308], "format" = null))]
     pub status_code: Option<i32>,
 }
 
@@ -204,11 +222,12 @@ impl RequestRedirect {
 }
 
 /// A change of the host or the path.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UrlRewrite {
     /// The host.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), pattern(HOSTNAME_PATTERN))]
     pub hostname: Option<String>,
     /// The path.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -229,7 +248,7 @@ text_enum! {
 }
 
 /// A change of the path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PathRewrite {
     /// Which branch counts.
@@ -244,7 +263,7 @@ pub struct PathRewrite {
 }
 
 /// A copy that is sent elsewhere.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestMirror {
     /// The share of requests in percent: a number or a decimal; absent means all.

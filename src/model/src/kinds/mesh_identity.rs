@@ -3,15 +3,16 @@
 mod grants;
 
 use std::cmp::Reverse;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use grants::{accepted_id, granted_id};
 
 use super::conditions::Condition;
-use super::data_source::{self, SecureDataSource};
+use super::data_source::SecureDataSource;
 use super::duration::GoDuration;
 use super::registered::{SpecType, with_status};
 use super::rules::{MUST_BE_DEFINED, not_negative, one_of};
@@ -21,13 +22,13 @@ use crate::codec::Codec;
 use crate::labels::NAMESPACE;
 use crate::meta::Labels;
 use crate::resource::{Resource, Spec};
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::spiffe::{self, SpiffeTemplateError};
 use crate::templates::go_template::GoTemplate;
 use crate::violation::Violations;
 
 /// Spec of a MeshIdentity.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshIdentity {
     /// The dataplanes that it is for; absent means none.
@@ -121,7 +122,7 @@ pub fn selects(identity: &Resource, dataplane: &Labels) -> bool {
 }
 
 /// The dataplanes of an identity.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct IdentitySelector {
     /// Dataplanes by label; absent means none.
@@ -130,7 +131,7 @@ pub struct IdentitySelector {
 }
 
 /// How SPIFFE IDs are made: Go templates.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SpiffeIdTemplate {
     /// The trust domain.
@@ -154,7 +155,7 @@ text_enum! {
 }
 
 /// Who issues certificates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Provider {
     /// Which branch counts.
     #[serde(rename = "type")]
@@ -181,7 +182,7 @@ text_enum! {
 }
 
 /// Certificates issued by the control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Bundled {
     /// Whether a MeshTrust is made from the authority; absent means yes.
@@ -209,7 +210,7 @@ impl Bundled {
 }
 
 /// Parameters of workload certificates.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CertificateParameters {
     /// How long they are valid.
@@ -218,7 +219,7 @@ pub struct CertificateParameters {
 }
 
 /// Whether the control plane makes the authority.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Autogenerate {
     /// Whether it does.
@@ -227,7 +228,7 @@ pub struct Autogenerate {
 }
 
 /// A certificate authority.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CaPair {
     /// Its certificate.
@@ -239,7 +240,7 @@ pub struct CaPair {
 }
 
 /// Certificates issued by SPIRE.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Spire {
     /// The agent on the node.
@@ -248,7 +249,7 @@ pub struct Spire {
 }
 
 /// A SPIRE agent.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SpireAgent {
     /// How long to wait for a connection; absent means one second.
@@ -257,8 +258,9 @@ pub struct SpireAgent {
 }
 
 /// An extension by name, with free configuration.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct NamedExtension {
     /// Its name.
     pub name: String,
@@ -287,33 +289,7 @@ impl MeshIdentityStatus {
 }
 
 impl SpecType for MeshIdentity {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let selector = schema::object([("matchLabels", schema::map(schema::string()))]);
-            let expiry = schema::object([("expiry", schema::string())]);
-            let bundled = schema::object([
-                ("meshTrustCreation", schema::choice(MeshTrustCreation::TEXTS)),
-                ("insecureAllowSelfSigned", schema::boolean()),
-                ("certificateParameters", expiry),
-                ("autogenerate", schema::object([("enabled", schema::boolean())])),
-                ("ca", schema::object([("certificate", data_source::schema()), ("privateKey", data_source::schema())])),
-            ]);
-            let agent = schema::object([("timeout", schema::string())]);
-            let extension = schema::object([("name", schema::string()), ("config", schema::any())]);
-            let provider = schema::object([
-                ("type", schema::choice(ProviderType::TEXTS)),
-                ("bundled", bundled),
-                ("spire", schema::object([("agent", agent)])),
-                ("extension", extension.required(&["name"])),
-            ]);
-            schema::object([
-                ("selector", schema::object([("dataplane", selector)])),
-                ("spiffeID", schema::object([("trustDomain", schema::string()), ("path", schema::string())])),
-                ("provider", provider.required(&["type"])),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshIdentity);
 
     fn check(&self, faults: &mut Violations) {
         if let Some(SpiffeIdTemplate { trust_domain, path }) = &self.spiffe_id {

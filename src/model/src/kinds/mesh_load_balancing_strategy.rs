@@ -1,5 +1,6 @@
 //! MeshLoadBalancingStrategy: how calls are spread over endpoints, near ones first.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::duration::GoDuration;
@@ -13,11 +14,12 @@ use crate::codec::Codec;
 mod rules;
 
 /// Spec of a MeshLoadBalancingStrategy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshLoadBalancingStrategy {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Confs by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -25,7 +27,7 @@ pub struct MeshLoadBalancingStrategy {
 }
 
 /// How calls are spread.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LoadBalancingConf {
     /// Which endpoints are preferred.
@@ -40,7 +42,7 @@ pub struct LoadBalancingConf {
 }
 
 /// Which endpoints are preferred.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalityAwareness {
     /// Whether all zones are equal.
@@ -55,7 +57,7 @@ pub struct LocalityAwareness {
 }
 
 /// Preferences within the zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalZone {
     /// Tags that endpoints should share with the caller, most important first.
@@ -64,8 +66,9 @@ pub struct LocalZone {
 }
 
 /// A tag that endpoints should share with the caller.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct AffinityTag {
     /// Its key.
     pub key: String,
@@ -75,7 +78,7 @@ pub struct AffinityTag {
 }
 
 /// Preferences among zones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CrossZone {
     /// Where calls go when the zone has too few endpoints, in order.
@@ -87,8 +90,9 @@ pub struct CrossZone {
 }
 
 /// Where calls go when the zone has too few endpoints.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Failover {
     /// The zones of callers; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -98,8 +102,9 @@ pub struct Failover {
 }
 
 /// Zones of callers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct FromZones {
     /// Their names.
     pub zones: Vec<String>,
@@ -126,8 +131,9 @@ impl Default for ToZoneType {
 }
 
 /// Zones of endpoints.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct ToZones {
     /// Which.
     #[serde(rename = "type")]
@@ -138,7 +144,7 @@ pub struct ToZones {
 }
 
 /// Share of healthy endpoints below which calls go elsewhere.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailoverThreshold {
     /// The share in percent.
     pub percentage: IntOrString,
@@ -161,7 +167,7 @@ text_enum! {
 }
 
 /// How an endpoint is chosen.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadBalancer {
     /// Which branch counts.
@@ -185,15 +191,16 @@ pub struct LoadBalancer {
 }
 
 /// A way to choose that has no parameters.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NoParameters {}
 
 /// The endpoint with fewest requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeastRequest {
     /// Among how many it is looked for.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 2))]
     pub choice_count: Option<u32>,
     /// How much requests count against weights.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -211,7 +218,7 @@ text_enum! {
 }
 
 /// A hash on a ring.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RingHash {
     /// The hash function.
@@ -219,18 +226,21 @@ pub struct RingHash {
     pub hash_function: Option<HashFunction>,
     /// Fewest places on the ring.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 8_000_000))]
     pub min_ring_size: Option<u32>,
     /// Most places on the ring.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 8_000_000))]
     pub max_ring_size: Option<u32>,
 }
 
 /// A hash in a table.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Maglev {
     /// Size of the table, a prime.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 5_000_011))]
     pub table_size: Option<u32>,
 }
 
@@ -251,7 +261,7 @@ text_enum! {
 }
 
 /// What of a request is hashed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HashPolicy {
     /// Which branch counts.
@@ -278,18 +288,22 @@ pub struct HashPolicy {
 }
 
 /// A header or a query parameter.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Named {
     /// Its name.
+    #[schemars(length(min = 1))]
     pub name: String,
 }
 
 /// A cookie, which Envoy makes when the request has none.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Cookie {
     /// Its name.
+    #[schemars(length(min = 1))]
     pub name: String,
     /// How long it is valid.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -300,7 +314,7 @@ pub struct Cookie {
 }
 
 /// The connection.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConnectionHash {
     /// Whether its source address is hashed.
@@ -309,10 +323,12 @@ pub struct ConnectionHash {
 }
 
 /// State that a filter set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct FilterState {
     /// Its key.
+    #[schemars(length(min = 1))]
     pub key: String,
 }
 

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use std::sync::LazyLock;
-
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::conditions::ConditionsStatus;
@@ -14,7 +13,7 @@ use super::rules::{self, MUST_BE_DEFINED};
 use super::target_ref::{self, TargetRef};
 use super::text_enum::text_enum;
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 mod name_pattern;
@@ -23,18 +22,19 @@ use name_pattern::written_out_len;
 pub use name_pattern::{NamePattern, PatternError, metric_name_pattern};
 
 /// Spec of a MeshMetric.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshMetric {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The conf.
     pub default: MetricConf,
 }
 
 /// Which metrics are given, and to whom.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MetricConf {
     /// Metrics of Envoy.
@@ -49,7 +49,7 @@ pub struct MetricConf {
 }
 
 /// Metrics of Envoy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Sidecar {
     /// Which of them.
@@ -61,7 +61,7 @@ pub struct Sidecar {
 }
 
 /// Which metrics of Envoy are given.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Profiles {
     /// Known sets of metrics.
@@ -88,7 +88,7 @@ text_enum! {
 }
 
 /// A known set of metrics.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Profile {
     /// Its name.
     pub name: ProfileName,
@@ -109,7 +109,7 @@ text_enum! {
 }
 
 /// Metrics by name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Selector {
     /// How the name is compared.
     #[serde(rename = "type")]
@@ -120,14 +120,16 @@ pub struct Selector {
 }
 
 /// Metrics of the workload.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Application {
     /// The name that they are labelled with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The path.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "/metrics"))]
     pub path: Option<String>,
     /// The address; absent means that of the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -147,7 +149,7 @@ text_enum! {
 }
 
 /// Who gets metrics.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricBackend {
     /// Which branch counts.
@@ -162,7 +164,7 @@ pub struct MetricBackend {
 }
 
 /// Prometheus.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Prometheus {
     /// The Prometheus that may ask; absent means any.
@@ -170,9 +172,11 @@ pub struct Prometheus {
     pub client_id: Option<String>,
     /// The port on which the proxy answers.
     #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 5670))]
     pub port: u32,
     /// The path.
     #[serde(skip_serializing_if = "String::is_empty")]
+    #[schemars(extend("default" = "/metrics"))]
     pub path: String,
     /// TLS towards Prometheus.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -203,16 +207,17 @@ text_enum! {
 }
 
 /// TLS towards Prometheus.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PrometheusTls {
     /// Which.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "Disabled"))]
     pub mode: Option<PrometheusTlsMode>,
 }
 
 /// An OpenTelemetry collector.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelMetricBackend {
     /// Time between pushes; absent means a minute.
@@ -224,23 +229,7 @@ pub struct OtelMetricBackend {
 }
 
 impl SpecType for MeshMetric {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let application = schema::object([
-                ("name", schema::string()),
-                ("path", schema::string().default_to("/metrics")),
-                ("address", schema::string()),
-                ("port", schema::int32()),
-            ]);
-            let conf = schema::object([
-                ("sidecar", sidecar_schema()),
-                ("applications", schema::array(application.required(&["port"]))),
-                ("backends", schema::array(backend_schema())),
-            ]);
-            schema::object([("targetRef", target_ref::top_schema()), ("default", conf)])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshMetric);
 
     // The paths have a segment in singular beside the one in plural, as those of the reference.
     fn check(&self, faults: &mut Violations) {
@@ -274,36 +263,6 @@ fn check_listeners(faults: &mut Violations, backends: &[MetricBackend]) {
             faults.add(format!("{path}.clientId"), format!("must differ from the clientId of backend[{first}]"));
         }
     }
-}
-
-fn sidecar_schema() -> Schema {
-    let selector = schema::object([("type", schema::choice(SelectorType::TEXTS)), ("match", schema::string())])
-        .required(&["match", "type"]);
-    let profile = schema::object([("name", schema::choice(ProfileName::TEXTS))]).required(&["name"]);
-    let profiles = schema::object([
-        ("appendProfiles", schema::array(profile)),
-        ("exclude", schema::array(selector.clone())),
-        ("include", schema::array(selector)),
-    ]);
-    schema::object([("profiles", profiles), ("includeUnused", schema::boolean())])
-}
-
-fn backend_schema() -> Schema {
-    let tls = schema::object([("mode", schema::choice(PrometheusTlsMode::TEXTS).default_to("Disabled"))]);
-    let prometheus = schema::object([
-        ("clientId", schema::string()),
-        ("port", schema::int32().default_to(5670)),
-        ("path", schema::string().default_to("/metrics")),
-        ("tls", tls),
-    ]);
-    let open_telemetry =
-        schema::object([("backendRef", otel_backend_ref::schema()), ("refreshInterval", schema::string())]);
-    schema::object([
-        ("type", schema::choice(MetricBackendType::TEXTS)),
-        ("prometheus", prometheus),
-        ("openTelemetry", open_telemetry),
-    ])
-    .required(&["type"])
 }
 
 impl MetricBackend {

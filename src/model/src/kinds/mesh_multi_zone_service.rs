@@ -1,5 +1,6 @@
 //! MeshMultiZoneService: MeshServices of several zones under one name.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::conditions::Condition;
@@ -13,17 +14,18 @@ use super::rules::MUST_NOT_BE_EMPTY;
 use super::selector::LabelSelector;
 use crate::codec::{Codec, Document};
 use crate::registry;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
-use std::sync::LazyLock;
 
 /// Spec of a MeshMultiZoneService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct MeshMultiZoneService {
     /// The services behind it.
     pub selector: MultiZoneSelector,
     /// Its ports.
+    #[schemars(length(min = 1))]
     pub ports: Vec<MultiZonePort>,
 }
 
@@ -40,16 +42,18 @@ impl MeshMultiZoneService {
 }
 
 /// The services behind a MeshMultiZoneService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(!default)]
 pub struct MultiZoneSelector {
     /// MeshServices by label.
     pub mesh_service: LabelSelector,
 }
 
 /// A port of a MeshMultiZoneService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["port"]))]
 pub struct MultiZonePort {
     /// Its name.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,6 +62,7 @@ pub struct MultiZonePort {
     pub port: i32,
     /// Its protocol.
     #[serde(skip_serializing_if = "String::is_empty")]
+    #[schemars(extend("default" = "tcp"))]
     pub app_protocol: String,
 }
 
@@ -114,20 +119,7 @@ pub struct MatchedMeshService {
 }
 
 impl SpecType for MeshMultiZoneService {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let port = schema::object([
-                ("name", schema::string()),
-                ("port", schema::int32()),
-                ("appProtocol", schema::string().default_to("tcp")),
-            ]);
-            let mesh_service = schema::object([("matchLabels", schema::map(schema::string()))]);
-            let selector = schema::object([("meshService", mesh_service)]).required(&["meshService"]);
-            schema::object([("selector", selector), ("ports", schema::array(port.required(&["port"])).min_items(1))])
-                .required(&["ports", "selector"])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshMultiZoneService);
 
     fn check(&self, faults: &mut Violations) {
         if self.selector.mesh_service.is_empty() {

@@ -1,7 +1,6 @@
 //! MeshOpenTelemetryBackend: a collector that policies refer to.
 
-use std::sync::LazyLock;
-
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::conditions::ConditionsStatus;
@@ -9,11 +8,11 @@ use super::registered::{SpecType, with_status};
 use super::rules::{self, MUST_NOT_BE_EMPTY, one_of};
 use super::text_enum::text_enum;
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Spec of a MeshOpenTelemetryBackend.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshOpenTelemetryBackend {
     /// Where the collector is; absent means on the node.
@@ -28,7 +27,7 @@ pub struct MeshOpenTelemetryBackend {
 }
 
 /// Where a collector is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CollectorEndpoint {
     /// An IP address or a name; absent means on the node.
@@ -75,14 +74,16 @@ text_enum! {
 }
 
 /// What the environment of kuma-dp may say.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Env {
     /// Whether it counts.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "Optional"))]
     pub mode: Option<EnvMode>,
     /// Who wins.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "EnvFirst"))]
     pub precedence: Option<EnvPrecedence>,
     /// Whether it may differ by signal; absent means yes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -90,19 +91,7 @@ pub struct Env {
 }
 
 impl SpecType for MeshOpenTelemetryBackend {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let endpoint =
-                schema::object([("address", schema::string()), ("port", schema::int32()), ("path", schema::string())]);
-            let env = schema::object([
-                ("mode", schema::choice(EnvMode::TEXTS).default_to("Optional")),
-                ("precedence", schema::choice(EnvPrecedence::TEXTS).default_to("EnvFirst")),
-                ("allowSignalOverrides", schema::boolean()),
-            ]);
-            schema::object([("endpoint", endpoint), ("protocol", schema::choice(OtelProtocol::TEXTS)), ("env", env)])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshOpenTelemetryBackend);
 
     fn check(&self, faults: &mut Violations) {
         if let Some(endpoint) = &self.endpoint {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::LazyLock;
 
 use ipnet::IpNet;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, plain};
@@ -13,15 +13,16 @@ use super::target_ref::{self, TargetRef};
 use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::identifiers::names::{is_dns_name, is_ip};
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Spec of a MeshPassthrough.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshPassthrough {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The conf.
     pub default: PassthroughConf,
@@ -40,7 +41,7 @@ text_enum! {
 }
 
 /// Which destinations are reached.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PassthroughConf {
     /// Which; absent means those that match.
@@ -82,7 +83,7 @@ text_enum! {
 }
 
 /// A destination outside the mesh.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PassthroughMatch {
     /// What it is named by.
     #[serde(rename = "type")]
@@ -94,6 +95,7 @@ pub struct PassthroughMatch {
     pub port: Option<u32>,
     /// The protocol.
     #[serde(default = "tcp")]
+    #[schemars(extend("default" = "tcp"))]
     pub protocol: PassthroughProtocol,
 }
 
@@ -102,22 +104,7 @@ fn tcp() -> PassthroughProtocol {
 }
 
 impl SpecType for MeshPassthrough {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let item = schema::object([
-                ("type", schema::choice(PassthroughMatchType::TEXTS)),
-                ("value", schema::string()),
-                ("port", schema::int32()),
-                ("protocol", schema::choice(PassthroughProtocol::TEXTS).default_to("tcp")),
-            ]);
-            let conf = schema::object([
-                ("passthroughMode", schema::choice(PassthroughMode::TEXTS)),
-                ("appendMatch", schema::array(item.required(&["type", "value"]))),
-            ]);
-            schema::object([("targetRef", target_ref::top_schema()), ("default", conf)])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshPassthrough);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);

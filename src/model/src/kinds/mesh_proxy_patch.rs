@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -13,18 +14,20 @@ use crate::codec::Codec;
 mod rules;
 
 /// Spec of a MeshProxyPatch.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(!default)]
 pub struct MeshProxyPatch {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The conf.
     pub default: ProxyPatchConf,
 }
 
 /// Changes, made one after the other.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxyPatchConf {
     /// The changes; policies add to one another.
@@ -33,7 +36,7 @@ pub struct ProxyPatchConf {
 }
 
 /// A change of exactly one kind of thing.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Modification {
     /// Of clusters.
@@ -90,7 +93,7 @@ text_enum! {
 }
 
 /// An operation of a JSON patch.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JsonPatch {
     /// What is done.
     pub op: PatchOp,
@@ -105,13 +108,14 @@ pub struct JsonPatch {
 }
 
 /// A change of clusters.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterMod {
     /// Which; absent means all.
     #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
     pub matched: Option<ClusterMatch>,
     /// What is done.
+    #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
     /// With what: YAML of the Envoy message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -122,7 +126,7 @@ pub struct ClusterMod {
 }
 
 /// Which clusters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ClusterMatch {
     /// Those that this generator made.
@@ -134,13 +138,14 @@ pub struct ClusterMatch {
 }
 
 /// A change of listeners.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenerMod {
     /// Which; absent means all.
     #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
     pub matched: Option<ListenerMatch>,
     /// What is done.
+    #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
     /// With what: YAML of the Envoy message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -151,7 +156,7 @@ pub struct ListenerMod {
 }
 
 /// Which listeners.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListenerMatch {
     /// Those that this generator made.
@@ -166,13 +171,14 @@ pub struct ListenerMatch {
 }
 
 /// A change of filters.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FilterMod {
     /// Which; absent means all.
     #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
     pub matched: Option<FilterMatch>,
     /// What is done.
+    #[schemars(extend("enum" = ["Remove", "Patch", "AddFirst", "AddBefore", "AddAfter", "AddLast"]))]
     pub operation: ModOperation,
     /// With what: YAML of the Envoy message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -183,7 +189,7 @@ pub struct FilterMod {
 }
 
 /// Which filters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FilterMatch {
     /// Those of listeners that this generator made.
@@ -201,13 +207,15 @@ pub struct FilterMatch {
 }
 
 /// A change of virtual hosts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("required" = ["match", "operation"]))]
 pub struct VirtualHostMod {
     /// Which.
     #[serde(rename = "match", default)]
     pub matched: VirtualHostMatch,
     /// What is done.
+    #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
     /// With what: YAML of the Envoy message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -218,7 +226,7 @@ pub struct VirtualHostMod {
 }
 
 /// Which virtual hosts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VirtualHostMatch {
     /// Those of listeners that this generator made.

@@ -1,7 +1,6 @@
 //! MeshRateLimit: how many requests and connections a proxy takes.
 
-use std::sync::LazyLock;
-
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::duration::GoDuration;
@@ -11,15 +10,16 @@ use super::registered::{SpecType, plain};
 use super::rules::{MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, NOT_PER_CALLER, TO_OR_RULES, above_zero, at_least_one};
 use super::target_ref::{self, RefKind, TargetRef};
 use crate::codec::{Codec, Document};
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Spec of a MeshRateLimit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRateLimit {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Limits of calls that they make.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -30,7 +30,7 @@ pub struct MeshRateLimit {
 }
 
 /// Limits.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RateLimitConf {
     /// Limits that each proxy counts for itself.
@@ -39,7 +39,7 @@ pub struct RateLimitConf {
 }
 
 /// Limits that each proxy counts for itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Local {
     /// Of HTTP requests.
@@ -51,7 +51,7 @@ pub struct Local {
 }
 
 /// A limit of HTTP requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalHttp {
     /// Whether it is switched off.
@@ -66,7 +66,7 @@ pub struct LocalHttp {
 }
 
 /// A limit of connections.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalTcp {
     /// Whether it is switched off.
@@ -78,8 +78,9 @@ pub struct LocalTcp {
 }
 
 /// A number in a time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Rate {
     /// The number.
     pub num: u32,
@@ -88,7 +89,7 @@ pub struct Rate {
 }
 
 /// The answer to requests above the limit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OnRateLimit {
     /// Its status; absent means 429.
@@ -100,26 +101,7 @@ pub struct OnRateLimit {
 }
 
 impl SpecType for MeshRateLimit {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let rate = schema::object([("num", schema::int32()), ("interval", schema::string())])
-                .required(&["interval", "num"]);
-            let answer = schema::object([("status", schema::int32()), ("headers", headers::additions_schema())]);
-            let http = schema::object([
-                ("disabled", schema::boolean()),
-                ("requestRate", rate.clone()),
-                ("onRateLimit", answer),
-            ]);
-            let tcp = schema::object([("disabled", schema::boolean()), ("connectionRate", rate)]);
-            let conf = schema::object([("local", schema::object([("http", http), ("tcp", tcp)]))]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", policy_parts::to_schema(conf.clone(), &["targetRef"])),
-                ("rules", policy_parts::rules_schema(conf, &[])),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshRateLimit);
 
     fn check(&self, faults: &mut Violations) {
         let top = self.target_ref.as_ref();

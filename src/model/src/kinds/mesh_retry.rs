@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::duration::GoDuration;
@@ -15,11 +16,12 @@ use crate::codec::Codec;
 mod rules;
 
 /// Spec of a MeshRetry.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRetry {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Confs by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -27,7 +29,7 @@ pub struct MeshRetry {
 }
 
 /// Retries by protocol.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RetryConf {
     /// Of connections.
@@ -42,7 +44,7 @@ pub struct RetryConf {
 }
 
 /// Retries of connections.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TcpRetry {
     /// Attempts to connect.
@@ -51,7 +53,7 @@ pub struct TcpRetry {
 }
 
 /// Retries of HTTP requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpRetry {
     /// How many; 0 configures none.
@@ -84,7 +86,7 @@ pub struct HttpRetry {
 }
 
 /// Retries of gRPC requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GrpcRetry {
     /// How many; 0 configures none.
@@ -121,7 +123,7 @@ text_enum! {
 }
 
 /// Time between attempts: grows from attempt to attempt.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackOff {
     /// The first.
@@ -133,7 +135,7 @@ pub struct BackOff {
 }
 
 /// Time between attempts when the server names it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RateLimitedBackOff {
     /// Headers in which the server names it.
@@ -155,9 +157,10 @@ text_enum! {
 }
 
 /// A header in which the server names a time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResetHeader {
     /// Its name.
+    #[schemars(length(min = 1, max = 256), pattern(super::headers::NAME_PATTERN))]
     pub name: String,
     /// How it names it.
     pub format: ResetFormat,
@@ -176,7 +179,7 @@ text_enum! {
 }
 
 /// Endpoints that are not tried again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostSelection {
     /// Which.
@@ -186,6 +189,7 @@ pub struct HostSelection {
     pub tags: Option<BTreeMap<String, String>>,
     /// For `OmitPreviousPriorities`: after how many attempts priorities are weighed anew.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = 2))]
     pub update_frequency: Option<i32>,
 }
 

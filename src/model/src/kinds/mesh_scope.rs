@@ -1,7 +1,6 @@
 //! MeshScope: which services a proxy can call. Kuma does not have this kind.
 
-use std::sync::LazyLock;
-
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, plain};
@@ -9,22 +8,23 @@ use super::target_ref::{self, TargetRef};
 use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::meta::Labels;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Spec of a MeshScope.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshScope {
     /// The proxies that it applies to; all by default.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The services that these proxies can call.
     pub default: ScopeConf,
 }
 
 /// The services that a proxy can call, unless its Dataplane has `reachableBackends` or outbounds.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScopeConf {
     /// How the services are chosen. Required.
@@ -60,7 +60,7 @@ text_enum! {
 }
 
 /// Selects services by labels.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ScopeRef {
     /// The kind of the services.
     pub kind: ScopeRefKind,
@@ -72,21 +72,7 @@ pub struct ScopeRef {
 }
 
 impl SpecType for MeshScope {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let reference = schema::object([
-                ("kind", schema::choice(ScopeRefKind::TEXTS)),
-                ("labels", schema::map(schema::string())),
-                ("port", schema::int32()),
-            ]);
-            let conf = schema::object([
-                ("mode", schema::choice(ScopeMode::TEXTS)),
-                ("refs", schema::array(reference.required(&["kind", "labels"]))),
-            ]);
-            schema::object([("targetRef", target_ref::top_schema()), ("default", conf)])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshScope);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);

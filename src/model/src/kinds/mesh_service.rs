@@ -1,5 +1,6 @@
 //! MeshService: a destination inside the mesh, and the dataplanes behind it.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
@@ -14,9 +15,8 @@ use crate::codec::Codec;
 use crate::codec::Document;
 use crate::labels;
 use crate::registry;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
-use std::sync::LazyLock;
 
 text_enum! {
     /// Whether a service has a healthy endpoint.
@@ -36,10 +36,11 @@ impl Default for ServiceState {
 }
 
 /// Spec of a MeshService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshService {
     /// Whether it has a healthy endpoint; kept by the control plane.
+    #[schemars(extend("default" = "Unavailable"))]
     pub state: ServiceState,
     /// The dataplanes behind it.
     pub selector: MeshServiceSelector,
@@ -68,7 +69,7 @@ impl MeshService {
 }
 
 /// The dataplanes behind a service; no selector means none.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshServiceSelector {
     /// One dataplane by name.
@@ -80,7 +81,7 @@ pub struct MeshServiceSelector {
 }
 
 /// A dataplane of the same mesh.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DataplaneRef {
     /// Its stored name.
@@ -89,8 +90,9 @@ pub struct DataplaneRef {
 }
 
 /// A port of a service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["port"]))]
 pub struct MeshServicePort {
     /// Its name.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -102,6 +104,7 @@ pub struct MeshServicePort {
     pub target_port: Option<IntOrString>,
     /// Its protocol.
     #[serde(skip_serializing_if = "is_default")]
+    #[schemars(extend("default" = "tcp"))]
     pub app_protocol: String,
 }
 
@@ -139,7 +142,7 @@ text_enum! {
 }
 
 /// Who a dataplane of a service is.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceIdentity {
     /// Its type.
     #[serde(rename = "type")]
@@ -202,32 +205,7 @@ pub struct DataplaneProxies {
 }
 
 impl SpecType for MeshService {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let label_selector = schema::object([("matchLabels", schema::map(schema::string()))]);
-            let port = schema::object([
-                ("name", schema::string()),
-                ("port", schema::int32()),
-                ("targetPort", schema::int_or_string()),
-                ("appProtocol", schema::string().default_to("tcp")),
-            ]);
-            let identity =
-                schema::object([("type", schema::choice(ServiceIdentityType::TEXTS)), ("value", schema::string())]);
-            schema::object([
-                ("state", schema::choice(ServiceState::TEXTS).default_to("Unavailable")),
-                (
-                    "selector",
-                    schema::object([
-                        ("dataplaneRef", schema::object([("name", schema::string())])),
-                        ("dataplaneLabels", label_selector),
-                    ]),
-                ),
-                ("ports", schema::array(port.required(&["port"]))),
-                ("identities", schema::array(identity.required(&["type", "value"]))),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshService);
 
     fn check(&self, faults: &mut Violations) {
         let names = self.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());

@@ -1,47 +1,53 @@
 //! MeshTCPRoute: where connections to a destination go.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, plain};
 use super::rules::{self, MUST_BE_DEFINED};
 use super::target_ref::{self, BackendRef, TargetRef};
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
-use std::sync::LazyLock;
 
 /// Spec of a MeshTCPRoute.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTcpRoute {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Routes by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1))]
     pub to: Vec<TcpRouteTo>,
 }
 
 /// Routes of a destination.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(!default)]
 pub struct TcpRouteTo {
     /// The destination.
+    #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// At most one rule; none means the destination itself.
+    #[schemars(length(max = 1))]
     pub rules: Vec<TcpRouteRule>,
 }
 
 /// A rule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct TcpRouteRule {
     /// Where connections go.
     pub default: TcpRouteRuleConf,
 }
 
 /// Where connections go.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TcpRouteRuleConf {
     /// The destinations with their shares.
@@ -50,19 +56,7 @@ pub struct TcpRouteRuleConf {
 }
 
 impl SpecType for MeshTcpRoute {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let conf = schema::object([("backendRefs", schema::array(target_ref::backend_schema()))]);
-            let rule = schema::object([("default", conf)]).required(&["default"]);
-            let to =
-                schema::object([("targetRef", target_ref::to_schema()), ("rules", schema::array(rule).max_items(1))]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", schema::array(to.required(&["rules", "targetRef"])).min_items(1)),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshTcpRoute);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);

@@ -1,23 +1,24 @@
 //! MeshTimeout: connection, idle and request timeouts.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::duration::GoDuration;
-use super::matches::{self, Match};
+use super::matches::Match;
 use super::registered::{SpecType, plain};
 use super::rules::{NOT_PER_CALLER, TO_OR_RULES, not_negative, positive};
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
-use std::sync::LazyLock;
 
 /// Spec of a MeshTimeout.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTimeout {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// Timeouts of calls that they make.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -28,17 +29,19 @@ pub struct MeshTimeout {
 }
 
 /// Timeouts of calls to a destination.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["targetRef"]))]
 pub struct TimeoutTo {
     /// The destination.
+    #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// The timeouts.
     pub default: TimeoutConf,
 }
 
 /// Timeouts of calls that are taken.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TimeoutRule {
     /// The calls; none means all.
@@ -49,7 +52,7 @@ pub struct TimeoutRule {
 }
 
 /// Timeouts; zero switches one off, absent leaves it as it is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TimeoutConf {
     /// Until a connection stands.
@@ -64,7 +67,7 @@ pub struct TimeoutConf {
 }
 
 /// Timeouts of HTTP.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpTimeouts {
     /// Of a whole request.
@@ -85,30 +88,7 @@ pub struct HttpTimeouts {
 }
 
 impl SpecType for MeshTimeout {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let http = schema::object([
-                ("requestTimeout", schema::string()),
-                ("streamIdleTimeout", schema::string()),
-                ("maxStreamDuration", schema::string()),
-                ("maxConnectionDuration", schema::string()),
-                ("requestHeadersTimeout", schema::string()),
-            ]);
-            let conf = schema::object([
-                ("connectionTimeout", schema::string()),
-                ("idleTimeout", schema::string()),
-                ("http", http),
-            ]);
-            let to = schema::object([("targetRef", target_ref::to_schema()), ("default", conf.clone())]);
-            let rule = schema::object([("matches", schema::array(matches::schema())), ("default", conf)]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", schema::array(to.required(&["targetRef"]))),
-                ("rules", schema::array(rule)),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshTimeout);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), !self.rules.is_empty());

@@ -1,23 +1,24 @@
 //! MeshTLS: whether inbounds take plaintext, and which TLS the mesh speaks.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, plain};
 use super::rules::one_of;
 use super::target_ref::{self, TargetRef};
 use super::text_enum::text_enum;
-use super::tls_version::{TlsVersion, TlsVersionRange, range_schema};
+use super::tls_version::{TlsVersion, TlsVersionRange};
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
-use std::sync::LazyLock;
 
 /// Spec of a MeshTLS.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTls {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// What their inbounds take.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -25,7 +26,7 @@ pub struct MeshTls {
 }
 
 /// One rule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TlsRule {
     /// What inbounds take.
@@ -61,7 +62,7 @@ text_enum! {
 }
 
 /// What inbounds take.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TlsConf {
     /// Versions.
@@ -76,18 +77,7 @@ pub struct TlsConf {
 }
 
 impl SpecType for MeshTls {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let conf = schema::object([
-                ("tlsVersion", range_schema()),
-                ("tlsCiphers", schema::array(schema::choice(TlsCipher::TEXTS))),
-                ("mode", schema::choice(TlsMode::TEXTS)),
-            ]);
-            let rule = schema::object([("default", conf)]);
-            schema::object([("targetRef", target_ref::top_schema()), ("rules", schema::array(rule))])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshTls);
 
     fn warnings(&self, _document: &crate::Document<'_>) -> Vec<String> {
         let ignores_ciphers = |conf: &TlsConf| {

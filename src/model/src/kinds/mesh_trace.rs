@@ -1,5 +1,6 @@
 //! MeshTrace: where traces of calls go.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::conditions::ConditionsStatus;
@@ -16,22 +17,24 @@ mod rules;
 pub use collector_url::CollectorUrl;
 
 /// Spec of a MeshTrace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTrace {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// The conf.
     pub default: TraceConf,
 }
 
 /// Where traces go.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TraceConf {
     /// One backend, or none to switch tracing off.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1))]
     pub backends: Option<Vec<TraceBackend>>,
     /// Which calls are traced.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,7 +57,7 @@ text_enum! {
 }
 
 /// Where traces go.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TraceBackend {
     /// Which branch counts.
@@ -79,35 +82,41 @@ impl TraceBackend {
 }
 
 /// Zipkin.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(!default)]
 pub struct Zipkin {
     /// Where spans are sent, see [`CollectorUrl`].
     pub url: String,
     /// Whether trace ids have 128 bits.
     #[serde(rename = "traceId128bit", skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = false))]
     pub trace_id_128_bit: Option<bool>,
     /// `httpJson` or `httpProto`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "httpJson", "enum" = ["httpJson", "httpProto"]))]
     pub api_version: Option<String>,
     /// Whether both sides of a call share a span.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = true))]
     pub shared_span_context: Option<bool>,
 }
 
 /// Datadog.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(!default)]
 pub struct Datadog {
     /// Where spans are sent: `http://host:port`.
     pub url: String,
     /// Whether inbound and outbound calls are services of their own.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = false))]
     pub split_service: Option<bool>,
 }
 
 /// An OpenTelemetry collector.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelTraceBackend {
     /// The collector.
@@ -116,7 +125,7 @@ pub struct OtelTraceBackend {
 }
 
 /// Which calls are traced, in percent.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Sampling {
     /// Upper bound of all.
@@ -131,8 +140,9 @@ pub struct Sampling {
 }
 
 /// A tag of spans.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Tag {
     /// Its name.
     pub name: String,
@@ -145,8 +155,9 @@ pub struct Tag {
 }
 
 /// A header with the value of a tag.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct HeaderTag {
     /// Its name.
     pub name: String,

@@ -1,22 +1,23 @@
 //! MeshTrafficPermission: who may call.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::matches::{self, Match};
+use super::matches::Match;
 use super::registered::{SpecType, plain};
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 use crate::{Document, sni};
-use std::sync::LazyLock;
 
 /// Spec of a MeshTrafficPermission.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTrafficPermission {
     /// The dataplanes that it is for; absent means all.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
     /// What is allowed and denied.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -24,15 +25,16 @@ pub struct MeshTrafficPermission {
 }
 
 /// One rule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct TrafficPermissionRule {
     /// What is allowed and denied.
     pub default: TrafficPermissionConf,
 }
 
 /// What is allowed and denied. Denial beats permission; what nothing allows is denied.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TrafficPermissionConf {
     /// Callers that are denied.
@@ -47,15 +49,7 @@ pub struct TrafficPermissionConf {
 }
 
 impl SpecType for MeshTrafficPermission {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let list = || schema::array(matches::schema());
-            let conf = schema::object([("deny", list()), ("allowWithShadowDeny", list()), ("allow", list())]);
-            let rule = schema::object([("default", conf)]).required(&["default"]);
-            schema::object([("targetRef", target_ref::top_schema()), ("rules", schema::array(rule))])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshTrafficPermission);
 
     fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
         let confs = self.rules.iter().map(|rule| &rule.default);

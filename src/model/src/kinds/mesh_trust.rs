@@ -1,5 +1,6 @@
 //! MeshTrust: the certificate authorities of a trust domain.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, with_status};
@@ -8,19 +9,21 @@ use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::identifiers::names::DNS_NAME_LEN_MAX;
 use crate::kinds::references::has_private_key;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use std::sync::LazyLock;
 
 /// Spec of a MeshTrust.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(!default)]
 pub struct MeshTrust {
     /// Its authorities.
+    #[schemars(length(min = 1))]
     pub ca_bundles: Vec<CaBundle>,
     /// The trust domain.
+    #[schemars(length(max = 253))]
     pub trust_domain: String,
 }
 
@@ -33,7 +36,7 @@ text_enum! {
 }
 
 /// An authority.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CaBundle {
     /// Its form.
     #[serde(rename = "type")]
@@ -51,8 +54,9 @@ impl CaBundle {
 }
 
 /// PEM text.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Pem {
     /// The text.
     pub value: String,
@@ -77,18 +81,7 @@ pub struct TrustOrigin {
 }
 
 impl SpecType for MeshTrust {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let pem = schema::object([("value", schema::string())]).required(&["value"]);
-            let bundle = schema::object([("type", schema::choice(CaBundleType::TEXTS)), ("pem", pem)]);
-            schema::object([
-                ("caBundles", schema::array(bundle.required(&["type"])).min_items(1)),
-                ("trustDomain", schema::string().max_len(253)),
-            ])
-            .required(&["caBundles", "trustDomain"])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshTrust);
 
     fn check(&self, faults: &mut Violations) {
         if self.ca_bundles.is_empty() {

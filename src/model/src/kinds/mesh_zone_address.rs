@@ -1,36 +1,30 @@
 //! MeshZoneAddress: the public address of a mesh's zone ingress.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, plain};
 use super::rules::{self, MUST_NOT_BE_EMPTY};
 use crate::codec::Codec;
 use crate::identifiers::names::{is_host, is_unspecified};
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
-use std::sync::LazyLock;
 
 /// Spec of a MeshZoneAddress.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct MeshZoneAddress {
     /// An IP address or a name.
+    #[schemars(length(min = 1))]
     pub address: String,
     /// A port.
+    #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
 }
 
 impl SpecType for MeshZoneAddress {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            schema::object([
-                ("address", schema::string().min_len(1)),
-                ("port", schema::int32().at_least(1).at_most(65535)),
-            ])
-            .required(&["address", "port"])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshZoneAddress);
 
     fn check(&self, faults: &mut Violations) {
         if self.address.is_empty() {

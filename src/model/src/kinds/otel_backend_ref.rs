@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::{MUST_BE_DEFINED, one_of};
@@ -9,7 +10,6 @@ use super::text_enum::text_enum;
 use crate::identifiers::kri::display_name;
 use crate::labels;
 use crate::resource::Resource;
-use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
 text_enum! {
@@ -21,7 +21,7 @@ text_enum! {
 }
 
 /// A MeshOpenTelemetryBackend of the mesh, by label.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OtelBackendRef {
     /// Always `MeshOpenTelemetryBackend`.
     pub kind: OtelBackendKind,
@@ -39,12 +39,6 @@ impl OtelBackendRef {
         };
         self.labels.as_ref().is_some_and(|labels| !labels.is_empty() && labels.iter().all(has))
     }
-}
-
-/// Schema of an [`OtelBackendRef`].
-pub(crate) fn schema() -> Schema {
-    schema::object([("kind", schema::choice(OtelBackendKind::TEXTS)), ("labels", schema::map(schema::string()))])
-        .required(&["kind"])
 }
 
 /// The faults of a reference at `backendRef`, which must be there.

@@ -1,25 +1,29 @@
 //! What policies are made of: items of `to` and of `rules`, each with a conf of the policy's own.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::matches::{self, Match};
-use super::target_ref::{self, RefKind, TargetRef};
-use crate::schema::{self, Schema};
+use super::matches::Match;
+use super::target_ref::{RefKind, TargetRef};
 use crate::violation::Violations;
 
 /// A conf for calls to a destination.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, bound(deserialize = "C: Default + Deserialize<'de>"))]
+#[schemars(extend("required" = ["targetRef"]))]
+#[schemars(bound = "C: Default + JsonSchema")]
 pub struct To<C> {
     /// The destination.
+    #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// The conf.
     pub default: C,
 }
 
 /// A conf for calls that are taken.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, bound(deserialize = "C: Default + Deserialize<'de>"))]
+#[schemars(bound = "C: Default + JsonSchema")]
 pub struct Rule<C> {
     /// The calls; none means all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -28,16 +32,10 @@ pub struct Rule<C> {
     pub default: C,
 }
 
-/// Schema of `to`.
-pub(crate) fn to_schema(conf: Schema, required: &[&'static str]) -> Schema {
-    let item = schema::object([("targetRef", target_ref::to_schema()), ("default", conf)]);
-    schema::array(item.required(required))
-}
-
-/// Schema of `rules` with matches.
-pub(crate) fn rules_schema(conf: Schema, required: &[&'static str]) -> Schema {
-    let item = schema::object([("matches", schema::array(matches::schema())), ("default", conf)]);
-    schema::array(item.required(required))
+/// Changes the schema of `to` or `rules`, so that each item must have `default`.
+pub(crate) fn require_default(list: &mut schemars::Schema) {
+    let required = &mut list.ensure_object()["items"]["required"];
+    *required = required.as_array().into_iter().flatten().cloned().chain(["default".into()]).collect();
 }
 
 /// Checks the references of `to` and, with `check`, the confs.

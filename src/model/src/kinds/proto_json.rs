@@ -30,7 +30,7 @@ macro_rules! proto_enum {
             }
         }
 
-        $crate::schema::same_schema!($name, String);
+        $crate::schema::scalar_schema!($name, {"type": "string"});
 
         impl ::serde::Serialize for $name {
             fn serialize<S: ::serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

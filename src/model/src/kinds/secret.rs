@@ -10,6 +10,7 @@ use serde::{Serialize, Serializer};
 use super::references::Material;
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
+use crate::schema::derive_schema;
 
 /// Spec of a Secret or a GlobalSecret.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -90,9 +91,7 @@ impl<'de> Deserialize<'de> for SecretBytes {
 }
 
 impl SpecType for Secret {
-    fn schema() -> Option<&'static crate::schema::Schema> {
-        Some(crate::schema::derived!(Secret))
-    }
+    derive_schema!(Secret);
 }
 
 pub(crate) const CODEC: Codec = proto::<Secret>();

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::MUST_BE_DEFINED;
 use super::text_enum::text_enum;
-use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
 text_enum! {
@@ -35,10 +35,12 @@ impl Default for RefKind {
 }
 
 /// `targetRef` of a policy or of one of its `to` items.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(!default)]
 pub struct TargetRef {
     /// What it points at.
+    #[schemars(extend("enum" = BACKEND_TEXTS))]
     pub kind: RefKind,
     /// Labels that the target must have; absent and empty both mean all of the kind.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -70,7 +72,7 @@ fn one() -> u32 {
 }
 
 /// A destination of a route with its share of the traffic.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendRef {
     /// The destination.
@@ -78,6 +80,7 @@ pub struct BackendRef {
     pub target: TargetRef,
     /// Its share relative to the weights of its neighbours.
     #[serde(default = "one")]
+    #[schemars(range(min = 0, max = u32::MAX), extend("default" = 1, "format" = null))]
     pub weight: u32,
     /// A port of the destination.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -101,39 +104,17 @@ pub(crate) const ALL_TO: &[RefKind] = &[
     RefKind::MeshHttpRoute,
 ];
 
-const TO_TEXTS: &[&str] = &["Mesh", "MeshService", "MeshExternalService", "MeshMultiZoneService", "MeshHTTPRoute"];
 const BACKEND_TEXTS: &[&str] =
     &["Mesh", "MeshService", "MeshExternalService", "MeshMultiZoneService", "MeshHTTPRoute", "Dataplane"];
 
-fn ref_schema(kinds: &[&str]) -> Schema {
-    schema::object([
-        ("kind", schema::choice(kinds)),
-        ("labels", schema::map(schema::string())),
-        ("sectionName", schema::string()),
-    ])
-    .required(&["kind"])
+/// Restricts the schema of a reference to the kinds that select proxies.
+pub(crate) fn top_kinds(reference: &mut schemars::Schema) {
+    reference.ensure_object()["properties"]["kind"]["enum"] = TOP.iter().map(RefKind::as_str).collect();
 }
 
-/// Schema of a policy's own reference.
-pub(crate) fn top_schema() -> Schema {
-    ref_schema(&["Mesh", "Dataplane"])
-}
-
-/// Schema of the reference of a `to` item.
-pub(crate) fn to_schema() -> Schema {
-    ref_schema(TO_TEXTS)
-}
-
-/// Schema of a [`BackendRef`].
-pub(crate) fn backend_schema() -> Schema {
-    schema::object([
-        ("kind", schema::choice(BACKEND_TEXTS)),
-        ("labels", schema::map(schema::string())),
-        ("sectionName", schema::string()),
-        ("port", schema::int32()),
-        ("weight", schema::integer().default_to(1).at_least(0).at_most(u32::MAX)),
-    ])
-    .required(&["kind"])
+/// Restricts the schema of a reference to the kinds of `to` items.
+pub(crate) fn to_kinds(reference: &mut schemars::Schema) {
+    reference.ensure_object()["properties"]["kind"]["enum"] = ALL_TO.iter().map(RefKind::as_str).collect();
 }
 
 /// The faults of a policy's own reference, at `spec.targetRef`. `has_rules`: it has inbound rules,

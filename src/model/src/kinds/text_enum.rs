@@ -47,7 +47,7 @@ macro_rules! text_enum {
             }
         }
 
-        $crate::schema::same_schema!($name, String);
+        $crate::schema::scalar_schema!($name, {"type": "string", "enum": $name::TEXTS});
 
         impl ::serde::Serialize for $name {
             fn serialize<S: ::serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -1,10 +1,10 @@
 //! Versions of TLS.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::one_of;
 use super::text_enum::text_enum;
-use crate::schema::{self, Schema};
 use crate::violation::Violations;
 
 text_enum! {
@@ -24,21 +24,17 @@ text_enum! {
 }
 
 /// A range of versions.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TlsVersionRange {
     /// The lowest.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "TLSAuto"))]
     pub min: Option<TlsVersion>,
     /// The highest.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "TLSAuto"))]
     pub max: Option<TlsVersion>,
-}
-
-/// Schema of a [`TlsVersionRange`].
-pub(crate) fn range_schema() -> Schema {
-    let version = || schema::choice(TlsVersion::TEXTS).default_to("TLSAuto");
-    schema::object([("min", version()), ("max", version())])
 }
 
 impl TlsVersionRange {

@@ -1,14 +1,14 @@
 //! Workload: what a group of dataplanes runs.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, with_status};
 use crate::codec::Codec;
-use crate::schema::{self, Schema};
-use std::sync::LazyLock;
+use crate::schema::derive_schema;
 
 /// Spec of a Workload: nothing.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Workload {}
 
@@ -33,10 +33,7 @@ pub struct WorkloadProxies {
 }
 
 impl SpecType for Workload {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| schema::object([]));
-        Some(&SCHEMA)
-    }
+    derive_schema!(Workload);
 }
 
 pub(crate) const CODEC: Codec = with_status::<Workload, WorkloadStatus>();

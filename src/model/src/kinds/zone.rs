@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
+use crate::schema::derive_schema;
 
 /// Spec of a Zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,9 +24,7 @@ impl Zone {
 }
 
 impl SpecType for Zone {
-    fn schema() -> Option<&'static crate::schema::Schema> {
-        Some(crate::schema::derived!(Zone))
-    }
+    derive_schema!(Zone);
 }
 
 pub(crate) const CODEC: Codec = proto::<Zone>();

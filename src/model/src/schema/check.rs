@@ -149,7 +149,7 @@ impl Schema {
             }
         }
         for name in &self.required {
-            if !fields.contains_key(*name) {
+            if !fields.contains_key(name) {
                 // The dot stands also at the root, where the path is empty.
                 faults.add(format!("{path}.{name} in body is required"));
             }

@@ -8,19 +8,17 @@ impl Schema {
     /// The schema as a structural schema of Kubernetes (OpenAPI 3.0). It preserves unknown fields, because
     /// Kubernetes would otherwise remove them before the webhooks can refuse them.
     pub fn openapi(&self) -> Value {
-        if self.int_or_string {
-            return json!({"anyOf": [{"type": "integer"}, {"type": "string"}], "x-kubernetes-int-or-string": true});
-        }
+        let is_open = self.is_struct() || self.kind.is_none() && !self.int_or_string;
         let mut out = Map::new();
         let mut set = |name: &str, value: Option<Value>| {
             if let Some(value) = value {
                 out.insert(name.to_owned(), value);
             }
         };
-        set(
-            "x-kubernetes-preserve-unknown-fields",
-            (self.kind.is_none() || self.is_struct()).then_some(Value::Bool(true)),
-        );
+        set("x-kubernetes-preserve-unknown-fields", is_open.then_some(Value::Bool(true)));
+        set("x-kubernetes-int-or-string", self.int_or_string.then_some(Value::Bool(true)));
+        set("anyOf", self.int_or_string.then(|| json!([{"type": "integer"}, {"type": "string"}])));
+        set("description", self.description.clone().map(Value::from));
         set("type", self.kind.map(|kind| kind.name().into()));
         set("format", self.format.map(Value::from));
         set("enum", (!self.choices.is_empty()).then(|| self.choices.clone().into()));

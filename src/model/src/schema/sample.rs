@@ -76,11 +76,12 @@ impl Schema {
                 fields.insert(name, value);
             }
         }
-        for (name, property) in &self.properties {
+        let (first, others): (Vec<_>, Vec<_>) = self.properties.iter().partition(|(name, _)| name == "type");
+        for (name, property) in first.into_iter().chain(others) {
             // The field that a type is about: `urlRewrite` for `URLRewrite`.
             let is_branch =
                 fields.get("type").and_then(Value::as_str).is_some_and(|chosen| chosen.eq_ignore_ascii_case(name));
-            if is_branch || self.required.contains(&name.as_str()) || draw.below(3) == 0 {
+            if is_branch || self.required.contains(name) || draw.below(3) == 0 {
                 fields.insert(name.clone(), property.sample(&format!("{path}.{name}"), draw));
             }
         }

@@ -4,24 +4,35 @@ use serde_json::json;
 
 use super::*;
 
+#[derive(schemars::JsonSchema)]
+#[allow(dead_code, reason = "only its schema is used")]
+struct Sample {
+    #[schemars(extend("enum" = ["Mesh", "Dataplane"]))]
+    kind: String,
+    #[schemars(length(min = 1, max = 3), pattern("^[a-z]+$"))]
+    name: Option<String>,
+    #[schemars(range(min = 1, max = 65535))]
+    port: Option<u32>,
+    #[schemars(range(max = u32::MAX), extend("default" = 1))]
+    weight: Option<u32>,
+    #[schemars(extend("enum" = [301, 302], "default" = 302))]
+    code: Option<i32>,
+    share: Option<crate::kinds::int_or_string::IntOrString>,
+    labels: Option<crate::Labels>,
+    #[schemars(length(min = 1, max = 2))]
+    list: Option<Vec<Item>>,
+}
+
+#[derive(schemars::JsonSchema)]
+#[allow(dead_code, reason = "only its schema is used")]
+struct Item {
+    a: String,
+    #[schemars(extend("default" = "x"))]
+    b: Option<String>,
+}
+
 fn sample() -> Schema {
-    object([
-        ("kind", choice(&["Mesh", "Dataplane"])),
-        ("name", string().min_len(1).max_len(3).pattern("^[a-z]+$")),
-        ("port", int32().at_least(1).at_most(65535)),
-        ("weight", integer().default_to(1).at_least(0).at_most(u32::MAX)),
-        ("code", integer().one_of(&[301, 302]).default_to(302)),
-        ("share", int_or_string()),
-        ("on", boolean()),
-        ("labels", map(string())),
-        (
-            "list",
-            array(object([("a", string()), ("b", string().default_to("x"))]).required(&["a"]))
-                .min_items(1)
-                .max_items(2),
-        ),
-    ])
-    .required(&["kind"])
+    Schema::of::<Sample>()
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::kinds::protocol::Protocol;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::MUST_BE_DEFINED;
 use crate::labels;
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 const PORT_RANGE: &str = "port must be in the range [1, 65535]";
@@ -34,9 +35,7 @@ fn check_searches<'a>(faults: &mut Violations, field: &str, all: impl Iterator<I
 }
 
 impl SpecType for Dataplane {
-    fn schema() -> Option<&'static crate::schema::Schema> {
-        Some(crate::schema::derived!(Dataplane))
-    }
+    derive_schema!(Dataplane);
 
     fn check(&self, faults: &mut Violations) {
         match &self.networking {

@@ -1,6 +1,4 @@
-//! Schema and rules of MeshAccessLog.
-
-use std::sync::LazyLock;
+//! Validation of MeshAccessLog.
 
 use serde_json::Value;
 
@@ -14,21 +12,11 @@ use crate::kinds::policy_parts;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, TO_OR_RULES, is_file_path, is_url};
 use crate::kinds::target_ref;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 impl SpecType for MeshAccessLog {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let conf = schema::object([("backends", schema::array(backend_schema()))]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", policy_parts::to_schema(conf.clone(), &["default", "targetRef"])),
-                ("rules", policy_parts::rules_schema(conf, &["default"])),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshAccessLog);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), !self.rules.is_empty());
@@ -45,35 +33,6 @@ impl SpecType for MeshAccessLog {
             faults.nest(&format!("spec.rules[{i}].default"), rule.default.faults());
         }
     }
-}
-
-fn backend_schema() -> Schema {
-    let key_value =
-        |key: Schema| schema::object([("key", key), ("value", schema::string())]).required(&["key", "value"]);
-    let format = || {
-        schema::object([
-            ("type", schema::choice(FormatType::TEXTS)),
-            ("plain", schema::string()),
-            ("json", schema::array(key_value(schema::string()))),
-            ("omitEmptyValues", schema::boolean().default_to(false)),
-        ])
-        .required(&["type"])
-    };
-    let tcp = schema::object([("address", schema::string().min_len(1)), ("format", format())]);
-    let file = schema::object([("path", schema::string().min_len(1)), ("format", format())]);
-    let attribute = key_value(schema::string().pattern(r"^[a-z]([a-z0-9]|[._][a-z0-9])*$"));
-    let open_telemetry = schema::object([
-        ("attributes", schema::array(attribute)),
-        ("body", schema::any()),
-        ("backendRef", otel_backend_ref::schema()),
-    ]);
-    schema::object([
-        ("type", schema::choice(AccessLogBackendType::TEXTS)),
-        ("tcp", tcp.required(&["address"])),
-        ("file", file.required(&["path"])),
-        ("openTelemetry", open_telemetry),
-    ])
-    .required(&["type"])
 }
 
 /// Each becomes a logger for every port and route that the policy applies to.

@@ -1,11 +1,10 @@
-//! Schema and rules of MeshHTTPRoute.
+//! Validation of MeshHTTPRoute.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use super::{
-    Filter, FilterType, HeaderModifier, HttpRouteRule, MeshHttpRoute, PathMatchType, PathRewrite, PathRewriteType,
-    QueryParamMatchType, RouteMatch,
+    Filter, FilterType, HeaderModifier, HttpRouteRule, MeshHttpRoute, PathMatchType, PathRewrite, QueryParamMatchType,
+    RouteMatch,
 };
 use crate::envoy::size;
 use crate::identifiers::names::{dns_1123_subdomain, is_ip};
@@ -13,32 +12,14 @@ use crate::kinds::headers::{self, HeaderChange, HeaderMatchType};
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{self, MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, at_least_one};
 use crate::kinds::target_ref;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// The limit of Envoy's `QueryParameterMatcher`, in bytes.
 const QUERY_NAME_LEN_MAX: usize = 1024;
 
 impl SpecType for MeshHttpRoute {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let conf = schema::object([
-                ("filters", schema::array(filter_schema())),
-                ("backendRefs", schema::array(target_ref::backend_schema())),
-            ]);
-            let rule = schema::object([("matches", schema::array(match_schema()).min_items(1)), ("default", conf)]);
-            let to = schema::object([
-                ("targetRef", target_ref::to_schema()),
-                ("hostnames", schema::array(schema::string())),
-                ("rules", schema::array(rule.required(&["default", "matches"]))),
-            ]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", schema::array(to.required(&["rules", "targetRef"]))),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshHttpRoute);
 
     fn warnings(&self, _document: &crate::Document<'_>) -> Vec<String> {
         let hiding = self.to.iter().enumerate().filter(|(_, to)| hides_expressions(&to.rules));
@@ -60,59 +41,6 @@ impl SpecType for MeshHttpRoute {
             }
         }
     }
-}
-
-fn match_schema() -> Schema {
-    const METHODS: &[&str] = &["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"];
-    let path = schema::object([("type", schema::choice(PathMatchType::TEXTS)), ("value", schema::string().min_len(1))]);
-    let parameter = schema::object([
-        ("type", schema::choice(QueryParamMatchType::TEXTS)),
-        ("name", schema::string().min_len(1)),
-        ("value", schema::string()),
-    ]);
-    schema::object([
-        ("path", path.required(&["type", "value"])),
-        ("method", schema::choice(METHODS)),
-        ("queryParams", schema::array(parameter.required(&["name", "type", "value"]))),
-        ("headers", schema::array(headers::match_schema())),
-    ])
-}
-
-fn filter_schema() -> Schema {
-    let hostname = || {
-        schema::string()
-            .min_len(1)
-            .max_len(253)
-            .pattern(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
-    };
-    let path = || {
-        schema::object([
-            ("type", schema::choice(PathRewriteType::TEXTS)),
-            ("replaceFullPath", schema::string()),
-            ("replacePrefixMatch", schema::string()),
-        ])
-        .required(&["type"])
-    };
-    let redirect = schema::object([
-        ("scheme", schema::choice(&["http", "https"])),
-        ("hostname", hostname()),
-        ("port", schema::int32().at_least(1).at_most(65535)),
-        ("path", path()),
-        ("statusCode", schema::integer().one_of(&[301, 302, 303, 307, 308]).default_to(302)),
-    ]);
-    let rewrite =
-        schema::object([("hostname", hostname()), ("path", path()), ("hostToBackendHostname", schema::boolean())]);
-    let mirror =
-        schema::object([("percentage", schema::int_or_string()), ("backendRef", target_ref::backend_schema())]);
-    schema::object([
-        ("type", schema::choice(FilterType::TEXTS)),
-        ("requestHeaderModifier", headers::modifier_schema()),
-        ("responseHeaderModifier", headers::modifier_schema()),
-        ("requestRedirect", redirect),
-        ("urlRewrite", rewrite),
-        ("requestMirror", mirror.required(&["backendRef"])),
-    ])
-    .required(&["type"])
 }
 
 impl HttpRouteRule {

@@ -1,91 +1,26 @@
-//! Schema and rules of MeshLoadBalancingStrategy.
-
-use std::sync::LazyLock;
+//! Validation of MeshLoadBalancingStrategy.
 
 use super::{
-    CrossZone, Failover, HashFunction, HashPolicy, HashPolicyType, LoadBalancer, LoadBalancerType, LoadBalancingConf,
-    LocalZone, MeshLoadBalancingStrategy, ToZoneType,
+    CrossZone, Failover, HashPolicy, HashPolicyType, LoadBalancer, LoadBalancingConf, LocalZone,
+    MeshLoadBalancingStrategy, ToZoneType,
 };
 use crate::kinds::policy_parts::{self, To};
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{self, GREATER_THAN_0, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, STRING_IS_NO_NUMBER, percentage};
 use crate::kinds::target_ref::{self, RefKind};
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Envoy's largest table for Maglev.
 const TABLE_SIZE_MAX: u32 = 5_000_011;
 
 impl SpecType for MeshLoadBalancingStrategy {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let conf = schema::object([
-                ("localityAwareness", locality_schema()),
-                ("loadBalancer", load_balancer_schema()),
-                ("hashPolicies", schema::array(hash_policy_schema())),
-            ]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", policy_parts::to_schema(conf, &["targetRef"])),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshLoadBalancingStrategy);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
         policy_parts::check_to(faults, &self.to, target_ref::ALL_TO, to_faults);
     }
-}
-
-fn locality_schema() -> Schema {
-    let tag = schema::object([("key", schema::string()), ("weight", schema::int32())]).required(&["key"]);
-    let from = schema::object([("zones", schema::array(schema::string()))]).required(&["zones"]);
-    let to = schema::object([("type", schema::choice(ToZoneType::TEXTS)), ("zones", schema::array(schema::string()))]);
-    let failover = schema::object([("from", from), ("to", to.required(&["type"]))]).required(&["to"]);
-    let threshold = schema::object([("percentage", schema::int_or_string())]).required(&["percentage"]);
-    schema::object([
-        ("disabled", schema::boolean()),
-        ("localZone", schema::object([("affinityTags", schema::array(tag))])),
-        ("crossZone", schema::object([("failover", schema::array(failover)), ("failoverThreshold", threshold)])),
-    ])
-}
-
-fn load_balancer_schema() -> Schema {
-    const RING_SIZE_MAX: u32 = 8_000_000;
-    let size = |max| schema::int32().at_least(1).at_most(max);
-    let least_request =
-        schema::object([("choiceCount", schema::int32().at_least(2)), ("activeRequestBias", schema::int_or_string())]);
-    let ring_hash = schema::object([
-        ("hashFunction", schema::choice(HashFunction::TEXTS)),
-        ("minRingSize", size(RING_SIZE_MAX)),
-        ("maxRingSize", size(RING_SIZE_MAX)),
-    ]);
-    schema::object([
-        ("type", schema::choice(LoadBalancerType::TEXTS)),
-        ("roundRobin", schema::object([])),
-        ("leastRequest", least_request),
-        ("ringHash", ring_hash),
-        ("random", schema::object([])),
-        ("maglev", schema::object([("tableSize", size(TABLE_SIZE_MAX))])),
-    ])
-    .required(&["type"])
-}
-
-fn hash_policy_schema() -> Schema {
-    let named = |field: &'static str| schema::object([(field, schema::string().min_len(1))]).required(&[field]);
-    let cookie =
-        schema::object([("name", schema::string().min_len(1)), ("ttl", schema::string()), ("path", schema::string())]);
-    schema::object([
-        ("type", schema::choice(HashPolicyType::TEXTS)),
-        ("terminal", schema::boolean()),
-        ("header", named("name")),
-        ("cookie", cookie.required(&["name"])),
-        ("connection", schema::object([("sourceIP", schema::boolean())])),
-        ("queryParameter", named("name")),
-        ("filterState", named("key")),
-    ])
-    .required(&["type"])
 }
 
 fn to_faults(to: &To<LoadBalancingConf>) -> Violations {

@@ -1,18 +1,13 @@
-//! Schema and rules of MeshProxyPatch. That a value is a valid Envoy message is checked by those
+//! Validation of MeshProxyPatch. That a value is a valid Envoy message is checked by those
 //! who know Envoy's messages; here it must be an object.
-
-use std::sync::LazyLock;
 
 use super::{FilterMod, JsonPatch, MeshProxyPatch, ModOperation, Modification, PatchOp, VirtualHostMod};
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, MUST_NOT_BE_EMPTY, one_of};
 use crate::kinds::target_ref;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 use crate::yaml;
-
-const PLAIN_OPERATIONS: &[&str] = &["Add", "Remove", "Patch"];
-const FILTER_OPERATIONS: &[&str] = &["Remove", "Patch", "AddFirst", "AddBefore", "AddAfter", "AddLast"];
 
 /// Maximum length of all values of a policy, in bytes. Each is parsed and converted to a message.
 const VALUES_LEN_MAX: usize = 1 << 20;
@@ -26,24 +21,7 @@ impl MeshProxyPatch {
 }
 
 impl SpecType for MeshProxyPatch {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let tags = || schema::map(schema::string());
-            let filter =
-                || mod_schema(FILTER_OPERATIONS, &["name", "origin", "listenerName"], Some(("listenerTags", tags())));
-            let virtual_host = mod_schema(PLAIN_OPERATIONS, &["name", "origin", "routeConfigurationName"], None);
-            let item = schema::object([
-                ("cluster", mod_schema(PLAIN_OPERATIONS, &["name", "origin"], None)),
-                ("listener", mod_schema(PLAIN_OPERATIONS, &["name", "origin"], Some(("tags", tags())))),
-                ("networkFilter", filter()),
-                ("httpFilter", filter()),
-                ("virtualHost", virtual_host.required(&["match"])),
-            ]);
-            let conf = schema::object([("appendModifications", schema::array(item))]);
-            schema::object([("targetRef", target_ref::top_schema()), ("default", conf)]).required(&["default"])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshProxyPatch);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
@@ -60,23 +38,6 @@ impl SpecType for MeshProxyPatch {
             faults.nest(&format!("spec.default.appendModifications[{i}]"), modification.faults());
         }
     }
-}
-
-fn mod_schema(operations: &[&str], names: &[&'static str], tags: Option<(&'static str, Schema)>) -> Schema {
-    let patch = schema::object([
-        ("op", schema::choice(PatchOp::TEXTS)),
-        ("path", schema::string()),
-        ("value", schema::any()),
-        ("from", schema::string()),
-    ]);
-    let matched = schema::object(names.iter().map(|name| (*name, schema::string())).chain(tags));
-    schema::object([
-        ("match", matched),
-        ("operation", schema::choice(operations)),
-        ("value", schema::string()),
-        ("jsonPatches", schema::array(patch.required(&["op", "path"]))),
-    ])
-    .required(&["operation"])
 }
 
 impl Modification {

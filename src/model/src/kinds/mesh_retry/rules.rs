@@ -1,10 +1,7 @@
-//! Schema and rules of MeshRetry.
-
-use std::sync::LazyLock;
+//! Validation of MeshRetry.
 
 use super::{
-    BackOff, GrpcRetry, GrpcRetryOn, HostPredicate, HostSelection, HttpRetry, MeshRetry, RateLimitedBackOff,
-    ResetFormat, RetryConf, TcpRetry,
+    BackOff, GrpcRetry, HostPredicate, HostSelection, HttpRetry, MeshRetry, RateLimitedBackOff, RetryConf, TcpRetry,
 };
 use crate::envoy::size;
 use crate::kinds::duration::GoDuration;
@@ -13,7 +10,7 @@ use crate::kinds::policy_parts;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{GREATER_THAN_0, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, not_negative, positive};
 use crate::kinds::target_ref;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 const NOT_POSITIVE: &str = "must be defined and greater than zero";
@@ -53,25 +50,7 @@ fn is_registered_status(status: u16) -> bool {
 }
 
 impl SpecType for MeshRetry {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let tcp = schema::object([("maxConnectAttempt", schema::int32())]);
-            let mut http = shared_schema(schema::string());
-            http.extend([
-                ("retriableResponseHeaders", schema::array(headers::match_schema())),
-                ("retriableRequestHeaders", schema::array(headers::match_schema())),
-                ("hostSelection", schema::array(host_selection_schema())),
-                ("hostSelectionMaxAttempts", schema::int64()),
-            ]);
-            let grpc = shared_schema(schema::choice(GrpcRetryOn::TEXTS));
-            let conf = schema::object([("tcp", tcp), ("http", schema::object(http)), ("grpc", schema::object(grpc))]);
-            schema::object([
-                ("targetRef", target_ref::top_schema()),
-                ("to", policy_parts::to_schema(conf, &["targetRef"])),
-            ])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshRetry);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
@@ -83,33 +62,6 @@ impl SpecType for MeshRetry {
             faults
         });
     }
-}
-
-/// The fields that HTTP and gRPC have in common.
-fn shared_schema(retry_on: Schema) -> Vec<(&'static str, Schema)> {
-    let back_off = schema::object([("baseInterval", schema::string()), ("maxInterval", schema::string())]);
-    let reset_header =
-        schema::object([("name", headers::name_schema()), ("format", schema::choice(ResetFormat::TEXTS))]);
-    let rate_limited = schema::object([
-        ("resetHeaders", schema::array(reset_header.required(&["format", "name"]))),
-        ("maxInterval", schema::string()),
-    ]);
-    vec![
-        ("numRetries", schema::int32()),
-        ("perTryTimeout", schema::string()),
-        ("backOff", back_off),
-        ("rateLimitedBackOff", rate_limited),
-        ("retryOn", schema::array(retry_on)),
-    ]
-}
-
-fn host_selection_schema() -> Schema {
-    schema::object([
-        ("predicate", schema::choice(HostPredicate::TEXTS)),
-        ("tags", schema::map(schema::string())),
-        ("updateFrequency", schema::int32().default_to(2)),
-    ])
-    .required(&["predicate"])
 }
 
 impl RetryConf {

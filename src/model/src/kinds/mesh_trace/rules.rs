@@ -1,6 +1,4 @@
-//! Schema and rules of MeshTrace.
-
-use std::sync::LazyLock;
+//! Validation of MeshTrace.
 
 use super::{CollectorUrl, MeshTrace, Tag, TraceBackend, TraceBackendType};
 use crate::envoy::size;
@@ -8,35 +6,14 @@ use crate::kinds::otel_backend_ref;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, PORT, is_port, one_line, split_port};
 use crate::kinds::target_ref;
-use crate::schema::{self, Schema};
+use crate::schema::derive_schema;
 use crate::violation::Violations;
 
 /// Maximum size of the configuration, in bytes. It is copied into each listener.
 const LEN_MAX: usize = 16 << 10;
 
 impl SpecType for MeshTrace {
-    fn schema() -> Option<&'static Schema> {
-        static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-            let header = schema::object([("name", schema::string()), ("default", schema::string())]);
-            let tag = schema::object([
-                ("name", schema::string()),
-                ("literal", schema::string()),
-                ("header", header.required(&["name"])),
-            ]);
-            let sampling = schema::object([
-                ("overall", schema::int_or_string()),
-                ("client", schema::int_or_string()),
-                ("random", schema::int_or_string()),
-            ]);
-            let conf = schema::object([
-                ("backends", schema::array(backend_schema()).max_items(1)),
-                ("sampling", sampling),
-                ("tags", schema::array(tag.required(&["name"]))),
-            ]);
-            schema::object([("targetRef", target_ref::top_schema()), ("default", conf)])
-        });
-        Some(&SCHEMA)
-    }
+    derive_schema!(MeshTrace);
 
     fn check(&self, faults: &mut Violations) {
         target_ref::check_top(faults, self.target_ref.as_ref(), false);
@@ -67,23 +44,6 @@ impl SpecType for MeshTrace {
             }
         }
     }
-}
-
-fn backend_schema() -> Schema {
-    let zipkin = schema::object([
-        ("url", schema::string()),
-        ("traceId128bit", schema::boolean().default_to(false)),
-        ("apiVersion", schema::choice(&["httpJson", "httpProto"]).default_to("httpJson")),
-        ("sharedSpanContext", schema::boolean().default_to(true)),
-    ]);
-    let datadog = schema::object([("url", schema::string()), ("splitService", schema::boolean().default_to(false))]);
-    schema::object([
-        ("type", schema::choice(TraceBackendType::TEXTS)),
-        ("zipkin", zipkin.required(&["url"])),
-        ("datadog", datadog.required(&["url"])),
-        ("openTelemetry", schema::object([("backendRef", otel_backend_ref::schema())])),
-    ])
-    .required(&["type"])
 }
 
 impl TraceBackend {
