@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::kinds::mesh_identity::{MeshIdentity, best_match};
+use model::kinds::mesh_scope::MeshScope;
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::kri::display_name;
 use model::labels::{DISPLAY_NAME, NAMESPACE};
-use model::{Kind, Resource, VIOLATIONS_MAX, registry, shortened};
+use model::{Kind, Labels, Resource, VIOLATIONS_MAX, registry, shortened};
 
 use crate::backend::{self, Referrer};
 use crate::destinations::PolicyTargets;
@@ -36,6 +37,13 @@ where
         let mesh = &policy.resource.key.mesh;
         warnings.push(format!("spec.targetRef selects no proxy in mesh {mesh:?}{place}: {}", describe(target)));
     }
+    let scope = policy.resource.spec::<MeshScope>().and_then(|scope| scope.default.refs.as_ref());
+    for (i, reference) in scope.into_iter().flatten().enumerate() {
+        let kind = reference.kind.as_str();
+        if !registry::by_name(kind).into_iter().flat_map(&in_mesh).any(|one| has_labels(one, &reference.labels)) {
+            warnings.push(format!("spec.default.refs[{i}] selects no {kind}"));
+        }
+    }
     warnings.extend(missing_destinations(&policy, &destinations(&policy, in_mesh)).take(VIOLATIONS_MAX));
     warnings
 }
@@ -47,10 +55,14 @@ fn own_namespace(policy: &Policy) -> Option<&str> {
 
 /// Compares labels first, so that most Dataplanes are not decoded.
 fn selects(policy: &Policy, dataplane: &Resource) -> bool {
-    let label = |key: &str| if key == DISPLAY_NAME { Some(display_name(dataplane)) } else { dataplane.label(key) };
-    policy.spec.target_ref.labels.iter().flatten().all(|(key, value)| label(key) == Some(value.as_str()))
-        && own_namespace(policy).is_none_or(|namespace| label(NAMESPACE) == Some(namespace))
+    policy.spec.target_ref.labels.iter().all(|labels| has_labels(dataplane, labels))
+        && own_namespace(policy).is_none_or(|namespace| dataplane.label(NAMESPACE) == Some(namespace))
         && ProxySubject::read(dataplane).is_ok_and(|subject| select(policy, &subject) != Selection::None)
+}
+
+fn has_labels(resource: &Resource, wanted: &Labels) -> bool {
+    let label = |key: &str| if key == DISPLAY_NAME { Some(display_name(resource)) } else { resource.label(key) };
+    wanted.iter().all(|(key, value)| label(key) == Some(value.as_str()))
 }
 
 fn missing_identity<'a>(

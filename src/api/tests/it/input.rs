@@ -49,6 +49,9 @@ async fn a_policy_that_selects_nothing_gets_a_warning() {
             warnings(&server, "MeshTCPRoute", json!({"targetRef": named("Dataplane", proxy), "to": [to]})).await;
         assert_eq!(found.split(':').next(), Some(expected));
     }
+    let scope = json!({"mode": "Matched", "refs": [named("MeshService", "web"), named("MeshService", "wbe")]});
+    let found = warnings(&server, "MeshScope", json!({"default": scope})).await;
+    assert_eq!(found, "spec.default.refs[1] selects no MeshService");
 }
 
 #[tokio::test]
