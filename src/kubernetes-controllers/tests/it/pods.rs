@@ -20,15 +20,19 @@ async fn pod(cluster: &TestCluster, name: &str, address: &str) -> Value {
 #[tokio::test]
 async fn pods_and_services_become_resources_and_take_them_along() {
     let Some(cluster) = cluster().await else { return };
-    let (store, _) = start(&cluster).await;
+    let settings = settings();
+    let errors = settings.errors.clone();
+    let (store, _) = start_with(&cluster, settings).await;
     pod(&cluster, "web-1", "10.0.0.1").await;
 
     // The user is told why nothing happens.
     let events = "/apis/events.k8s.io/v1/namespaces/shop/events";
     until(&cluster, events, "/items/0/reason", json!("FailedToGenerateKumaDataplane")).await;
+    test_cluster::eventually("the error is reported", async || errors.unapplied().len() == 1).await.unwrap();
     create_mesh(&cluster).await;
     let dataplane = format!("{KUMA}/dataplanes/web-1");
     until(&cluster, &dataplane, "/spec/networking/address", json!("10.0.0.1")).await;
+    test_cluster::eventually("the error is cleared", async || errors.unapplied().is_empty()).await.unwrap();
     until(&cluster, &format!("{KUMA}/workloads/default"), "/metadata/labels/kuma.io~1mesh", json!("default")).await;
 
     let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"},
