@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use limits::{BlockingPool, OpenCalls, RequestQueue};
+use server::limits::{BlockingPool, OpenCalls, RequestQueue};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, FutureExt};
-use limits::Lookups;
+use server::limits::Lookups;
 
 static LOOKUPS: Lookups = Lookups::at_most(128);
 

@@ -1,12 +1,11 @@
-//! The running control plane: an actor for each mesh and for each connected proxy, the discovery service
-//! that proxies connect to, and the controllers that run on the leader.
+//! The running control plane: an actor for each mesh and for each connected proxy, and the discovery service
+//! that proxies connect to.
 //!
 //! A change flows in one direction. The store's watch wakes the actor of the mesh, which updates the view
 //! of the mesh and notifies the affected proxies. The actor of each proxy generates its configuration and
 //! passes it to its session, which sends the difference. Answers are reported to `propagation` and to
 //! `insights`. Decisions are made by plain types such as `xds::Session`; actors only receive and send.
 
-pub mod controllers;
 
 mod admission;
 mod ads;
@@ -18,7 +17,6 @@ mod dns_resolver;
 mod health;
 mod identities;
 mod insights;
-mod local_sources;
 mod mesh;
 mod metrics;
 mod propagation;
@@ -32,7 +30,6 @@ pub use arbiters::{Arbiters, RuntimeError};
 pub use control_plane::ControlPlane;
 pub use dns_resolver::{DnsResolver, SystemResolver};
 pub use health::HealthService;
-pub use local_sources::LocalSources;
 pub use propagation::commit_latency::PropagationLatency;
 pub use propagation::{ConnectedProxy, PendingProxy, Propagation, RejectedResource, RejectingProxy};
 pub use proxy_id::{ProxyId, ProxyIdError};

@@ -7,10 +7,10 @@ use model::labels::Site;
 use xds::ViewSettings;
 use xds::generators::internal_addresses::InternalAddresses;
 use xds::health::HealthSettings;
+use controllers::LocalSources;
 
 use crate::admission::Authentication;
 use crate::dns_resolver::{DnsResolver, SystemResolver};
-use crate::local_sources::LocalSources;
 
 /// Settings of the part that serves proxies. `Default` has the shipped defaults.
 #[derive(Clone, Debug)]

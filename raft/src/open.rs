@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use limits::Gate;
+use server::limits::Gate;
 use model::Timestamp;
 use store::Store;
 use tokio::sync::watch;

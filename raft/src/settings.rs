@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use limits::GateLimits;
+use server::limits::GateLimits;
 use openraft::SnapshotPolicy;
 
 use crate::errors::OpenError;

@@ -125,7 +125,7 @@ impl From<AdmissionError> for Status {
     fn from(error: AdmissionError) -> Self {
         match &error {
             AdmissionError::Metadata(_) => Self::invalid_argument(error.to_string()),
-            AdmissionError::Authentication(_) => Self::unknown(limits::short_reason(&error)),
+            AdmissionError::Authentication(_) => Self::unknown(server::limits::short_reason(&error)),
             _ => Self::unknown(error.to_string()),
         }
     }

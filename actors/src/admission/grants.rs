@@ -16,11 +16,11 @@ use model::registry::{DATAPLANE, MESH_IDENTITY};
 use model::spiffe::derives_from_workload;
 use model::{Labels, Resource, Spec, Timestamp};
 use store::State;
+use controllers::identities::mesh_ca;
 
 use super::error::AdmissionError;
 use super::service_account::ReviewedAccount;
 use super::stream_token::TokenHash;
-use crate::identities::mesh_ca;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 

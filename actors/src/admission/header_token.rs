@@ -2,7 +2,7 @@
 //! with the first request.
 
 use identity::token::claimed_mesh;
-use limits::{OpenCall, OpenCalls};
+use server::limits::{OpenCall, OpenCalls};
 use model::Timestamp;
 use model::registry::MESH;
 

@@ -5,9 +5,9 @@ use std::future::Ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use http_server::ConnectionDrain;
+use server::http::ConnectionDrain;
 use hyper::body::Body as HttpBody;
-use limits::Client;
+use server::limits::Client;
 use tokio::sync::mpsc;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic::server::NamedService;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use limits::{AuthenticatedStream, Client, FirstMessageError, LogLimit};
+use server::limits::{AuthenticatedStream, Client, FirstMessageError, LogLimit};
 use model::Timestamp;
 use tonic::Status;
 use tracing::{info, warn};

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use futures::stream::{StreamExt, once};
-use limits::rate_limited;
+use server::limits::rate_limited;
 use model::{Timestamp, Unapplied, UnappliedReason};
 use store::Revision;
 use tokio::sync::mpsc;

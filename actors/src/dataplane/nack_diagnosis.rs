@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use limits::BlockingPool;
+use server::limits::BlockingPool;
 use model::Key;
 use xds::nack_cause::{RejectedName, causes, causes_of_address, former_causes, older_cause};
 use xds::session::Rejection;

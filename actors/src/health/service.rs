@@ -10,7 +10,7 @@ use futures::StreamExt;
 use futures::future::{BoxFuture, ready};
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use limits::{Client, rate_limited};
+use server::limits::{Client, rate_limited};
 use model::Timestamp;
 use model::kinds::dataplane::{Dataplane, Inbound};
 use serde_json::Value;

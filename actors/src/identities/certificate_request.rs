@@ -14,9 +14,9 @@ use model::spiffe::SpiffeId;
 use model::{Kri, Resource};
 use store::State;
 use xds::{ContentHash, IdentitySource, MeshView, WorkloadIdentity};
+use controllers::identities::mesh_ca::{self, has_provider};
 
 use crate::admission::{Claimant, Grants};
-use crate::identities::mesh_ca;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
@@ -85,11 +85,6 @@ impl IdentityNeed {
 /// Dataplane, for example. A configuration of that view without an identity would open the inbounds to everybody.
 pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
     view.dataplane(proxy).and_then(|entry| view.identity_of(entry)).is_some_and(|identity| has_provider(identity))
-}
-
-/// Whether a MeshIdentity gives certificates, and not only SPIFFE IDs.
-pub(crate) fn has_provider(identity: &Resource) -> bool {
-    identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some())
 }
 
 fn is_ready(identity: &Resource) -> bool {

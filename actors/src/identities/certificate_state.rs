@@ -118,7 +118,7 @@ impl CertificateState {
                 CertificateAction::Ready
             }
             IdentityNeed::Unavailable(why) => {
-                static WARNINGS: limits::LogLimit = limits::LogLimit::for_refusals();
+                static WARNINGS: server::limits::LogLimit = server::limits::LogLimit::for_refusals();
                 if WARNINGS.allows() {
                     tracing::warn!(why, "the certificate of a proxy cannot be issued");
                 }

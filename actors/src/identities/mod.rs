@@ -4,9 +4,8 @@ mod admin_certificate;
 mod certificate_request;
 mod certificate_state;
 mod issuer;
-pub(crate) mod mesh_ca;
 
 pub(crate) use admin_certificate::{AdminCertificate, is_admin_authority};
-pub(crate) use certificate_request::{IdentityNeed, has_identity, has_provider};
+pub(crate) use certificate_request::{IdentityNeed, has_identity};
 pub(crate) use certificate_state::{CertificateAction, CertificateState};
 pub(crate) use issuer::{CertificateIssuer, IssuedCertificate};

@@ -8,8 +8,9 @@ use model::{Change, Key, Kind, Resource};
 use store::ChangeBatch;
 use xds::view::{Mode, ViewSettings};
 use xds::{MeshView, Touched};
+use controllers::identities::mesh_ca;
 
-use crate::identities::{is_admin_authority, mesh_ca};
+use crate::identities::is_admin_authority;
 use crate::settings::ActorSettings;
 
 pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use actors::controllers;
 use envoy_types::pb::envoy::config::core::v3::DataSource;
 use envoy_types::pb::envoy::config::core::v3::data_source::Specifier;
 use envoy_types::pb::envoy::config::listener::v3::{FilterChain, Listener};

@@ -1,6 +1,6 @@
 //! What a MeshIdentity can make the control plane read, and what of it is published.
 
-use actors::{LocalSources, controllers};
+use controllers::LocalSources;
 use identity::token::secret_spec;
 use identity::x509::{CertificateSubject, generate_authority};
 use model::kinds::mesh_identity::MeshIdentityStatus;

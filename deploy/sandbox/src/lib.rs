@@ -7,6 +7,7 @@ mod calls;
 mod control_plane;
 pub mod envoy;
 mod load_balancer;
+mod ports;
 mod process;
 mod proxy;
 mod replicas;
@@ -21,7 +22,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
-pub use ::free_ports::{free_port, free_ports};
+pub use ports::{free_port, free_ports};
 pub use calls::{Call, Calls};
 pub use control_plane::{ControlPlaneProcess, ControlPlaneSettings};
 pub use load_balancer::TcpLoadBalancer;

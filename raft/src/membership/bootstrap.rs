@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use limits::{Gate, LimitedListener, ReceiveBuffers};
+use server::limits::{Gate, LimitedListener, ReceiveBuffers};
 use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;

@@ -89,7 +89,7 @@ impl RaftStore {
 
     fn answer_join(&self, secret: &[u8]) -> Result<Reply, Status> {
         let Some(pki) = self.pki().filter(|pki| pki.admits(secret)) else {
-            static REFUSALS: limits::LogLimit = limits::LogLimit::for_refusals();
+            static REFUSALS: server::limits::LogLimit = server::limits::LogLimit::for_refusals();
             if REFUSALS.allows() {
                 tracing::warn!("rejected a join request with a wrong token");
             }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use limits::{Gate, LimitedListener, ReceiveBuffers};
+use server::limits::{Gate, LimitedListener, ReceiveBuffers};
 use openraft::Snapshot;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;

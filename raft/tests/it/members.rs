@@ -64,7 +64,7 @@ async fn a_returning_replica_learns_about_removals() {
 
 /// Addresses that are not in use.
 pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    (0..count).map(|_| ([127, 0, 0, 1], free_ports::free_port().unwrap()).into()).collect()
+    (0..count).map(|_| ([127, 0, 0, 1], sandbox::free_port().unwrap()).into()).collect()
 }
 
 /// The settings of the peer at `own`.

@@ -19,7 +19,7 @@ mod tokens;
 mod zones;
 
 pub use envoy_admin::direct_admin::DirectAdmin;
-pub use http_server::Connection;
+pub use ::server::http::Connection;
 pub use replicas::replica_admin;
 pub use replicas::replica_question::{ReplicaPeers, answer_replica};
 pub use request::auth::administrators_only;

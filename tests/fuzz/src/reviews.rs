@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kubernetes::admission::{self, AdmissionSettings, ClusterState};
-use kubernetes::injector::{InjectionFacts, InjectorSettings, ProxyDefaults, inject};
+use kubernetes_convert::admission::{self, AdmissionSettings, ClusterState};
+use kubernetes_convert::injector::{InjectionFacts, InjectorSettings, ProxyDefaults, inject};
 use model::Violations;
 use model::labels::Site;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use actors::Arbiters;
-use limits::{Client, OpenCall, OpenCalls};
+use server::limits::{Client, OpenCall, OpenCalls};
 use store::Store;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;

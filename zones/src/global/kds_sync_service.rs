@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use jiff::Timestamp;
-use limits::Client;
+use server::limits::Client;
 use model::kinds::zone_insight::{KdsStream, KdsStreams, ZoneInsight};
 use prost::Message;
 use tokio::sync::mpsc;

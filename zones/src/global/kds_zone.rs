@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use limits::LogLimit;
+use server::limits::LogLimit;
 use model::Kind;
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -39,7 +39,7 @@ impl KdsZone {
         credential.confirm(&*context.store).await?;
         context.refuse_second(zone, insight::of_connection).await?;
         let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;
-        slot.status.send_modify(|status| status.version = limits::short_reason(&about.version.version));
+        slot.status.send_modify(|status| status.version = server::limits::short_reason(&about.version.version));
         let NodeMetadata { instance, version, config, .. } = about;
         let introduction = ZoneIntroduction { instance, version, config, has_token, protocol: Protocol::Kds };
         let mut subscription = Subscription::open(&context.settings, zone, introduction, Timestamp::now());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use jiff::Timestamp;
-use limits::Client;
+use server::limits::Client;
 use model::kinds::zone_insight::KumaCpVersion;
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
@@ -58,7 +58,7 @@ impl ZoneLink for LinkService {
         }
         let (slot, questions) =
             context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
-        slot.status.send_modify(|status| status.version = limits::short_reason(&hello.version));
+        slot.status.send_modify(|status| status.version = server::limits::short_reason(&hello.version));
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
             Status::unavailable(error)

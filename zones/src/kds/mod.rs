@@ -1,4 +1,4 @@
-//! KDS, the protocol between Kuma's control planes: delta xDS with Kuma's resources. See `src/wire/proto/kds.proto`.
+//! KDS, the protocol between Kuma's control planes: delta xDS with Kuma's resources. See `src/network/wire/proto/kds.proto`.
 //!
 //! Each stream has a side with the resources (`publisher`) and one that wants them (`subscriber`). Both are pure;
 //! `stream` connects them with a store and the network.

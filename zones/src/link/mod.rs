@@ -1,4 +1,4 @@
-//! The link: our own protocol between a zone and its global control plane. See `src/wire/proto/zone_link.proto`.
+//! The link: our own protocol between a zone and its global control plane. See `src/network/wire/proto/zone_link.proto`.
 //!
 //! Each side ships the changes of its store (`outbox`) and commits those of the other (`inbox`) together with the
 //! position that they lead to (`position`). So a link that was cut goes on exactly where it stopped.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use limits::LogLimit;
+use server::limits::LogLimit;
 use model::{Key, Kind, registry};
 use serde::{Deserialize, Serialize};
 use store::State;

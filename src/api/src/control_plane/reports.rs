@@ -83,7 +83,7 @@ impl From<actors::Propagation> for PropagationStatus {
             let shown = || proxy.rejections.iter().take(rejections_max);
             let said = shown().map(|refused| format!("{}: {}", refused.rejection.name, refused.rejection.message));
             let said = said.collect::<Vec<_>>().join("; ");
-            let said = if is_detailed { said } else { limits::short_reason(&said) };
+            let said = if is_detailed { said } else { server::limits::short_reason(&said) };
             let causes: BTreeSet<_> = shown().flat_map(|refused| refused.causes.iter()).collect();
             RejectingProxyStatus {
                 zone: String::new(),

@@ -18,7 +18,7 @@ use std::time::Duration;
 use identity::client_tls::{Trust, client_config};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts, proxy_host};
-use limits::{Lookups, RequestQueue};
+use server::limits::{Lookups, RequestQueue};
 use model::address::is_remote;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;

@@ -7,10 +7,10 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http::{HeaderMap, Uri, header};
-use http_server::{Connection, TlsServerName};
+use server::http::{Connection, TlsServerName};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{Action, LocalRequest, User};
-use limits::LogLimit;
+use server::limits::LogLimit;
 use model::{Key, Kind, Timestamp};
 use store::{Snapshot, Txn};
 

@@ -6,7 +6,7 @@ use axum::body::{Body, Bytes};
 use http::{HeaderMap, header};
 use http_body_util::{BodyExt, Limited};
 use identity::{AccessRules, Action, User};
-use limits::Client;
+use server::limits::Client;
 use model::Kind;
 
 use crate::response::errors::{Problem, Refusal};
@@ -63,7 +63,7 @@ impl Takes {
         body: Body,
         read_timeout: Option<Duration>,
     ) -> Result<Bytes, Refusal> {
-        let read = http_server::read_counted_body(client, body, self.bytes_max());
+        let read = server::http::read_counted_body(client, body, self.bytes_max());
         // A backup may take longer than the timeout for other requests.
         let read = match read_timeout.filter(|_| self != Self::Backup) {
             Some(limit) => tokio::time::timeout(limit, read).await.map_err(|_| Refusal::TooSlow)?,

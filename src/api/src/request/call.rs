@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
-use limits::{Client, PoolError};
+use server::limits::{Client, PoolError};
 use model::{Key, Kind, Resource, registry};
 use store::{Atomicity, Snapshot};
 

@@ -1,7 +1,7 @@
 //! Where requests wait. Anonymous clients have their own queues, so they cannot delay users.
 
 use identity::User;
-use limits::{BlockingPool, Client, PoolError, RequestQueue};
+use server::limits::{BlockingPool, Client, PoolError, RequestQueue};
 
 /// The queues of one API server. Clones share them.
 #[derive(Clone)]

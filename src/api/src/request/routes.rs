@@ -12,9 +12,9 @@ use axum::routing::{MethodFilter, on};
 use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderMap, Method, header};
-use http_server::Connection;
+use server::http::Connection;
 use identity::User;
-use limits::Client;
+use server::limits::Client;
 
 use crate::request::auth;
 use crate::request::body::{self, Takes};
@@ -111,7 +111,7 @@ where
         Err(refused) => refused,
     };
     response.extensions_mut().insert(Template(template));
-    http_server::count_response(&client, response).await
+    server::http::count_response(&client, response).await
 }
 
 /// Checks the request and reads its body.

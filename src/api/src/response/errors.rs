@@ -6,7 +6,7 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
-use limits::PoolError;
+use server::limits::PoolError;
 use model::{Key, Violation, Violations, shortened};
 use serde::Serialize;
 use store::{CommitError, GuardFailure, ReadError};

@@ -21,7 +21,7 @@ pub(crate) enum Silent {
 
 /// Why an answer counts as none: it does not have the expected shape.
 pub(crate) fn not_understood(error: serde_json::Error) -> String {
-    format!("its answer is not understood ({})", limits::short_reason(&error))
+    format!("its answer is not understood ({})", server::limits::short_reason(&error))
 }
 
 impl Silent {

@@ -1,6 +1,6 @@
 //! Finds the resources that a revision wrote, and the revision that last changed a resource.
 
-use actors::controllers::backend_refs::REFERRING;
+use controllers::backend_refs::REFERRING;
 use model::registry::MESH_IDENTITY;
 use model::{Change, Key, Resource};
 use serde_json::Value;

@@ -436,7 +436,7 @@ async fn tls_that_a_zone_ingress_passes_on_is_not_local() {
         let request = http::Request::get("/global-secrets")
             .header("host", "localhost")
             .extension(api::Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: true })
-            .extension(http_server::TlsServerName(name.into()));
+            .extension(server::http::TlsServerName(name.into()));
         assert_eq!(server.raw(request.body(axum::body::Body::empty()).unwrap()).await.status, status, "{name}");
     }
 }

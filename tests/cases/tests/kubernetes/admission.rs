@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cases::{Tally, family_dir};
-use kubernetes::admission::{AdmissionSettings, ClusterState, answer, check_resource, request};
+use kubernetes_convert::admission::{AdmissionSettings, ClusterState, answer, check_resource, request};
 use model::Violations;
 use model::labels::Site;
 use serde_json::{Value, json};

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use cases::{Tally, family_dir};
-use kubernetes::controllers::{
+use kubernetes_convert::controllers::{
     DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshZoneAddressFacts, WorkloadOutcome,
     dataplane_object, mesh_services, mesh_zone_address, workload,
 };
-use kubernetes::objects::{MetadataView, NodeView, ObjectMeta, PodView, ServiceView, read};
+use kubernetes_convert::objects::{MetadataView, NodeView, ObjectMeta, PodView, ServiceView, read};
 use model::labels::{self, Site};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

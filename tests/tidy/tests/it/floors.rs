@@ -7,33 +7,32 @@ use crate::sources::{read, root, rust_files, shown};
 
 /// The floor of each crate and its folder. A crate uses crates of lower floors only.
 const FLOORS: &[(&str, &str, u8)] = &[
-    ("model", "src/model", 0),
-    ("wire", "src/wire", 0),
-    ("limits", "src/limits", 0),
-    ("store", "src/store", 1),
-    ("policy", "src/policy", 1),
-    ("identity", "src/identity", 1),
-    ("logging", "src/logging", 1),
-    ("settings", "src/settings", 1),
-    ("tls-files", "src/tls-files", 1),
-    ("transparent-proxy", "src/transparent-proxy", 1),
-    ("kubernetes-api", "src/kubernetes-api", 2),
-    ("xds", "src/xds", 2),
-    ("kubernetes", "src/kubernetes", 2),
-    ("iptables", "src/iptables", 2),
+    ("model", "src/mesh/model", 0),
+    ("wire", "src/network/wire", 0),
+    ("server", "src/network/server", 0),
+    ("store", "src/mesh/store", 1),
+    ("policy", "src/mesh/policy", 1),
+    ("identity", "src/mesh/identity", 1),
+    ("logging", "src/process/logging", 1),
+    ("settings", "src/process/settings", 1),
+    ("transparent-proxy", "src/network/transparent-proxy", 1),
+    ("kubernetes-client", "src/kubernetes/client", 2),
+    ("xds", "src/mesh/xds", 2),
+    ("kubernetes-convert", "src/kubernetes/convert", 2),
+    ("iptables", "src/network/iptables", 2),
     ("raft", "raft", 2),
-    ("kubernetes-store", "src/kubernetes-store", 3),
-    ("http-server", "src/http-server", 2),
-    ("kubernetes-controllers", "src/kubernetes-controllers", 4),
+    ("kubernetes-store", "src/kubernetes/store", 3),
+    ("controllers", "src/mesh/controllers", 2),
+    ("kubernetes-controllers", "src/kubernetes/controllers", 4),
     ("actors", "actors", 3),
     ("zones", "zones", 4),
     ("api", "src/api", 4),
-    ("webhooks", "src/webhooks", 4),
-    ("kuma-cp", "src/kuma-cp", 5),
-    ("kuma-dp", "src/kuma-dp", 5),
-    ("kuma-injector", "src/kuma-injector", 5),
-    ("kuma-cni", "src/kuma-cni", 5),
-    ("kumactl", "src/kumactl", 5),
+    ("webhooks", "src/kubernetes/webhooks", 4),
+    ("kuma-cp", "src/programs/kuma-cp", 5),
+    ("kuma-dp", "src/programs/kuma-dp", 5),
+    ("kuma-injector", "src/programs/kuma-injector", 5),
+    ("kuma-cni", "src/programs/kuma-cni", 5),
+    ("kumactl", "src/programs/kumactl", 5),
 ];
 
 /// Crates that must not depend on these: by name of the dependency.
@@ -42,10 +41,10 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("policy", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store", "xxhash-rust"]),
     ("store", &["openraft", "sled", "axum", "envoy-types"]),
-    ("kubernetes-api", &["model", "store", "axum"]),
+    ("kubernetes-client", &["model", "store", "axum"]),
     ("kubernetes-store", &["kube", "openraft", "sled", "axum"]),
-    ("actors", &["axum", "openraft", "sled", "kubernetes-api"]),
-    ("kubernetes", &["tokio", "rand", "envoy-types", "openraft", "sled"]),
+    ("actors", &["axum", "openraft", "sled", "kubernetes-client"]),
+    ("kubernetes-convert", &["tokio", "rand", "envoy-types", "openraft", "sled"]),
     ("webhooks", &["store", "xds", "envoy-types"]),
     ("api", &["openraft", "sled", "actix"]),
     ("kumactl", &["store", "xds", "actors", "openraft"]),
@@ -106,7 +105,7 @@ fn pure_crates_read_no_clock_and_draw_no_number() {
     let mut found = Vec::new();
     for file in rust_files() {
         let path = shown(&file);
-        let is_pure = ["src/model/src", "src/policy/src", "src/xds/src", "src/kubernetes/src"]
+        let is_pure = ["src/mesh/model/src", "src/mesh/policy/src", "src/mesh/xds/src", "src/kubernetes/convert/src"]
             .iter()
             .any(|pure| path.starts_with(pure));
         if !is_pure || is_for_tests(&file) {
@@ -131,8 +130,8 @@ fn is_for_tests(file: &Path) -> bool {
 
 #[test]
 fn only_one_module_speaks_bincode_and_yaml() {
-    let allowed = [("bincode::", "raft/src/format/codec"), ("serde_saphyr::", "src/model/src/yaml")];
-    let exceptions = ["src/kuma-dp/src", "src/kuma-cp/src", "tests/"];
+    let allowed = [("bincode::", "raft/src/format/codec"), ("serde_saphyr::", "src/mesh/model/src/yaml")];
+    let exceptions = ["src/programs/kuma-dp/src", "src/programs/kuma-cp/src", "tests/"];
     let mut found = Vec::new();
     for file in rust_files() {
         let (path, text) = (shown(&file), read(&file));

@@ -9,7 +9,7 @@ use crate::sources::{read, rust_files, shown};
 const FILES_MAX: usize = 15;
 
 /// These have one file a kind or policy, so they grow with Kuma.
-const ONE_FILE_A_KIND: &[&str] = &["src/model/src/kinds", "src/xds/src/policies"];
+const ONE_FILE_A_KIND: &[&str] = &["src/mesh/model/src/kinds", "src/mesh/xds/src/policies"];
 
 /// Folders with more files. Those of tests have one file a scenario.
 pub(crate) fn too_full() -> BTreeMap<String, usize> {

@@ -4,9 +4,9 @@ use crate::sources::{read, root, rust_files, shown};
 
 #[test]
 fn every_field_that_the_control_plane_reads_a_value_for_is_listed() {
-    let list = read(&root().join("src/model/src/kinds/references.rs"));
+    let list = read(&root().join("src/mesh/model/src/kinds/references.rs"));
     let mut fields = 0;
-    for file in rust_files().iter().filter(|file| shown(file).starts_with("src/model/src/kinds/")) {
+    for file in rust_files().iter().filter(|file| shown(file).starts_with("src/mesh/model/src/kinds/")) {
         for line in read(file).lines().filter(|line| line.contains(": Option<SecureDataSource>")) {
             let field = line.trim().trim_start_matches("pub ").split(':').next().unwrap_or_default().to_owned();
             assert!(
@@ -23,7 +23,7 @@ fn every_field_that_the_control_plane_reads_a_value_for_is_listed() {
 #[test]
 fn the_control_plane_has_one_http_client() {
     // Another one must be as strict as `direct_admin`: no redirects, bounded answers, deadlines.
-    let control_plane = ["src/api/src", "src/kuma-cp/src", "actors/src", "raft/src", "zones/src"];
+    let control_plane = ["src/api/src", "src/programs/kuma-cp/src", "actors/src", "raft/src", "zones/src"];
     let clients = rust_files().into_iter().filter(|file| {
         let path = shown(file);
         control_plane.iter().any(|part| path.starts_with(part)) && read(file).contains("Client::builder()")

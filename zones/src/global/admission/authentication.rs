@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use identity::token::TokenError;
 use jiff::Timestamp;
-use limits::OpenCalls;
+use server::limits::OpenCalls;
 use model::names;
 use store::State;
 use tonic::Status;
@@ -94,7 +94,7 @@ pub enum ZoneRefused {
 
 impl From<ZoneRefused> for Status {
     fn from(refused: ZoneRefused) -> Self {
-        let reason = limits::short_reason(&refused);
+        let reason = server::limits::short_reason(&refused);
         match refused {
             ZoneRefused::Nameless | ZoneRefused::BadName(_) => Self::invalid_argument(reason),
             ZoneRefused::WithoutToken { .. } | ZoneRefused::BadToken { .. } => Self::unauthenticated(reason),

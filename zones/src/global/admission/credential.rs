@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::Stream;
 use identity::token::{self, KeyRing, PublicKeyEntry, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
-use limits::{AuthenticatedStream, OpenCall};
+use server::limits::{AuthenticatedStream, OpenCall};
 use model::registry::GLOBAL_SECRET;
 use store::{KindFilter, State, Store};
 use tonic::Status;
@@ -45,7 +45,7 @@ pub(crate) struct ZoneCredential {
 impl ZoneCredential {
     /// Applies the message rate to a stream from this zone.
     pub(crate) fn rate_limited<S: Stream>(&self, messages: S) -> impl Stream<Item = S::Item> + Unpin + use<S> {
-        limits::rate_limited(messages, format!("zone {}", self.zone))
+        server::limits::rate_limited(messages, format!("zone {}", self.zone))
     }
 
     /// Checks the token again, when this replica has caught up with its group. One that lags behind would let in a revoked token, and
@@ -112,7 +112,7 @@ mod tests {
     use identity::RsaPrivateKey;
     use identity::token::{SigningKey, issue, secret_spec};
     use jiff::SignedDuration;
-    use limits::OpenCalls;
+    use server::limits::OpenCalls;
     use model::{Labels, Spec};
     use store::{CommitError, Committed, Leadership, MemoryStore, ReadError, Revision, Snapshot, Txn, Watch};
     use tonic::Code;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use limits::LogLimit;
+use server::limits::LogLimit;
 
 use super::authentication::ZoneRefused;
 

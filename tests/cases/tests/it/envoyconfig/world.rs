@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use actors::controllers::settings::LabelPropagation;
-use actors::controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
+use controllers::settings::LabelPropagation;
+use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 use anyhow::{Context, Result, bail};
 use api::{ApiState, Connection, GuiSettings, Settings};
 use axum::body::Body;

@@ -1,0 +1,100 @@
+//! What has to be done beside writing resources: objects of users are marked, and sidecars end.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kubernetes_client::ApiError;
+use model::Resource;
+use serde_json::{Map, Value, json};
+
+use crate::task::TaskContext;
+
+/// Reaches the proxies of Pods.
+#[async_trait]
+pub trait Sidecars: Send + Sync + 'static {
+    /// Asks the proxy of a Dataplane to end, and with it its container.
+    ///
+    /// # Errors
+    /// [`SidecarAway`] when it does not answer. It may have ended already.
+    async fn end(&self, dataplane: &Arc<Resource>) -> Result<(), SidecarAway>;
+}
+
+/// A proxy that could not be asked, and why.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SidecarAway(pub String);
+
+/// Something that an object needs.
+#[derive(Clone, Debug)]
+pub(crate) enum Action {
+    /// Give a Service these annotations, with the value `true`.
+    Annotate { namespace: String, name: String, keys: Vec<&'static str> },
+    /// End the sidecar of a finished Pod, so that its Job completes.
+    EndSidecar(Arc<Resource>),
+    /// Replace the taints of a Node that still has this version.
+    Taint { node: String, version: String, taints: Vec<Value> },
+}
+
+/// Names only the object, for the log: its content can be large.
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Annotate { namespace, name, .. } => write!(f, "annotate Service {namespace}/{name}"),
+            Self::EndSidecar(dataplane) => write!(f, "end the sidecar of {}", dataplane.key.name),
+            Self::Taint { node, .. } => write!(f, "change the taints of Node {node}"),
+        }
+    }
+}
+
+/// Why it was not done.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ActionFault {
+    #[error(transparent)]
+    Api(#[from] ApiError),
+    #[error(transparent)]
+    Sidecar(#[from] SidecarAway),
+}
+
+impl ActionFault {
+    /// How long the API server wants to be left alone.
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        if let Self::Api(error) = self { error.retry_after() } else { None }
+    }
+}
+
+impl TaskContext {
+    /// Does it.
+    pub(crate) async fn do_action(&self, action: &Action) -> Result<(), ActionFault> {
+        match action {
+            Action::Annotate { namespace, name, keys } => {
+                let annotations: Map<_, _> = keys.iter().map(|key| ((*key).to_owned(), "true".into())).collect();
+                let path = format!("/api/v1/namespaces/{namespace}/services/{name}");
+                self.mark(&path, &json!({"metadata": {"annotations": annotations}})).await?;
+            }
+            Action::EndSidecar(dataplane) => {
+                self.sidecars.end(dataplane).await?;
+                tracing::info!(name = %dataplane.key.name, "ended the sidecar of a finished Pod");
+            }
+            Action::Taint { node, version, taints } => {
+                let changes = json!({"metadata": {"resourceVersion": version}, "spec": {"taints": taints}});
+                self.mark(&format!("/api/v1/nodes/{node}"), &changes).await?;
+                tracing::info!(node, "changed the taint that keeps Pods away from nodes without the CNI plugin");
+            }
+        }
+        Ok(())
+    }
+
+    /// Changes an object of somebody else.
+    async fn mark(&self, path: &str, changes: &Value) -> Result<(), ApiError> {
+        match self.api.merge::<serde::de::IgnoredAny>(path, changes).await {
+            // It was deleted, or is in a namespace where the control plane may not write (`namespaceAllowList`).
+            Err(error) if error.status().is_some_and(|status| [403, 404].contains(&status.code)) => {
+                tracing::debug!(path, %error, "an object is not marked");
+                Ok(())
+            }
+            answer => answer.map(drop),
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! HTTPRoutes and GRPCRoutes that are attached to Services: kept as MeshHTTPRoutes, with a status for their authors.
+
+mod cluster;
+mod discovery;
+mod inputs;
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, stream};
+use kubernetes_convert::objects::ObjectMeta;
+use kubernetes_client::{Backoff, Collection, KubernetesApi};
+use kubernetes_store::KubernetesStore;
+use server::limits::FairQueue;
+use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
+use serde_json::json;
+use store::{KindFilter, Leadership, Store};
+use tokio::time::Instant;
+
+use crate::objects::watch;
+use crate::runner::{KubernetesControllerSettings, until};
+use crate::write::{WriteFault, write};
+use cluster::{Cluster, Owner, RouteNews};
+use discovery::ServedKinds;
+use inputs::{RoutePlan, plan};
+
+/// So many changes are taken at most between two conversions.
+const NEWS_MAX: usize = 256;
+
+/// Keeps the MeshHTTPRoutes of all routes, while this process leads. A cluster without the Gateway API has none.
+pub(crate) async fn run(
+    api: &KubernetesApi,
+    store: &KubernetesStore,
+    settings: &KubernetesControllerSettings,
+    _: Leadership,
+) {
+    let mut served = ServedKinds::default();
+    loop {
+        served = tokio::select! {
+            changed = served.changed(api) => changed,
+            () = follow(api, store, settings, &served), if !served.routes.is_empty() => return,
+        };
+        tracing::info!(?served, "found the kinds of the Gateway API");
+    }
+}
+
+/// Converts one route after the other, whenever something that it depends on has changed.
+async fn follow(
+    api: &KubernetesApi,
+    store: &KubernetesStore,
+    settings: &KubernetesControllerSettings,
+    served: &ServedKinds,
+) {
+    let stored = store.watch(None, KindFilter::Only(vec![MESH, MESH_SERVICE, MESH_HTTP_ROUTE])).into_stream();
+    let mut watches = stream::select_all([
+        watch(api, Collection::new("/api/v1/services")).map(RouteNews::Services).boxed(),
+        watch(api, Collection::new("/api/v1/namespaces")).map(RouteNews::Namespaces).boxed(),
+    ]);
+    for (&kind, version) in &served.routes {
+        let routes = watch(api, Collection::new(format!("{version}/{}", kind.plural())));
+        watches.push(routes.map(move |event| RouteNews::Routes(kind, event)).boxed());
+    }
+    if let Some(version) = served.grants {
+        watches.push(watch(api, Collection::new(format!("{version}/referencegrants"))).map(RouteNews::Grants).boxed());
+    }
+    // `None` says that the store is closed.
+    let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));
+    let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
+    let (mut cluster, mut queue) = (Cluster::default(), FairQueue::default());
+    let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), Backoff::default(), None);
+    loop {
+        let ready = tokio::select! {
+            biased;
+            ready = news.next() => ready,
+            () = std::future::ready(()), if cluster.is_known(served) && !queue.is_empty() => None,
+            () = until(retry_at) => None,
+        };
+        for change in ready.into_iter().flatten() {
+            let Some(change) = change else { return };
+            cluster.take(change, &settings.dataplane.system_namespace, &mut queue);
+        }
+        if retry_at.take_if(|at| *at <= Instant::now()).is_some() {
+            queue.extend(std::mem::take(&mut failed));
+        }
+        if cluster.is_known(served)
+            && let Some(owner) = queue.pop()
+            && let Err(fault) = keep(api, store, settings, served, &cluster, &owner).await
+        {
+            tracing::warn!(route = owner.0, %fault, "could not keep the resources of a route, will retry");
+            failed.insert(owner);
+            retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
+        } else if failed.is_empty() && queue.is_empty() {
+            backoff.succeeded();
+        }
+    }
+}
+
+/// Writes the MeshHTTPRoutes of a route, and then its status. One that cannot be written keeps no other back: its
+/// author could hold on to a backend whose ReferenceGrant is gone.
+async fn keep(
+    api: &KubernetesApi,
+    store: &KubernetesStore,
+    settings: &KubernetesControllerSettings,
+    served: &ServedKinds,
+    cluster: &Cluster,
+    owner: &Owner,
+) -> Result<(), WriteFault> {
+    // A large route takes long, and this thread also renews the lease and answers webhooks.
+    let (inputs, owner, state, settings) =
+        (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());
+    let RoutePlan { changes, status } =
+        tokio::task::spawn_blocking(move || plan(&owner, inputs, &state, &settings)).await?;
+    let mut written = Ok(());
+    for change in &changes {
+        written = written.and(write(api, change).await.map(drop));
+    }
+    written?;
+    if let Some((route, parents)) = status
+        && let Some(version) = served.routes.get(&route.kind)
+    {
+        let ObjectMeta { namespace, name, .. } = &route.metadata;
+        let plural = route.kind.plural();
+        let path = format!("{version}/namespaces/{namespace}/{plural}/{name}/status");
+        let patch = json!({"status": {"parents": parents}});
+        api.merge::<serde::de::IgnoredAny>(&path, &patch).await?;
+    }
+    Ok(())
+}

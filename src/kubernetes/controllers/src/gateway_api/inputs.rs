@@ -1,0 +1,131 @@
+//! What one HTTPRoute is converted from, and the writes that follow from it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kubernetes_convert::controllers::DataplaneSettings;
+use kubernetes_convert::controllers::gateway_api::{
+    HttpRouteOutcome, HttpRouteView, MeshServiceView, ReferenceGrantView, RouteFacts, http_route, read_by_routes,
+};
+use kubernetes_convert::objects::{MetadataView, ObjectMeta, ServiceView};
+use model::kinds::mesh_service::MeshService;
+use model::labels::{DISPLAY_NAME, HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
+use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
+use model::{Key, Labels, Resource, Timestamp};
+use serde_json::Value;
+use store::State;
+
+use crate::compare::Wanted;
+use crate::plan::Change;
+
+/// A route and the objects of the cluster that it depends on.
+pub(super) struct RouteInputs {
+    pub(super) route: Arc<HttpRouteView>,
+    pub(super) namespace: Option<Arc<MetadataView>>,
+    pub(super) services: Vec<Arc<ServiceView>>,
+    pub(super) grants: Vec<Arc<ReferenceGrantView>>,
+}
+
+/// What has to be written for a route.
+#[derive(Default)]
+pub(super) struct RoutePlan {
+    pub(super) changes: Vec<Change>,
+    /// The route and its new `status.parents`, if these have changed.
+    pub(super) status: Option<(Arc<HttpRouteView>, Vec<Value>)>,
+}
+
+/// The writes for the route with this owner label; without inputs it is gone.
+pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, settings: &DataplaneSettings) -> RoutePlan {
+    let (mut plan, mut names) = (RoutePlan::default(), BTreeSet::new());
+    if let Some(inputs) = inputs {
+        let HttpRouteOutcome { routes, parents } = inputs.convert(state, &settings.system_namespace);
+        let route = inputs.route;
+        for object in routes {
+            match Wanted::new(object, settings) {
+                Ok(wanted) => {
+                    names.insert(Arc::clone(&wanted.key.name));
+                    plan.changes.extend(Change::to(wanted, state));
+                }
+                Err(error) => {
+                    tracing::warn!(route = route.metadata.name, error, "an HTTPRoute cannot be a MeshHTTPRoute")
+                }
+            }
+        }
+        plan.status = (parents != route.status.parents).then_some((route, parents));
+    }
+    let stored =
+        state.of_kind(MESH_HTTP_ROUTE).filter(|stored| owner_of(stored, &settings.system_namespace) == Some(owner));
+    let surplus = stored.filter(|stored| !names.contains(&stored.key.name));
+    plan.changes.extend(surplus.map(|stored| Change::Delete(stored.key.clone())));
+    plan
+}
+
+impl RouteInputs {
+    fn convert(&self, state: &State, system_namespace: &str) -> HttpRouteOutcome {
+        let mesh_service = |(namespace, name): (&str, &str)| {
+            let stored = |mesh: &Arc<Resource>| {
+                state.get(&Key::new(MESH_SERVICE, &mesh.key.name, &format!("{name}.{namespace}")))
+            };
+            mesh_service_view(state.of_kind(MESH).find_map(stored)?)
+        };
+        let facts = RouteFacts {
+            services: &self.services.iter().filter_map(|service| read_by_routes(service)).collect::<Vec<_>>(),
+            mesh_services: &self.route.references().into_iter().filter_map(mesh_service).collect::<Vec<_>>(),
+            grants: &self.grants.iter().map(|grant| (**grant).clone()).collect::<Vec<_>>(),
+            meshes: &state.of_kind(MESH).map(|mesh| &*mesh.key.name).collect::<Vec<_>>(),
+        };
+        let (none, now) = (Labels::new(), Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string());
+        let labels = self.namespace.as_ref().map_or(&none, |namespace| &namespace.metadata.labels);
+        http_route(&self.route, labels, system_namespace, &facts, &now)
+    }
+}
+
+/// The owner label of a MeshHTTPRoute that was made of a route of this cluster. Anyone can write that label, so it counts
+/// only in the namespace of the route and in the system namespace.
+pub(super) fn owner_of<'a>(stored: &'a Resource, system_namespace: &str) -> Option<&'a str> {
+    let (_, namespace) = stored.key.name.rsplit_once('.')?;
+    let is_beside_route = namespace_of_http_route(&stored.meta.labels)? == short_namespace(namespace);
+    stored.label(HTTP_ROUTE_OWNER).filter(|_| (is_beside_route || namespace == system_namespace) && stored.is_local())
+}
+
+/// A stored MeshService as routes refer to it.
+pub(super) fn mesh_service_view(service: &Resource) -> Option<MeshServiceView> {
+    let (name, namespace) = service.key.name.rsplit_once('.')?;
+    let annotations = service.label(DISPLAY_NAME).map(|name| (DISPLAY_NAME.to_owned(), name.to_owned()));
+    Some(MeshServiceView {
+        metadata: ObjectMeta {
+            name: name.to_owned(),
+            namespace: namespace.to_owned(),
+            annotations: annotations.into_iter().collect(),
+            ..ObjectMeta::default()
+        },
+        spec: service.spec::<MeshService>()?.clone(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Meta;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_owner_label_counts_only_in_its_own_and_the_system_namespace() {
+        for (name, expected) in [
+            ("r.kuma-system", Some("shop_r")),
+            ("r.shop", Some("shop_r")),
+            ("r.evil", None),
+            ("r.kuma-system.evil", None),
+        ] {
+            let labels = Labels::from([(HTTP_ROUTE_OWNER.to_owned(), "shop_r".to_owned())]);
+            let stored = Resource {
+                key: Key::new(MESH_HTTP_ROUTE, "default", name),
+                meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) },
+                spec: (MESH_HTTP_ROUTE.codec.decode)(json!({})).unwrap(),
+                status: None,
+            };
+            assert_eq!(owner_of(&stored, "kuma-system"), expected, "{name}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! What has to wait for the API server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubernetes_client::KubernetesApi;
+use model::Kind;
+use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};
+use serde_json::Value;
+
+use crate::actions::Sidecars;
+use crate::events::Report;
+use crate::plan::Plan;
+use crate::write::{WriteFault, Written, write};
+
+/// What came out of a task.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    Done,
+    /// It has to be done again, not before the time that the API server asks for.
+    Failed(Option<Duration>),
+}
+
+/// What tasks need.
+#[derive(Clone)]
+pub(crate) struct TaskContext {
+    pub(crate) api: KubernetesApi,
+    pub(crate) sidecars: Arc<dyn Sidecars>,
+    /// Names this process in events.
+    pub(crate) instance: String,
+}
+
+impl TaskContext {
+    pub(crate) async fn perform(self, plan: Plan) -> Outcome {
+        if let Some(fault) = &plan.fault {
+            self.report(fault).await;
+        }
+        let mut outcome = Outcome::Done;
+        for change in &plan.changes {
+            let (kind, name) = (change.key().kind, &change.key().name);
+            let report = |reason, is_warning, note| {
+                let (source, object) = plan.source.clone()?;
+                let action = if is_warning { "Conflict" } else { "Create" };
+                Some(Report { kind: source, object, is_warning, reason, action, note, reporter: reporter(kind) })
+            };
+            let message = match write(&self.api, change).await {
+                Ok(Written::Created) => {
+                    tracing::info!(%kind, %name, "created");
+                    created(kind).and_then(|reason| report(reason, false, format!("Created Kuma {kind}: {name}")))
+                }
+                Ok(written) => {
+                    tracing::debug!(%kind, %name, ?written, "written");
+                    None
+                }
+                Err(WriteFault::NotOwned(fault)) => {
+                    tracing::warn!(%kind, %name, reason = %fault, "a resource of this name exists and was not made by a controller");
+                    report("FailedToGenerateMeshService", true, fault.to_string())
+                }
+                Err(fault) => {
+                    tracing::warn!(%kind, %name, reason = %fault, "could not write a resource, will retry");
+                    outcome =
+                        Outcome::Failed(if let WriteFault::Api(error) = &fault { error.retry_after() } else { None });
+                    None
+                }
+            };
+            if let Some(message) = message {
+                self.report(&message).await;
+            }
+        }
+        for action in &plan.actions {
+            if let Err(fault) = self.do_action(action).await {
+                tracing::warn!(%action, reason = %fault, "could not do what an object needs, will retry");
+                outcome = Outcome::Failed(fault.retry_after());
+            }
+        }
+        outcome
+    }
+
+    /// Tells the user. Nobody waits for it, so it is not repeated.
+    async fn report(&self, report: &Report) {
+        let (folder, event) = report.event(&self.instance);
+        if let Err(error) = self.api.create::<Value>(&folder, &event).await {
+            tracing::debug!(%error, reason = report.reason, "could not create an event");
+        }
+    }
+}
+
+fn created(kind: Kind) -> Option<&'static str> {
+    match kind {
+        kind if kind == DATAPLANE => Some("CreatedKumaDataplane"),
+        kind if kind == MESH_SERVICE => Some("CreatedMeshService"),
+        kind if kind == MESH_ZONE_ADDRESS => Some("CreatedMeshZoneAddress"),
+        _ => None,
+    }
+}
+
+fn reporter(kind: Kind) -> &'static str {
+    match kind {
+        kind if kind == DATAPLANE => "k8s.kuma.io/dataplane-generator",
+        kind if kind == MESH_ZONE_ADDRESS => "k8s.kuma.io/mesh-zone-address-generator",
+        _ => "k8s.kuma.io/mesh-service-generator",
+    }
+}

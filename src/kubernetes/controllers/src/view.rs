@@ -1,0 +1,271 @@
+//! The objects of the cluster, by namespace.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kubernetes_convert::annotations::mesh_of;
+use kubernetes_convert::controllers::CniPods;
+use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
+use kubernetes_client::WatchEvent;
+
+use crate::addresses::Addresses;
+use crate::objects::{Arriving, ClusterNews, HasMetadata};
+use crate::work::{self, Unsearched, Work};
+
+/// The objects of a namespace.
+#[derive(Debug, Default)]
+pub(crate) struct NamespaceView {
+    /// `None` when it does not exist. Its objects can outlast it, if somebody removes its finalizers.
+    pub(crate) metadata: Option<ObjectMeta>,
+    pub(crate) pods: Vec<PodView>,
+    pub(crate) services: Vec<ServiceView>,
+    pub(crate) slices: Vec<EndpointSliceView>,
+    pub(crate) unsearched: Unsearched,
+}
+
+impl NamespaceView {
+    /// The work for all its Pods and Services.
+    pub(crate) fn everything<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = Work> + 'a {
+        let pods = self.pods.iter().map(|pod| Work::pod(namespace, &pod.metadata.name));
+        pods.chain(self.services.iter().map(|service| Work::service(namespace, &service.metadata.name)))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.metadata.is_none() && self.pods.is_empty() && self.services.is_empty() && self.slices.is_empty()
+    }
+}
+
+/// All objects that controllers read.
+#[derive(Debug, Default)]
+pub(crate) struct ClusterView {
+    pub(crate) namespaces: BTreeMap<String, NamespaceView>,
+    pub(crate) nodes: Vec<NodeView>,
+    pub(crate) addresses: Addresses,
+    /// `injector.ignoredServiceSelectorLabels`.
+    ignored_selector_labels: Vec<String>,
+    /// Without them, nodes have no taint.
+    pub(crate) cni_pods: Option<CniPods>,
+}
+
+impl ClusterView {
+    pub(crate) fn new(ignored_selector_labels: Vec<String>, cni_pods: Option<CniPods>) -> Self {
+        Self { ignored_selector_labels, cni_pods, ..Self::default() }
+    }
+
+    /// Notes all Pods and Services.
+    pub(crate) fn everything(&self, work: &mut BTreeSet<Work>) {
+        work.extend(self.namespaces.iter().flat_map(|(namespace, space)| space.everything(namespace)));
+    }
+
+    /// Does a [`Work::Search`].
+    pub(crate) fn search(&mut self, namespace: &str, work: &mut BTreeSet<Work>) {
+        if let Some(space) = self.namespaces.get_mut(namespace) {
+            work::search(namespace, space, &self.ignored_selector_labels, work);
+        }
+    }
+
+    /// Takes what a watch tells, and notes what has to be looked at.
+    pub(crate) fn take(&mut self, news: ClusterNews, work: &mut BTreeSet<Work>) {
+        let mut addresses = std::mem::take(&mut self.addresses);
+        match news {
+            ClusterNews::Pods(event) => {
+                let cni_pods = self.cni_pods.take();
+                let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
+                    work::of_pod(space, old, new, work);
+                    BTreeSet::extend(work, addresses.take_pod(old, new));
+                    if let Some(cni_pods) = &cni_pods {
+                        work::of_cni_pod(cni_pods, old, new, work);
+                    }
+                };
+                self.take_objects(event, |space| &mut space.pods, concerns, work);
+                self.cni_pods = cni_pods;
+            }
+            ClusterNews::Services(event) => {
+                let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
+                    work::of_service(space, old, new, work);
+                    addresses.take_service(old, new);
+                };
+                self.take_objects(event, |space| &mut space.services, concerns, work);
+            }
+            ClusterNews::EndpointSlices(event) => {
+                let is_list = matches!(event, WatchEvent::Relisted(_));
+                let concerns =
+                    |space: &mut NamespaceView, old: Option<&EndpointSliceView>, new: Option<&_>, work: &mut _| {
+                        match new.or(old).filter(|_| is_list) {
+                            Some(slice) => work::of_listed_slice(space, slice, work),
+                            None => work::of_slice(space, old, new, work),
+                        }
+                    };
+                self.take_objects(event, |space| &mut space.slices, concerns, work);
+            }
+            ClusterNews::Namespaces(event) => self.take_namespaces(event, work),
+            ClusterNews::Nodes(event) => self.take_nodes(event, work),
+        }
+        self.addresses = addresses;
+    }
+
+    fn take_objects<T: HasMetadata>(
+        &mut self,
+        event: WatchEvent<Arriving<T>>,
+        list: fn(&mut NamespaceView) -> &mut Vec<T>,
+        mut concerns: impl FnMut(&mut NamespaceView, Option<&T>, Option<&T>, &mut BTreeSet<Work>),
+        work: &mut BTreeSet<Work>,
+    ) {
+        let mut replace = |space: &mut NamespaceView, name: &str, new: Option<T>| {
+            let objects = list(space);
+            let place = objects.iter().position(|object| object.metadata().name == name);
+            let old = place.map(|place| objects.swap_remove(place));
+            objects.extend(new.clone());
+            concerns(space, old.as_ref(), new.as_ref(), work);
+        };
+        match event {
+            WatchEvent::Applied(Arriving(object)) => {
+                let metadata = object.metadata().clone();
+                let space = self.namespaces.entry(metadata.namespace).or_default();
+                replace(space, &metadata.name, Some(object));
+            }
+            WatchEvent::Deleted(Arriving(object)) => {
+                let metadata = object.metadata();
+                let space = self.namespaces.entry(metadata.namespace.clone()).or_default();
+                replace(space, &metadata.name, None);
+                self.forget_if_empty(&metadata.namespace);
+            }
+            WatchEvent::Relisted(all) => {
+                let mut listed: BTreeMap<String, Vec<T>> = BTreeMap::new();
+                for Arriving(object) in all.items {
+                    listed.entry(object.metadata().namespace.clone()).or_default().push(object);
+                }
+                listed.keys().for_each(|namespace| _ = self.namespaces.entry(namespace.clone()).or_default());
+                for (namespace, space) in &mut self.namespaces {
+                    let (old, new) = (std::mem::take(list(space)), listed.remove(namespace).unwrap_or_default());
+                    let mut old: BTreeMap<_, _> = old.iter().map(|object| (&object.metadata().name, object)).collect();
+                    new.iter().for_each(|new| concerns(space, old.remove(&new.metadata().name), Some(new), work));
+                    old.into_values().for_each(|old| concerns(space, Some(old), None, work));
+                    *list(space) = new;
+                }
+                self.namespaces.retain(|_, space| !space.is_empty());
+            }
+        }
+    }
+
+    fn take_namespaces(&mut self, event: WatchEvent<Arriving<MetadataView>>, work: &mut BTreeSet<Work>) {
+        let present = |Arriving(object): Arriving<MetadataView>| (object.metadata.name.clone(), Some(object.metadata));
+        let news: BTreeMap<_, _> = match event {
+            WatchEvent::Applied(object) => [present(object)].into(),
+            WatchEvent::Deleted(Arriving(object)) => [(object.metadata.name, None)].into(),
+            WatchEvent::Relisted(all) => {
+                let known = self.namespaces.keys().map(|name| (name.clone(), None));
+                known.chain(all.items.into_iter().map(present)).collect()
+            }
+        };
+        let matters = |metadata: &ObjectMeta| (metadata.labels.clone(), metadata.deletion_timestamp.is_some());
+        for (name, metadata) in news {
+            let space = self.namespaces.entry(name.clone()).or_default();
+            if space.metadata.as_ref().map(matters) != metadata.as_ref().map(matters) {
+                work.extend(space.everything(&name));
+            }
+            space.metadata = metadata;
+            self.forget_if_empty(&name);
+        }
+    }
+
+    fn forget_if_empty(&mut self, namespace: &str) {
+        if self.namespaces.get(namespace).is_some_and(NamespaceView::is_empty) {
+            self.namespaces.remove(namespace);
+        }
+    }
+
+    /// A namespace with its metadata, if it exists.
+    pub(crate) fn namespace(&self, name: &str) -> Option<(&NamespaceView, &ObjectMeta)> {
+        let space = self.namespaces.get(name)?;
+        Some((space, space.metadata.as_ref()?))
+    }
+
+    fn take_nodes(&mut self, event: WatchEvent<Arriving<NodeView>>, work: &mut BTreeSet<Work>) {
+        let (gone, new) = match event {
+            WatchEvent::Applied(Arriving(node)) => (vec![node.metadata.name.clone()], vec![node]),
+            WatchEvent::Deleted(Arriving(node)) => (vec![node.metadata.name], Vec::new()),
+            WatchEvent::Relisted(all) => {
+                let known = self.nodes.iter().map(|node| node.metadata.name.clone()).collect();
+                (known, all.items.into_iter().map(|Arriving(node)| node).collect())
+            }
+        };
+        if self.cni_pods.is_some() {
+            work.extend(new.iter().map(|node| Work::Node { name: node.metadata.name.clone() }));
+        }
+        let addresses = |nodes: &[NodeView]| -> Vec<String> {
+            nodes.iter().flat_map(|node| &node.status.addresses).map(|address| address.address.clone()).collect()
+        };
+        let (names_before, addresses_before) =
+            (self.nodes.iter().map(|node| node.metadata.name.clone()).collect::<BTreeSet<_>>(), addresses(&self.nodes));
+        self.nodes.retain(|node| !gone.contains(&node.metadata.name));
+        self.nodes.extend(new);
+        // The first one counts, so their order must not depend on who changed last.
+        self.nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
+        let appeared: BTreeSet<_> =
+            self.nodes.iter().map(|node| &node.metadata.name).filter(|name| !names_before.contains(*name)).collect();
+        let is_moved = addresses(&self.nodes) != addresses_before;
+        for (namespace, space) in &self.namespaces {
+            let waiting = space.pods.iter().filter(|pod| appeared.contains(&pod.spec.node_name));
+            work.extend(waiting.map(|pod| Work::pod(namespace, &pod.metadata.name)));
+            let reached = space.services.iter().filter(|service| is_moved && work::has_address_of_node(service));
+            work.extend(reached.map(|service| Work::service(namespace, &service.metadata.name)));
+        }
+    }
+
+    /// Notes everything in a mesh that was created or deleted.
+    pub(crate) fn mesh_changed(&self, mesh: &str, work: &mut BTreeSet<Work>) {
+        for (namespace, space) in &self.namespaces {
+            let Some(metadata) = &space.metadata else { continue };
+            let is_in_it = |object: &ObjectMeta| mesh_of(&object.labels, &metadata.labels) == mesh;
+            let pods = space.pods.iter().filter(|pod| is_in_it(&pod.metadata));
+            work.extend(pods.map(|pod| Work::pod(namespace, &pod.metadata.name)));
+            let services = space.services.iter().filter(|service| is_in_it(&service.metadata));
+            work.extend(services.map(|service| Work::service(namespace, &service.metadata.name)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_replaces_all_objects_and_leaves_the_search_for_the_turn_of_their_namespace() {
+        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        for names in [0..50_000, 49_999..50_001] {
+            let slice = |name: u32| {
+                let metadata = ObjectMeta { namespace: "shop".into(), name: name.to_string(), ..ObjectMeta::default() };
+                Arriving(EndpointSliceView { metadata, ..EndpointSliceView::default() })
+            };
+            let list = kubernetes_client::ObjectList { items: names.map(slice).collect(), metadata: Default::default() };
+            view.take(ClusterNews::EndpointSlices(WatchEvent::Relisted(list)), &mut work);
+        }
+        assert_eq!(view.namespaces["shop"].slices.len(), 2);
+        assert_eq!(work, [Work::Search { namespace: "shop".into() }].into());
+    }
+
+    #[test]
+    fn objects_outlast_their_namespace_and_nothing_outlasts_them() {
+        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        let named = |namespace: &str, name: &str| ObjectMeta {
+            namespace: namespace.into(),
+            name: name.into(),
+            ..ObjectMeta::default()
+        };
+        let shop = || Arriving(MetadataView { metadata: named("", "shop") });
+        let pod = || Arriving(PodView { metadata: named("shop", "web"), ..PodView::default() });
+        view.take(ClusterNews::Pods(WatchEvent::Applied(pod())), &mut work);
+        for event in [
+            WatchEvent::Applied(shop()),
+            WatchEvent::Deleted(shop()),
+            WatchEvent::Applied(shop()),
+            WatchEvent::Relisted(Default::default()),
+        ] {
+            work.clear();
+            view.take(ClusterNews::Namespaces(event), &mut work);
+            assert_eq!(work, [Work::pod("shop", "web")].into());
+        }
+        view.take(ClusterNews::Pods(WatchEvent::Deleted(pod())), &mut work);
+        assert!(view.namespaces.is_empty());
+    }
+}

@@ -1,0 +1,256 @@
+//! What has to be looked at when an object changes. All namespaces wait while a change is taken, so long searches are left for
+//! the turn of its namespace.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use kubernetes_convert::annotations::ZONE_PROXY_TYPE;
+use kubernetes_convert::controllers::CniPods;
+use kubernetes_convert::objects::{EndpointSliceView, PodView, ServiceView};
+use server::limits::QueueItem;
+use model::Resource;
+use model::labels::SERVICE_NAME;
+use model::registry::{DATAPLANE, WORKLOAD};
+
+use crate::view::NamespaceView;
+
+/// So many changes of each kind wait for their search. Beyond that, everything in the namespace is looked at.
+const UNSEARCHED_MAX: usize = 1024;
+/// The same for a selector with more labels.
+const SELECTOR_LEN_MAX: usize = 16;
+
+/// Something whose resources may have to change.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Work {
+    /// The Dataplane of a Pod.
+    Pod { namespace: String, name: String },
+    /// The MeshServices and the MeshZoneAddress of a Service.
+    Service { namespace: String, name: String },
+    /// The Workload of this name.
+    Workload { namespace: String, name: String },
+    /// The search for what the [`Unsearched`] changes of a namespace concern.
+    Search { namespace: String },
+    /// The taint of a Node.
+    Node { name: String },
+}
+
+impl Work {
+    pub(crate) fn pod(namespace: &str, name: &str) -> Self {
+        Self::Pod { namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    pub(crate) fn service(namespace: &str, name: &str) -> Self {
+        Self::Service { namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+}
+
+impl QueueItem for Work {
+    fn queue_key(&self) -> &str {
+        self.namespace()
+    }
+}
+
+impl Work {
+    pub(crate) fn namespace(&self) -> &str {
+        match self {
+            Self::Pod { namespace, .. }
+            | Self::Service { namespace, .. }
+            | Self::Workload { namespace, .. }
+            | Self::Search { namespace } => namespace,
+            Self::Node { .. } => "",
+        }
+    }
+}
+
+/// The work that creates or deletes a resource.
+pub(crate) fn source_of(resource: &Resource) -> Option<Work> {
+    let (name, namespace) = resource.key.name.rsplit_once('.')?;
+    Some(match resource.key.kind {
+        kind if kind == DATAPLANE => Work::pod(namespace, name),
+        kind if kind == WORKLOAD => Work::Workload { namespace: namespace.to_owned(), name: name.to_owned() },
+        _ => Work::service(namespace, resource.label(SERVICE_NAME).unwrap_or(name)),
+    })
+}
+
+/// Notes the Node of a Pod that puts the CNI plugin there.
+pub(crate) fn of_cni_pod(cni_pods: &CniPods, old: Option<&PodView>, new: Option<&PodView>, work: &mut BTreeSet<Work>) {
+    let pods = [old, new].into_iter().flatten().filter(|pod| cni_pods.contain(pod) && !pod.spec.node_name.is_empty());
+    work.extend(pods.map(|pod| Work::Node { name: pod.spec.node_name.clone() }));
+}
+
+/// Changes that concern other objects of their namespace, which have not been searched yet.
+#[derive(Debug, Default)]
+pub(crate) struct Unsearched {
+    /// Pods whose Services may have to change.
+    pods: BTreeSet<String>,
+    /// Services whose Pods may have to change, with nothing but their selectors.
+    services: BTreeMap<String, ServiceView>,
+    /// The last one that was searched. They take turns, so that one which always changes keeps no other back.
+    last_service: String,
+    /// Whether everything has to be looked at.
+    all: bool,
+}
+
+/// Notes the change of a Pod.
+pub(crate) fn of_pod(
+    view: &mut NamespaceView,
+    old: Option<&PodView>,
+    new: Option<&PodView>,
+    work: &mut BTreeSet<Work>,
+) {
+    let Some(pod) = new.or(old) else { return };
+    let (namespace, name) = (&pod.metadata.namespace, &pod.metadata.name);
+    work.insert(Work::pod(namespace, name));
+    let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
+    if old.map(addresses) != new.map(addresses) {
+        if view.unsearched.pods.len() < UNSEARCHED_MAX {
+            view.unsearched.pods.insert(name.clone());
+        } else {
+            view.unsearched.all = true;
+        }
+        work.insert(Work::Search { namespace: namespace.clone() });
+    }
+}
+
+/// Notes the change of a Service. It concerns the Pods that it leads to now, and those before.
+pub(crate) fn of_service(
+    view: &mut NamespaceView,
+    old: Option<&ServiceView>,
+    new: Option<&ServiceView>,
+    work: &mut BTreeSet<Work>,
+) {
+    let Some(service) = new.or(old) else { return };
+    let (namespace, name, selector) = (&service.metadata.namespace, &service.metadata.name, &service.spec.selector);
+    work.extend([Work::service(namespace, name), Work::Search { namespace: namespace.clone() }]);
+    let Unsearched { services, all, .. } = &mut view.unsearched;
+    let had_other = [old, services.get(name)].into_iter().flatten().any(|former| former.spec.selector != *selector);
+    if had_other || selector.len() > SELECTOR_LEN_MAX || services.len() >= UNSEARCHED_MAX {
+        *all = true;
+    } else {
+        services.entry(name.clone()).or_default().spec.selector.clone_from(selector);
+    }
+}
+
+/// Notes the change of endpoints. Their author can write any names: a Pod or Service that comes later brings its own work.
+pub(crate) fn of_slice(
+    view: &NamespaceView,
+    old: Option<&EndpointSliceView>,
+    new: Option<&EndpointSliceView>,
+    work: &mut BTreeSet<Work>,
+) {
+    for slice in [old, new].into_iter().flatten() {
+        let (namespace, Some(name)) = (&slice.metadata.namespace, slice.service()) else { continue };
+        let service = view.services.iter().find(|service| service.metadata.name == name);
+        work.extend(service.map(|_| Work::service(namespace, name)));
+        if service.is_none_or(|service| service.spec.selector.is_empty()) {
+            work.extend(existing(view, &targets(slice).collect()));
+        }
+    }
+}
+
+/// The same for one of a whole list, for each of which [`of_slice`] would pass over the objects of the namespace.
+pub(crate) fn of_listed_slice(view: &mut NamespaceView, slice: &EndpointSliceView, work: &mut BTreeSet<Work>) {
+    view.unsearched.all = true;
+    work.insert(Work::Search { namespace: slice.metadata.namespace.clone() });
+}
+
+/// Does one search of a namespace, which takes at most one pass over its objects.
+pub(crate) fn search(namespace: &str, view: &mut NamespaceView, ignored_labels: &[String], work: &mut BTreeSet<Work>) {
+    if view.unsearched.all {
+        view.unsearched = Unsearched::default();
+        return work.extend(view.everything(namespace));
+    }
+    let pods = std::mem::take(&mut view.unsearched.pods);
+    if !pods.is_empty() {
+        let slices = view.slices.iter().filter(|slice| targets(slice).any(|target| pods.contains(target)));
+        let names: BTreeSet<_> = slices.filter_map(EndpointSliceView::service).collect();
+        let services = view.services.iter().map(|service| &*service.metadata.name).filter(|name| names.contains(name));
+        work.extend(services.map(|name| Work::service(namespace, name)));
+    }
+    let Unsearched { services, last_service, .. } = &mut view.unsearched;
+    let next = services.keys().find(|name| *name > last_service).or(services.keys().next()).cloned();
+    let Some((name, service)) = next.and_then(|name| services.remove_entry(&name)) else { return };
+    last_service.clone_from(&name);
+    if service.spec.selector.is_empty() {
+        work.extend(existing(view, &view.slices.iter().filter(|slice| slice.is_of(&name)).flat_map(targets).collect()));
+    } else {
+        let pods = view.pods.iter().filter(|pod| service.selects(&pod.metadata.labels, ignored_labels));
+        work.extend(pods.map(|pod| Work::pod(namespace, &pod.metadata.name)));
+    }
+    work.extend((!view.unsearched.services.is_empty()).then(|| Work::Search { namespace: namespace.to_owned() }));
+}
+
+/// The work for those Pods of a namespace that have one of these names.
+fn existing(view: &NamespaceView, names: &HashSet<&str>) -> Vec<Work> {
+    let pods = view.pods.iter().map(|pod| &pod.metadata).filter(|pod| names.contains(&*pod.name));
+    pods.map(|pod| Work::pod(&pod.namespace, &pod.name)).collect()
+}
+
+/// Whether the address of a Service is that of a Node.
+pub(crate) fn has_address_of_node(service: &ServiceView) -> bool {
+    service.spec.service_type == "NodePort" && service.metadata.labels.contains_key(ZONE_PROXY_TYPE)
+}
+
+/// The names of the Pods behind endpoints.
+fn targets(slice: &EndpointSliceView) -> impl Iterator<Item = &str> {
+    slice.endpoints.iter().filter_map(|endpoint| endpoint.pod()).map(|target| target.name.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    fn service(selector: &Value) -> ServiceView {
+        from_value(json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"selector": selector}})).unwrap()
+    }
+
+    /// The Pods `a`, `b` and `c`, each with its name as label, and endpoints with `a` and a Pod that does not exist.
+    fn namespace() -> NamespaceView {
+        let pod = |name| json!({"metadata": {"namespace": "shop", "name": name, "labels": {"app": name}}});
+        let endpoints = ["a", "made-up"].map(|name| json!({"targetRef": {"kind": "Pod", "name": name}}));
+        let metadata = json!({"namespace": "shop", "labels": {"kubernetes.io/service-name": "web"}});
+        NamespaceView {
+            pods: from_value(json!(["a", "b", "c"].map(pod))).unwrap(),
+            slices: from_value(json!([{"metadata": metadata, "endpoints": endpoints}])).unwrap(),
+            ..NamespaceView::default()
+        }
+    }
+
+    fn pods(work: &BTreeSet<Work>) -> String {
+        work.iter().filter_map(|work| if let Work::Pod { name, .. } = work { Some(&**name) } else { None }).collect()
+    }
+
+    #[test]
+    fn the_pods_of_a_service_are_searched_in_the_turn_of_its_namespace() {
+        let (none, b, c) = (json!({}), json!({"app": "b"}), json!({"app": "c"}));
+        for (versions, expected) in [
+            (vec![Some(&none), Some(&none)], "a"),
+            (vec![None, Some(&b), Some(&b)], "b"),
+            (vec![Some(&b), None], "b"),
+            (vec![Some(&b), Some(&c)], "abc"),
+            (vec![Some(&b), None, Some(&c)], "abc"),
+        ] {
+            let (mut view, mut work) = (namespace(), BTreeSet::new());
+            for pair in versions.windows(2) {
+                of_service(&mut view, pair[0].map(service).as_ref(), pair[1].map(service).as_ref(), &mut work);
+            }
+            assert_eq!((pods(&work).as_str(), work.len()), ("", 2));
+            search("shop", &mut view, &[], &mut work);
+            assert_eq!(pods(&work), expected, "{versions:?}");
+        }
+    }
+
+    #[test]
+    fn names_in_endpoints_bring_work_only_for_objects_that_exist() {
+        let (mut view, mut work) = (namespace(), BTreeSet::new());
+        let slice = view.slices[0].clone();
+        of_slice(&view, None, Some(&slice), &mut work);
+        assert_eq!(std::mem::take(&mut work), [Work::pod("shop", "a")].into());
+        view.services.push(service(&json!({})));
+        let pod = view.pods[0].clone();
+        of_pod(&mut view, Some(&pod), None, &mut work);
+        search("shop", &mut view, &[], &mut work);
+        assert!(work.contains(&Work::service("shop", "web")));
+    }
+}

@@ -1,0 +1,82 @@
+//! Writes what a plan says.
+
+use kubernetes_client::{ApiError, KubernetesApi};
+use serde_json::{Value, json};
+
+use crate::compare::{NotOwned, Wanted, folder, path};
+use crate::plan::Change;
+
+/// How often an object is read again because somebody else has written it.
+const ATTEMPTS_MAX: usize = 5;
+
+/// What became of a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Written {
+    Created,
+    Updated,
+    Deleted,
+}
+
+/// Why an object was not written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriteFault {
+    #[error(transparent)]
+    NotOwned(#[from] NotOwned),
+    #[error(transparent)]
+    Api(#[from] ApiError),
+    #[error("others changed {0} again and again")]
+    Contended(String),
+    #[error("it could not be computed: {0}")]
+    Computation(#[from] tokio::task::JoinError),
+}
+
+/// Does one write.
+pub(crate) async fn write(api: &KubernetesApi, change: &Change) -> Result<Written, WriteFault> {
+    match change {
+        Change::Create(wanted) => match create(api, wanted).await {
+            Err(error) if error.status().is_some_and(|status| status.is_already_exists()) => update(api, wanted).await,
+            created => Ok(created?),
+        },
+        Change::Update(wanted) => match update(api, wanted).await {
+            Err(WriteFault::Api(error)) if error.is_not_found() => Ok(create(api, wanted).await?),
+            updated => updated,
+        },
+        Change::Delete(key) => Ok(delete(api, &path(key)).await?),
+    }
+}
+
+async fn delete(api: &KubernetesApi, path: &str) -> Result<Written, ApiError> {
+    match api.delete(path, json!({})).await {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => Ok(Written::Deleted),
+    }
+}
+
+async fn create(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, ApiError> {
+    api.create::<Value>(&folder(&wanted.key), &wanted.document()).await.map(|_| Written::Created)
+}
+
+/// An object whose new content is refused is deleted. Otherwise the author of its source could keep what it says for ever: an
+/// address that belongs to somebody else by now, or a backend whose ReferenceGrant is gone.
+async fn update(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, WriteFault> {
+    let path = path(&wanted.key);
+    for _ in 0..ATTEMPTS_MAX {
+        let mut object: Value = api.get(&path).await?;
+        let before = object.clone();
+        wanted.apply(&mut object)?;
+        if object == before {
+            return Ok(Written::Updated);
+        }
+        match api.replace::<Value>(&path, &object).await {
+            Ok(_) => return Ok(Written::Updated),
+            Err(error) if error.status().is_some_and(|status| status.is_conflict()) => {}
+            Err(error) => {
+                if error.is_about_content() {
+                    delete(api, &path).await?;
+                }
+                return Err(error.into());
+            }
+        }
+    }
+    Err(WriteFault::Contended(path))
+}

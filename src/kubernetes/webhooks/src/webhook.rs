@@ -1,0 +1,162 @@
+//! The webhooks, and what each of them does with a request.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use kubernetes_convert::admission::{self, AdmissionRequest, AdmissionSettings, Allowance, Refusal};
+use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
+use store::{QuotaTracker, Store, Txn};
+
+use crate::body::check_room;
+use crate::cluster::{ClusterReadError, ClusterReader};
+use crate::facts::{Facts, SharedLists};
+
+/// A webhook, named by what it does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Webhook {
+    /// Adds labels to resources.
+    Defaulter,
+    /// Makes resources belong to their mesh.
+    OwnerReference,
+    /// Checks resources.
+    Validator,
+    /// Checks Secrets of Kuma.
+    SecretValidator,
+    /// Checks Pods.
+    PodValidator,
+    /// Adds the sidecar to Pods.
+    Injector,
+}
+
+impl Webhook {
+    /// All of them.
+    pub const ALL: [Self; 6] = [
+        Self::Defaulter,
+        Self::OwnerReference,
+        Self::Validator,
+        Self::SecretValidator,
+        Self::PodValidator,
+        Self::Injector,
+    ];
+
+    /// Its path, which the webhook configurations name.
+    pub fn path(self) -> &'static str {
+        match self {
+            Self::Defaulter => "/default-kuma-io-v1alpha1-mesh",
+            Self::OwnerReference => "/owner-reference-kuma-io-v1alpha1",
+            Self::Validator => "/validate-kuma-io-v1alpha1",
+            Self::SecretValidator => "/validate-v1-secret",
+            Self::PodValidator => "/validate-v1-pod",
+            Self::Injector => "/inject-sidecar",
+        }
+    }
+}
+
+/// What the operator sets.
+#[derive(Clone, Debug)]
+pub struct WebhookSettings {
+    /// Who may write what.
+    pub admission: AdmissionSettings,
+    /// How sidecars are injected.
+    pub injector: InjectorSettings,
+    /// What sidecars need to know of their control plane, but for its certificate authority.
+    pub proxies: ProxyDefaults,
+    /// The file with that authority, in PEM. It is read for each Pod, because it changes while this process runs.
+    pub ca_file: Option<PathBuf>,
+    /// Name of the ConfigMap with the settings of transparent proxying, in the system namespace.
+    pub transparent_proxy_config_map: String,
+}
+
+/// Answers the requests of all webhooks.
+pub struct Webhooks {
+    pub(crate) settings: WebhookSettings,
+    pub(crate) cluster: Arc<dyn ClusterReader>,
+    lists: SharedLists,
+    quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
+}
+
+impl std::fmt::Debug for Webhooks {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Webhooks").field("settings", &self.settings).finish_non_exhaustive()
+    }
+}
+
+impl Webhooks {
+    /// Webhooks of a cluster.
+    pub fn new(settings: WebhookSettings, cluster: Arc<dyn ClusterReader>) -> Self {
+        Self { settings, cluster, lists: SharedLists::new(), quotas: None }
+    }
+
+    /// Enforces the quotas of namespaces for the resources in this store, and warns of policies that select none of them.
+    #[must_use]
+    pub fn with_store(self, quotas: Option<(QuotaTracker, Arc<dyn Store>)>) -> Self {
+        Self { quotas, ..self }
+    }
+
+    /// Whether a write may go on, and what is changed in the object.
+    ///
+    /// # Errors
+    /// Why it is refused.
+    pub async fn review(&self, webhook: Webhook, request: &AdmissionRequest) -> Result<Allowance, Refusal> {
+        let settings = &self.settings.admission;
+        let cluster = self.cluster.as_ref();
+        match webhook {
+            Webhook::Defaulter => admission::add_defaults(request, settings),
+            Webhook::OwnerReference => {
+                let facts = Facts::of_owner(cluster, request).await.map_err(unreadable)?;
+                admission::add_owner(request, settings, &facts.state())
+            }
+            Webhook::Validator => {
+                if !settings.is_privileged(&request.user_info.username) {
+                    check_room(request)?;
+                }
+                let facts = Facts::of_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
+                let mut allowance = admission::check_resource(request, settings, &facts.state())?;
+                self.check_quota(request)?;
+                allowance.warnings.extend(self.policy_warnings(request));
+                Ok(allowance)
+            }
+            Webhook::SecretValidator => admission::check_secret(request),
+            Webhook::PodValidator => self.check_pod(request).await,
+            Webhook::Injector => {
+                // Only few Pods are sent to the validator, but all that join a mesh come here.
+                self.check_pod(request).await?;
+                self.inject(request).await
+            }
+        }
+    }
+
+    fn check_quota(&self, request: &AdmissionRequest) -> Result<(), Refusal> {
+        let Some((quotas, store)) = self.quotas.as_ref().filter(|(quotas, _)| !quotas.is_off()) else { return Ok(()) };
+        let Some((key, labels, spec)) = admission::written_by_tenant(request, &self.settings.admission) else {
+            return Ok(());
+        };
+        quotas
+            .check(&store.snapshot(), &Txn::new().put(key, labels, spec))
+            .map_err(|error| Refusal::Denied(error.to_string()))
+    }
+
+    fn policy_warnings(&self, request: &AdmissionRequest) -> Vec<String> {
+        let (Some((_, store)), Some(policy)) = (&self.quotas, admission::written_policy(request)) else {
+            return Vec::new();
+        };
+        let (state, mesh) = (store.snapshot(), Arc::clone(&policy.key.mesh));
+        policy::warnings::for_write(policy, |kind| state.in_mesh(kind, &mesh))
+    }
+
+    async fn check_pod(&self, request: &AdmissionRequest) -> Result<Allowance, Refusal> {
+        let settings = &self.settings.admission;
+        let facts = if settings.one_mesh_a_namespace {
+            Facts::of_pod(self.cluster.as_ref(), request).await.map_err(unreadable)?
+        } else {
+            Facts::default()
+        };
+        admission::check_pod(request, &facts.namespace_labels, settings, &facts.state())
+    }
+}
+
+/// The answer when it is not known whether a write may go on.
+#[allow(clippy::needless_pass_by_value, reason = "it maps errors")]
+pub(crate) fn unreadable(error: ClusterReadError) -> Refusal {
+    Refusal::Failed { code: 503, message: error.to_string() }
+}

@@ -1,0 +1,38 @@
+//! Controllers: they run on the leader and keep derived resources up to date. These are generated
+//! MeshServices and Workloads, virtual addresses, hostnames, statuses, MeshIdentities with their CAs and
+//! MeshTrusts, and the cleanup of disconnected dataplanes.
+//!
+//! A controller is a pure function over a [`Pass`]: it reads the state and writes the changes. All
+//! changes of a pass are committed in one transaction, so that proxies see a new service together with
+//! its address and hostname. The [`leader_loop`] runs them after changes and at deadlines.
+//!
+//! A pass handles only resources that a change can affect: they are in the [`WorkSet`], and an [`Index`]
+//! finds related resources. So the cost of a change does not depend on the size of the mesh. A test
+//! checks that the result is the same as with everything in the work set.
+
+pub mod backend_refs;
+mod hostname_claims;
+pub mod identities;
+mod index;
+pub mod leader_loop;
+pub mod pass;
+mod reconcile;
+mod revoked_tokens;
+pub mod selectors;
+pub mod services;
+pub mod settings;
+pub mod stale_insights;
+pub mod vips;
+pub mod work_set;
+pub mod workloads;
+
+pub use identities::local_sources::LocalSources;
+pub use index::Index;
+pub use leader_loop::run;
+pub use pass::Pass;
+pub use reconcile::{ReconcileState, reconcile_all};
+pub use settings::ControllerSettings;
+pub use work_set::WorkSet;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,141 @@
+//! The status of MeshServices: identities, mTLS readiness, and number and health of dataplanes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdSet;
+use model::kinds::conditions::ConditionStatus;
+use model::kinds::dataplane::Dataplane;
+use model::kinds::mesh_identity::{self, MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
+use model::kinds::mesh_service::{
+    DataplaneProxies, MeshService, MeshServiceStatus, MeshServiceTls, ServiceIdentity, ServiceIdentityType,
+    ServiceState, TlsStatus,
+};
+use model::kinds::mesh_trust::MeshTrust;
+use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
+use model::{Key, Labels, Resource, Spec};
+
+use super::super::pass::Pass;
+use super::super::selectors::{is_online, selects, serves_all_ports};
+use super::super::settings::ControllerSettings;
+use crate::identities::mesh_ca::{self, has_provider};
+
+/// Updates state, identities and status of local MeshServices.
+pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
+    let mut by_mesh: BTreeMap<Arc<str>, MeshIdentities<'_>> = BTreeMap::new();
+    for key in pass.work_set().services.clone() {
+        let Some(service) = pass.state().get(&key).filter(|s| s.is_local()).cloned() else { continue };
+        let Some(spec) = service.spec::<MeshService>() else { continue };
+        let mesh_identities =
+            by_mesh.entry(Arc::clone(&key.mesh)).or_insert_with(|| MeshIdentities::of(pass, &key.mesh, settings));
+        let selected = selected(pass, &key.mesh, spec);
+        let mut proxies = DataplaneProxies::default();
+        for dataplane in &selected {
+            proxies.total += 1;
+            proxies.connected += u32::from(is_online(pass.state(), dataplane));
+            proxies.healthy += u32::from(dataplane.spec::<Dataplane>().is_some_and(|d| serves_all_ports(spec, d)));
+        }
+        let state = if proxies.healthy > 0 { ServiceState::Available } else { ServiceState::Unavailable };
+        let identities = mesh_identities.identities_of(&selected);
+        if state != spec.state || identities != spec.identities {
+            let spec = MeshService { state, identities, ..spec.clone() };
+            match Spec::of(spec) {
+                Ok(spec) => pass.put(service.key.clone(), service.meta.labels.clone(), spec, None),
+                Err(error) => pass.fault(format!("{}: {error}", service.key)),
+            }
+        }
+        let mut status = service.status::<MeshServiceStatus>().cloned().unwrap_or_default();
+        status.tls = MeshServiceTls { status: Some(mesh_identities.tls(&status, &selected)) };
+        status.dataplane_proxies = proxies;
+        pass.put_status(&service.key, status);
+    }
+}
+
+/// The MeshIdentities and trust domains of a mesh.
+struct MeshIdentities<'a> {
+    /// Identities that have been ready before.
+    were_ready: BTreeSet<Key>,
+    identities: Vec<Arc<Resource>>,
+    trust_domains: BTreeSet<String>,
+    zone: &'a str,
+}
+
+/// The dataplanes of a service, by name.
+fn selected(pass: &Pass, mesh: &Arc<str>, service: &MeshService) -> Vec<Arc<Resource>> {
+    let selector = &service.selector;
+    let names = match (&selector.dataplane_ref, &selector.dataplane_labels) {
+        (Some(reference), _) => OrdSet::unit(reference.name.as_str().into()),
+        (None, Some(labels)) => pass.index().dataplanes(mesh, labels.match_labels.as_ref().unwrap_or(&Labels::new())),
+        (None, None) => OrdSet::new(),
+    };
+    let key = |name: &Arc<str>| Key { kind: DATAPLANE, mesh: Arc::clone(mesh), name: Arc::clone(name) };
+    let found = names.iter().filter_map(|name| pass.state().get(&key(name)));
+    found.filter(|dataplane| selects(service, dataplane)).cloned().collect()
+}
+
+impl<'a> MeshIdentities<'a> {
+    fn of(pass: &Pass, mesh: &str, settings: &'a ControllerSettings) -> Self {
+        let trusts = pass.state().in_mesh(MESH_TRUST, mesh);
+        let identities = pass.in_mesh(MESH_IDENTITY, mesh);
+        let were_ready = identities.iter().filter(|identity| mesh_ca::was_ready(pass.state(), identity));
+        Self {
+            were_ready: were_ready.map(|identity| identity.key.clone()).collect(),
+            identities,
+            trust_domains: trusts.filter_map(|r| Some(r.spec::<MeshTrust>()?.trust_domain.clone())).collect(),
+            zone: &settings.zone,
+        }
+    }
+
+    /// The SPIFFE IDs that the ready identities give to the dataplanes.
+    fn identities_of(&self, dataplanes: &[Arc<Resource>]) -> Vec<ServiceIdentity> {
+        let mut ids = BTreeSet::new();
+        for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
+            for dataplane in dataplanes.iter().filter(|d| mesh_identity::selects(identity, &d.meta.labels)) {
+                ids.extend(mesh_identity::accepted_id(identity, dataplane, &dataplane.meta.labels, self.zone));
+            }
+        }
+        ids.into_iter().map(|value| ServiceIdentity { kind: ServiceIdentityType::SpiffeId, value }).collect()
+    }
+
+    /// A service that was ready once stays ready as long as the mesh has an identity.
+    fn tls(&self, status: &MeshServiceStatus, dataplanes: &[Arc<Resource>]) -> TlsStatus {
+        if self.identities.is_empty() {
+            return TlsStatus::NotReady;
+        }
+        let was_ready = status.tls.status == Some(TlsStatus::Ready);
+        if was_ready || dataplanes.iter().all(|dataplane| self.takes_mtls(dataplane, status.tls.status.is_none())) {
+            TlsStatus::Ready
+        } else {
+            TlsStatus::NotReady
+        }
+    }
+
+    /// Whether the identity of the dataplane is ready and its trust domain is trusted. For a new service any matching one
+    /// counts, because a proxy keeps its certificate while a better match is not ready.
+    fn takes_mtls(&self, dataplane: &Resource, is_new_service: bool) -> bool {
+        let Some(best) = best_match(&self.identities, &dataplane.meta.labels) else { return false };
+        // Its proxy gets no configuration without a certificate, so whoever answers in plain text is somebody else.
+        if is_new_service && has_provider(best) {
+            return true;
+        }
+        self.identities.iter().filter(|identity| is_new_service || identity.key == best.key).any(|identity| {
+            let Some(spec) = identity.spec::<MeshIdentity>() else { return false };
+            let is_spire = spec.provider.as_ref().is_some_and(|p| p.kind == ProviderType::Spire);
+            let is_trusted = || {
+                mesh_identity::trust_domain(identity, self.zone)
+                    .is_ok_and(|domain| self.trust_domains.contains(&domain))
+            };
+            mesh_identity::selects(identity, &dataplane.meta.labels)
+                && self.is_ready(identity, false)
+                && (is_spire || is_trusted())
+        })
+    }
+
+    /// Whether an identity is ready, or has been: dataplanes keep their certificates and SPIFFE IDs while
+    /// a CA is replaced. `or_partly` accepts identities that only provide SPIFFE IDs.
+    fn is_ready(&self, identity: &Resource, or_partly: bool) -> bool {
+        let ready = identity.status::<MeshIdentityStatus>().and_then(|s| s.condition("Ready"));
+        self.were_ready.contains(&identity.key)
+            || ready.is_some_and(|c| c.status == ConditionStatus::True || (or_partly && c.reason == "PartiallyReady"))
+    }
+}

@@ -1,0 +1,60 @@
+//! The open connections of a server. They can be closed one by one.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::http::connection_drain::ConnectionDrain;
+
+/// The open connections of a server. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct OpenConnections {
+    open: Arc<Mutex<BTreeMap<u64, ConnectionDrain>>>,
+    next: Arc<AtomicU64>,
+}
+
+impl OpenConnections {
+    /// Closes up to `count` connections with long-lived streams, the oldest first. Returns how many were closed.
+    pub fn close_streaming(&self, count: usize) -> usize {
+        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let streaming = open.values().filter(|drain| drain.has_stream()).take(count);
+        streaming.map(ConnectionDrain::close).count()
+    }
+
+    pub(crate) fn enter(&self) -> Entered {
+        let (number, drain) = (self.next.fetch_add(1, Ordering::Relaxed), ConnectionDrain::default());
+        self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(number, drain.clone());
+        Entered { number, drain, connections: self.clone() }
+    }
+}
+
+/// An open connection. Dropping it removes it from the list.
+#[derive(Debug)]
+pub(crate) struct Entered {
+    number: u64,
+    pub(crate) drain: ConnectionDrain,
+    connections: OpenConnections,
+}
+
+impl Drop for Entered {
+    fn drop(&mut self) {
+        self.connections.open.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.number);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_connections_with_a_stream_are_closed() {
+        let connections = OpenConnections::default();
+        let open: Vec<_> = (0..4).map(|_| connections.enter()).collect();
+        let streams: Vec<_> = open[1..].iter().map(|entered| entered.drain.begin_stream()).collect();
+        let closed = || streams.iter().map(|stream| stream.is_cancelled()).collect::<Vec<_>>();
+        assert_eq!((connections.close_streaming(1), closed()), (1, vec![true, false, false]));
+        assert_eq!(connections.close_streaming(9), 2, "a connection that is being closed does not count");
+        drop(open);
+        assert!(connections.open.lock().unwrap().is_empty());
+    }
+}

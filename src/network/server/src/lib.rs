@@ -1,0 +1,5 @@
+//! What every server needs: HTTP, certificates that are reloaded from files, and limits for clients.
+
+pub mod http;
+pub mod limits;
+pub mod tls_files;

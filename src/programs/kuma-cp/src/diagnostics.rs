@@ -1,0 +1,135 @@
+//! The diagnostics server: `/ready`, `/healthy` and `/metrics` for everybody, all else for administrators.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api::ApiState;
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, Path, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{delete, get};
+use axum::{Router, middleware};
+use server::http::Json;
+use server::limits::BlockingPool;
+use metrics_exporter_prometheus::PrometheusHandle;
+use serde_json::{Value, json};
+
+use crate::log_levels::{LevelError, LogLevels};
+use crate::readiness::Readiness;
+
+/// Maximum size of a request body, in bytes.
+const BODY_LEN_MAX: usize = 4096;
+
+/// The components whose state the server shows.
+#[derive(Clone)]
+pub(crate) struct Diagnostics {
+    pub(crate) readiness: Arc<Readiness>,
+    pub(crate) metrics: PrometheusHandle,
+    pub(crate) log_levels: Arc<LogLevels>,
+}
+
+/// The routes. The API knows who is an administrator.
+pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
+    let guarded = Router::new()
+        .route("/logging", get(levels).put(set_level).delete(reset_levels))
+        .route("/logging/{component}", delete(reset_level))
+        .route_layer(middleware::from_fn_with_state(api, api::administrators_only));
+    Router::new()
+        .route("/healthy", get(async || StatusCode::OK))
+        .route("/ready", get(ready))
+        .route(
+            "/metrics",
+            get(scrape).layer(middleware::from_fn_with_state(BlockingPool::new("metrics"), server::http::run_in_pool)),
+        )
+        .merge(guarded)
+        .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"))
+        .layer(DefaultBodyLimit::max(BODY_LEN_MAX))
+        .with_state(diagnostics)
+}
+
+async fn ready(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
+    let missing = diagnostics.readiness.missing();
+    if missing.is_empty() {
+        return (StatusCode::OK, String::new());
+    }
+    (StatusCode::SERVICE_UNAVAILABLE, format!("not serving: {}\n", missing.join(", ")))
+}
+
+async fn scrape(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], diagnostics.metrics.render())
+}
+
+fn components(levels: BTreeMap<String, String>) -> Response {
+    Json(json!({"components": levels})).into_response()
+}
+
+async fn levels(State(diagnostics): State<Diagnostics>) -> Response {
+    components(diagnostics.log_levels.all())
+}
+
+async fn set_level(State(diagnostics): State<Diagnostics>, body: Bytes) -> Response {
+    let document: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let text = |field: &str| document.get(field).and_then(Value::as_str);
+    let (Some(component), Some(level)) = (text("component"), text("level")) else {
+        return (StatusCode::BAD_REQUEST, "invalid request body\n").into_response();
+    };
+    match diagnostics.log_levels.set(component, level) {
+        Ok(()) => components(diagnostics.log_levels.all()),
+        Err(error @ LevelError::TooMany) => (StatusCode::TOO_MANY_REQUESTS, format!("{error}\n")).into_response(),
+        Err(error) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
+    }
+}
+
+async fn reset_levels(State(diagnostics): State<Diagnostics>) -> Response {
+    components(diagnostics.log_levels.reset(None))
+}
+
+async fn reset_level(State(diagnostics): State<Diagnostics>, Path(component): Path<String>) -> Response {
+    components(diagnostics.log_levels.reset(Some(&component)))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use axum::http::{Method, Request};
+    use metrics_exporter_prometheus::PrometheusBuilder;
+    use store::MemoryStore;
+    use tower::ServiceExt;
+    use tracing_subscriber::filter::{LevelFilter, Targets};
+    use tracing_subscriber::reload;
+
+    use super::*;
+
+    async fn status(peer: [u8; 4], method: Method, path: &str) -> StatusCode {
+        let base = Targets::new().with_default(LevelFilter::INFO);
+        let (_filter, handle) = reload::Layer::new(base.clone());
+        let diagnostics = Diagnostics {
+            readiness: Arc::default(),
+            metrics: PrometheusBuilder::new().build_recorder().handle(),
+            log_levels: Arc::new(LogLevels::new(handle, base)),
+        };
+        let api = ApiState::new(Arc::new(MemoryStore::new()), api::Settings::default());
+        let connection = api::Connection { peer: (peer, 40000).into(), tls: false };
+        let request =
+            Request::builder().method(method).uri(path).header("host", "localhost:5680").extension(connection);
+        let request = request.body(Body::from(r#"{"component": "raft", "level": "off"}"#)).unwrap();
+        router(diagnostics, Arc::new(api)).oneshot(request).await.unwrap().status()
+    }
+
+    #[tokio::test]
+    async fn log_levels_are_for_administrators() {
+        for (method, path) in [
+            (Method::GET, "/logging"),
+            (Method::PUT, "/logging"),
+            (Method::DELETE, "/logging"),
+            (Method::DELETE, "/logging/raft"),
+        ] {
+            assert_eq!(status([10, 1, 2, 3], method.clone(), path).await, StatusCode::FORBIDDEN, "{method} {path}");
+            assert_eq!(status([127, 0, 0, 1], method.clone(), path).await, StatusCode::OK, "{method} {path}");
+        }
+        for path in ["/ready", "/healthy", "/metrics"] {
+            assert_eq!(status([10, 1, 2, 3], Method::GET, path).await, StatusCode::OK, "{path}");
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! The webhooks by which the API server asks this control plane.
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use kubernetes_client::KubernetesApi;
+use model::kinds::mesh_proxy_patch::MeshProxyPatch;
+use model::{Spec, Violations};
+use store::Store;
+use webhooks::ControlPlaneWebhooks;
+use xds::policies::mesh_proxy_patch;
+
+use crate::settings::Settings;
+
+/// Binds the port of the webhooks.
+///
+/// # Errors
+/// If the port is taken, or there is no certificate.
+pub(super) async fn bind(
+    api: &KubernetesApi,
+    store: Arc<dyn Store>,
+    settings: &Settings,
+) -> Result<ControlPlaneWebhooks> {
+    let quotas = Some((settings.quotas(), store));
+    let bound =
+        ControlPlaneWebhooks::bind(api, &settings.tree, settings.site(), rules_of_envoy, &settings.work_dir, quotas)
+            .await;
+    bound.context("could not start the admission webhooks (runtime.kubernetes.admissionServer)")
+}
+
+/// What only Envoy's own definitions can tell of a spec.
+fn rules_of_envoy(spec: &Spec) -> Violations {
+    spec.get::<MeshProxyPatch>().map(mesh_proxy_patch::faults).unwrap_or_default()
+}

@@ -1,0 +1,84 @@
+//! The connection to the cluster, and the store that is in it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actors::TokenReviewer;
+use anyhow::{Context, Result};
+use api::DirectAdmin;
+use kubernetes_client::KubernetesApi;
+use kubernetes_controllers::{GenerationErrors, KubernetesControllerSettings};
+use kubernetes_store::{ElectionSettings, KubernetesStore};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use webhooks::ControlPlaneWebhooks;
+
+use super::sidecars::SidecarAdmin;
+use super::token_review::ClusterReviewer;
+use super::{admission, mesh_defaults};
+use crate::server::certificates::hostname;
+use crate::settings::Settings;
+
+/// The cluster that the control plane runs in.
+pub(crate) struct Cluster {
+    pub(crate) api: KubernetesApi,
+    pub(crate) store: KubernetesStore,
+    /// What its controllers cannot generate.
+    pub(crate) errors: GenerationErrors,
+}
+
+impl Cluster {
+    /// Connects to the cluster of this Pod, or of `KUBECONFIG`, and opens the store.
+    ///
+    /// # Errors
+    /// If the API server cannot be reached, or something is missing there; with the command that mends it.
+    pub(crate) async fn open(namespace: &str, lease_duration: Duration, renew_deadline: Duration) -> Result<Self> {
+        let opening = async {
+            let api = kubernetes_client::connect(None).await?;
+            let election = ElectionSettings { identity: identity(), lease_duration, renew_deadline };
+            let store = KubernetesStore::open(api.clone(), namespace, election).await?;
+            anyhow::Ok(Self { api, store, errors: GenerationErrors::default() })
+        };
+        opening.await.context("could not open the store in Kubernetes (store.type)")
+    }
+
+    /// Binds the port at which the API server asks whether objects may be written, and gets sidecars for Pods.
+    ///
+    /// # Errors
+    /// If the port is taken, or there is no certificate.
+    pub(crate) async fn webhooks(&self, settings: &Settings) -> Result<ControlPlaneWebhooks> {
+        admission::bind(&self.api, Arc::new(self.store.clone()), settings).await
+    }
+
+    /// Checks the tokens of Pods.
+    pub(crate) fn token_reviewer(&self) -> Arc<dyn TokenReviewer> {
+        Arc::new(ClusterReviewer::new(self.api.clone()))
+    }
+
+    /// Starts what follows the objects of the cluster.
+    pub(crate) fn start(&self, settings: &Arc<Settings>, tasks: &TaskTracker, stop: CancellationToken) {
+        let admin = DirectAdmin::new(Arc::new(self.store.clone()), settings.admin_port());
+        let controllers = kubernetes_controllers::run(
+            self.api.clone(),
+            self.store.clone(),
+            Arc::new(SidecarAdmin(admin)),
+            KubernetesControllerSettings {
+                errors: self.errors.clone(),
+                ..settings.kubernetes_controllers(&hostname())
+            },
+        );
+        let until = stop.clone();
+        let controllers = Box::pin(controllers);
+        tasks.spawn(async move { until.run_until_cancelled(controllers).await });
+        if !settings.is_federated_zone() && !settings.skip_tenant_resources {
+            tasks.spawn(mesh_defaults::run(self.api.clone(), self.store.clone(), Arc::clone(settings), stop));
+        }
+    }
+}
+
+/// A Pod has its name for itself, so after a crash it leads on at once. Elsewhere processes may share a host.
+fn identity() -> String {
+    let host = hostname();
+    let is_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    if is_pod { host } else { format!("{host}_{}", uuid::Uuid::new_v4()) }
+}

@@ -1,0 +1,108 @@
+//! Shows unapplied resources in `kubectl describe`: a Warning event while the error lasts, and `Applied` when it is fixed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::{ApiState, UnappliedList};
+use kubernetes_client::{ApiError, KubernetesApi};
+use model::registry::DATAPLANE;
+use model::{Key, Timestamp, UnappliedReason, crd};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+/// How often the leader asks all replicas. An error gets an event when it is seen twice, because new resources are briefly
+/// incomplete.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Kubernetes deletes events after an hour.
+const REPEAT_AFTER: Duration = Duration::from_secs(30 * 60);
+/// The API server refuses longer notes.
+const NOTE_LEN_MAX: usize = 1024;
+
+/// An object, and why it is not applied.
+type Cause = (Key, UnappliedReason);
+
+/// Writes events whenever this replica leads.
+pub(crate) async fn run(cluster: KubernetesApi, api: Arc<ApiState>) {
+    kubernetes_store::while_leading(api.store.leadership(), |_| report(&cluster, &api)).await;
+}
+
+async fn report(cluster: &KubernetesApi, api: &ApiState) {
+    let (mut previous, mut reported) = (BTreeMap::new(), BTreeMap::<Cause, Instant>::new());
+    let instance = &api.settings.hostname;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let list = UnappliedList::of_all_replicas(api).await;
+        let current = causes(&list);
+        for (cause, note) in &current {
+            let is_due =
+                previous.contains_key(cause) && reported.get(cause).is_none_or(|at| at.elapsed() > REPEAT_AFTER);
+            if is_due && is_done(write(cluster, instance, &cause.0, Some(cause.1), note).await) {
+                reported.insert(cause.clone(), Instant::now());
+            }
+        }
+        let failing: BTreeSet<_> = current.keys().chain(previous.keys()).map(|(key, _)| key.clone()).collect();
+        let mut fixed: BTreeSet<_> = reported.keys().map(|(key, _)| key.clone()).collect();
+        fixed.retain(|key| list.is_complete() && !failing.contains(key));
+        for key in fixed {
+            if is_done(write(cluster, instance, &key, None, "the earlier error is no longer reported").await) {
+                reported.retain(|(other, _), _| *other != key);
+            }
+        }
+        previous = current;
+    }
+}
+
+/// One message for each object and reason. An error without a known origin shows on its Dataplane.
+fn causes(list: &UnappliedList) -> BTreeMap<Cause, String> {
+    let mut causes = BTreeMap::new();
+    for item in &list.items {
+        let of_proxy = item.origins.is_empty().then(|| Key::new(DATAPLANE, &item.mesh, &item.dataplane));
+        for key in item.origins.iter().filter_map(|origin| origin.key()).chain(of_proxy) {
+            causes.entry((key, item.reason)).or_insert_with(|| match item.dataplane.as_str() {
+                "" => item.message.clone(),
+                proxy => format!("proxy {proxy}: {}", item.message),
+            });
+        }
+    }
+    causes
+}
+
+/// Whether the event was written, or a retry would be refused too.
+fn is_done(written: Result<(), ApiError>) -> bool {
+    let Err(error) = written else { return true };
+    tracing::warn!(%error, "could not write an event");
+    error.status().is_some() && !error.is_overload()
+}
+
+/// Writes an event about a resource, unless it has no object.
+async fn write(
+    cluster: &KubernetesApi,
+    instance: &str,
+    key: &Key,
+    reason: Option<UnappliedReason>,
+    note: &str,
+) -> Result<(), ApiError> {
+    let split = key.name.rsplit_once('.').filter(|_| crd::is_namespaced(key.kind));
+    let (name, namespace) = split.unwrap_or((&key.name, ""));
+    let path = format!("{}/{name}", crd::path(key.kind, namespace));
+    let Some(object) = cluster.find::<Value>(&path).await? else { return Ok(()) };
+    let event = json!({
+        "apiVersion": "events.k8s.io/v1",
+        "kind": "Event",
+        "metadata": {"generateName": "kuma-"},
+        "eventTime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string(),
+        "type": if reason.is_some() { "Warning" } else { "Normal" },
+        "reason": reason.map_or("Applied", UnappliedReason::name),
+        "action": "Apply",
+        "note": &note[..note.floor_char_boundary(NOTE_LEN_MAX)],
+        "regarding": {
+            "apiVersion": object["apiVersion"], "kind": object["kind"], "uid": object["metadata"]["uid"],
+            "name": name, "namespace": namespace,
+        },
+        "reportingController": "kuma.io/control-plane",
+        "reportingInstance": instance,
+    });
+    let namespace = if namespace.is_empty() { "default" } else { namespace };
+    cluster.create::<Value>(&format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events"), &event).await.map(drop)
+}

@@ -1,0 +1,207 @@
+//! `kuma-cp run`: opens the store, binds the ports, serves, and shuts down.
+
+use std::sync::Arc;
+
+use actors::ControlPlane;
+use anyhow::{Context, Result, bail};
+use api::{ApiState, DirectAdmin};
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use zones::zone::GlobalStatus;
+
+use crate::log_levels::LogLevels;
+use crate::readiness::Part;
+use crate::replica::store::OpenStore;
+use crate::replica::{gossip_payload, replica_admin};
+use crate::server::certificates::hostname;
+use crate::server::client_limits::{SharedLimits, raise_descriptors};
+use crate::server::context::ServerContext;
+use crate::settings::{Loaded, Mode, Settings};
+use crate::version::VERSION;
+use crate::zones::gone_instances::close_gone;
+use crate::zones::{connections, zone_connection};
+use crate::{defaults, kubernetes, metrics, peers, server};
+
+/// Bounds of the buckets of all histograms, in seconds.
+const BUCKETS: &[f64] = &[0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+
+/// Runs the control plane until it receives a signal or the store fails.
+///
+/// # Errors
+/// If it cannot start, with the setting that can be changed; or if the store failed.
+pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
+    for warning in &loaded.warnings {
+        tracing::warn!("{warning}");
+    }
+    let settings = Arc::new(loaded.settings);
+    let limits = SharedLimits::new(settings.client_limits, raise_descriptors());
+    if settings.access.writes_are_open() {
+        tracing::warn!("everybody who can connect to the API may write resources (access.static.writeResources)");
+    }
+    if settings.localhost_is_admin() {
+        tracing::warn!("requests from this machine are the administrator's (apiServer.authn.localhostIsAdmin)");
+    }
+    tracing::info!(version = VERSION, config = %settings.tree.masked(), "starting");
+    let recorder = install_metrics(&settings)?;
+    let keys = if crate::replica::store::is_new(&settings.store) {
+        defaults::Keys::ahead()
+    } else {
+        defaults::Keys::default()
+    };
+    let open = crate::replica::store::open(&settings.store, settings.site(), &limits).await?;
+    let mut context = ServerContext::new(instance_id(), limits, open.replica());
+    if let Some(cluster) = &open.cluster {
+        context.serve_webhooks(cluster.webhooks(&settings).await?, &settings)?;
+    }
+    context.tasks.spawn(metrics::keep_histograms(recorder.clone(), context.drain.clone()));
+    let default_resources = context.readiness.register("default resources");
+    let proxies = start_proxies(&settings, &open, &context.instance_id)?;
+    let global_status = watch::Sender::new(GlobalStatus::default());
+    let api = api_state(&settings, &open, proxies.as_ref(), &context, global_status.subscribe());
+    let api = start_status(&settings, &open, api, &mut context);
+    let mut servers = server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
+    zone_connection::start(&settings, &context.instance_id, &api, global_status, &context.tasks, context.drain.clone());
+    let diagnostics = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context);
+    servers.push(diagnostics.await?);
+    start_controllers(&settings, &open, &context, keys, default_resources)?;
+    if let Some(cluster) = &open.cluster {
+        cluster.start(&settings, &context.tasks, context.drain.clone());
+    }
+    if let Some(replica) = open.replica() {
+        replica_admin::respond(&replica, api);
+        let (of_proxies, stop) = (context.of_proxies.clone(), context.drain.clone());
+        context.tasks.spawn(gossip_payload::run(
+            replica,
+            context.instance_id.clone(),
+            proxies.clone(),
+            of_proxies,
+            settings.store.spreads_proxies(),
+            stop,
+        ));
+    }
+    let ServerContext { drain, tasks, .. } = context;
+    for server in servers {
+        tasks.spawn(server);
+    }
+    let outcome = until_the_end(&open).await;
+    if let (Ok(()), Some(replica)) = (&outcome, open.replica()) {
+        replica_admin::transfer_leadership(&replica).await;
+    }
+    drain.cancel();
+    if let Some(proxies) = proxies {
+        proxies.drain(settings.dp_server.graceful_shutdown_timeout).await;
+    }
+    tasks.close();
+    tasks.wait().await;
+    open.close().await;
+    outcome
+}
+
+/// The components that the API uses.
+fn api_state(
+    settings: &Settings,
+    open: &OpenStore,
+    proxies: Option<&ControlPlane>,
+    context: &ServerContext,
+    global_status: watch::Receiver<GlobalStatus>,
+) -> ApiState {
+    let store = &open.store;
+    let mut state = ApiState::new(Arc::clone(store), settings.api(&context.instance_id, &hostname()));
+    if let Some(errors) = open.cluster.as_ref().map(|cluster| cluster.errors.clone()) {
+        state.unapplied_sources.push(Arc::new(move || errors.unapplied()));
+    }
+    if let Some(group) = &open.group {
+        state.group = Some(group.clone());
+        state.peers = Some(group.clone());
+    }
+    if let Some(zone) = state.settings.zone().filter(|_| settings.is_federated_zone()) {
+        state.unapplied_sources.push(zone_connection::unapplied(zone, Arc::clone(store), global_status));
+    }
+    if settings.zone_server.is_some() {
+        let (store, zones) = (Arc::clone(store), context.zones.clone());
+        state.zones = Some(Arc::new(connections::Connections { store, zones }));
+    }
+    state.view_settings = Arc::new(settings.view(&state.view_settings));
+    if let Some(proxies) = proxies {
+        state.running = Some(Arc::new(proxies.clone()));
+        state.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));
+    }
+    state
+}
+
+/// Starts what reports unapplied resources: the gauge, and on Kubernetes the link between replicas and events.
+fn start_status(
+    settings: &Arc<Settings>,
+    open: &OpenStore,
+    api: ApiState,
+    context: &mut ServerContext,
+) -> Arc<ApiState> {
+    let api = match &open.cluster {
+        Some(cluster) => {
+            let api = peers::start(settings, api, context);
+            let events = kubernetes::events::run(cluster.api.clone(), Arc::clone(&api));
+            context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(events));
+            api
+        }
+        None => Arc::new(api),
+    };
+    context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(metrics::count_unapplied(Arc::clone(&api))));
+    api
+}
+
+/// Starts the part that serves proxies. A global control plane has none.
+fn start_proxies(settings: &Settings, open: &OpenStore, instance_id: &str) -> Result<Option<ControlPlane>> {
+    if settings.mode == Mode::Global {
+        return Ok(None);
+    }
+    let reviewer = open.cluster.as_ref().map(|cluster| cluster.token_reviewer());
+    let proxies = ControlPlane::start(Arc::clone(&open.store), settings.proxies(instance_id, reviewer)?);
+    proxies.map(Some).context("could not start the actors of proxies")
+}
+
+/// Starts what a control plane does besides serving: default resources, metrics, and the controllers of the leader.
+fn start_controllers(
+    settings: &Arc<Settings>,
+    open: &OpenStore,
+    context: &ServerContext,
+    keys: defaults::Keys,
+    ready: Part,
+) -> Result<()> {
+    let (store, stop) = (&open.store, context.drain.clone());
+    if settings.zone_server.is_some() {
+        let idle_timeout = settings.of_global(&context.instance_id).idle_timeout;
+        let instances = Arc::clone(&context.instances);
+        context.tasks.spawn(close_gone(Arc::clone(store), instances, idle_timeout, stop.clone()));
+    }
+    context.tasks.spawn(defaults::run(Arc::clone(store), Arc::clone(settings), keys, ready, stop.clone()));
+    context.tasks.spawn(metrics::run(Arc::clone(store), context.instance_id.clone(), stop.clone()));
+    context.tasks.spawn(controllers::run(Arc::clone(store), settings.controllers()?, stop));
+    Ok(())
+}
+
+/// Waits for a signal to stop, or until the store fails.
+async fn until_the_end(open: &OpenStore) -> Result<()> {
+    let mut terminate = signal(SignalKind::terminate()).context("could not listen for signals")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("could not listen for signals")?;
+    tokio::select! {
+        _ = terminate.recv() => tracing::info!("SIGTERM: draining"),
+        _ = interrupt.recv() => tracing::info!("SIGINT: draining"),
+        reason = open.failed() => bail!("the store failed: {reason}"),
+    }
+    Ok(())
+}
+
+/// `hostname-xxxx`, different at every start.
+fn instance_id() -> String {
+    let random = uuid::Uuid::new_v4().simple().to_string();
+    format!("{}-{}", hostname(), &random[..4])
+}
+
+fn install_metrics(settings: &Settings) -> Result<PrometheusHandle> {
+    PrometheusBuilder::new()
+        .add_global_label("zone", settings.zone_of_metrics())
+        .set_buckets(BUCKETS)?
+        .install_recorder()
+        .context("metrics were started twice")
+}

@@ -1,0 +1,200 @@
+//! All servers of a control plane: their ports, certificates and routes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actors::ControlPlane;
+use anyhow::{Result, bail};
+use api::ApiState;
+use server::http::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
+use server::limits::ReceiveBuffers;
+use metrics_exporter_prometheus::PrometheusHandle;
+use store::Store;
+
+use crate::diagnostics::{self, Diagnostics};
+use crate::dp_server::{self, BootstrapService, ServerNames};
+use crate::log_levels::LogLevels;
+use crate::mads;
+use crate::server::certificates::server_config;
+use crate::server::client_limits::Server;
+use crate::server::context::{BoundServer, ServerContext, bind, serve};
+use crate::settings::{Settings, ZoneServerSettings};
+use crate::zones::global_server;
+
+/// How long requests of the API may take during shutdown.
+const API_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for clients that are programs.
+pub(crate) const PROGRAMS_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeouts for clients that are programs: readiness checks, metrics and assignments.
+pub(crate) const PROGRAMS: HttpVersions = HttpVersions::Http1(ClientTimeouts {
+    headers: Some(Duration::from_secs(1)),
+    idle: Some(Duration::from_secs(300)),
+    write: Some(Duration::from_secs(30)),
+});
+/// There are many proxies, and they send little. Answering a ping costs as much as a small change, so dead connections
+/// are found by TCP keepalive, which costs nothing.
+const PROXIES: Http2Settings = Http2Settings {
+    read_header_timeout: Duration::from_secs(5),
+    ping_interval: Duration::from_secs(300),
+    pong_timeout: Duration::from_secs(15),
+    windows: (64 * 1024, 128 * 1024),
+    streams_max: 16,
+    receive_buffers: ReceiveBuffers::Small,
+};
+/// Zones are few and far away, and they send all their resources when they first connect. Until a dead connection of a
+/// zone of Kuma is noticed, its next leader is refused.
+const ZONES: Http2Settings = Http2Settings {
+    ping_interval: Duration::from_secs(5),
+    pong_timeout: Duration::from_secs(10),
+    windows: (1024 * 1024, 1024 * 1024),
+    streams_max: 64,
+    receive_buffers: ReceiveBuffers::Large,
+    ..PROXIES
+};
+
+/// Binds all servers except diagnostics.
+pub(crate) async fn all(
+    settings: &Arc<Settings>,
+    state: &Arc<ApiState>,
+    proxies: Option<&ControlPlane>,
+    context: &mut ServerContext,
+) -> Result<Vec<BoundServer>> {
+    let mut servers = api(settings, state, context).await?;
+    let store = &state.store;
+    if let Some(conf) = &settings.zone_server {
+        servers.push(zones(settings, conf, store, context).await?);
+    }
+    if let Some(proxies) = proxies {
+        servers.push(dataplanes(settings, store, proxies, context).await?);
+        servers.extend(monitoring(settings, store, proxies, context).await?);
+    }
+    Ok(servers)
+}
+
+/// Binds the REST API. The plain and the TLS server share their limits.
+async fn api(settings: &Settings, state: &Arc<ApiState>, context: &mut ServerContext) -> Result<Vec<BoundServer>> {
+    let mut servers = Vec::new();
+    let router = api::router(Arc::clone(state));
+    let versions = HttpVersions::Http1(settings.api.client_timeouts);
+    let plain = context.http_settings("API server (HTTP)", Server::Api, versions, API_DRAIN_TIMEOUT);
+    if let Some(listener) = &settings.api.http {
+        let bound = bind(listener, plain.clone()).await?;
+        servers.push(context.serve(bound, router.clone()));
+    }
+    if let Some(listener) = &settings.api.https {
+        let certificate = context.certificate(settings.api.tls.as_ref(), settings)?;
+        let clients = settings.api.client_ca_file.as_deref();
+        let tls = Some(Arc::new(server_config(certificate, clients, settings, "apiServer.https")?));
+        let bound = bind(listener, HttpServerSettings { name: "API server (HTTPS)", tls, ..plain }).await?;
+        servers.push(context.serve(bound, router));
+    }
+    Ok(servers)
+}
+
+/// Binds the server of monitoring assignments. It is optional: if its port is in use, the other servers still
+/// run.
+async fn monitoring(
+    settings: &Settings,
+    store: &Arc<dyn Store>,
+    proxies: &ControlPlane,
+    context: &mut ServerContext,
+) -> Result<Option<BoundServer>> {
+    let Some(conf) = settings.mads.as_ref().filter(|_| !settings.kubernetes) else { return Ok(None) };
+    let mut http =
+        context.http_settings("monitoring assignment server", Server::Monitoring, PROGRAMS, PROGRAMS_DRAIN_TIMEOUT);
+    if conf.tls_enabled {
+        http.tls = Some(context.tls(conf.tls.as_ref(), settings, "monitoringAssignmentServer")?);
+    }
+    let bound = match bind(&conf.listener, http).await {
+        Ok(bound) => bound,
+        Err(error) => {
+            tracing::error!(error = format!("{error:#}"), "Prometheus cannot discover proxies here");
+            return Ok(None);
+        }
+    };
+    let mads = mads::Mads {
+        store: Arc::clone(store),
+        proxies: proxies.clone(),
+        fetch_timeout: conf.fetch_timeout,
+        refresh_interval: conf.refresh_interval,
+    };
+    Ok(Some(context.serve(bound, mads::router(mads))))
+}
+
+/// Binds the server for zones.
+async fn zones(
+    settings: &Arc<Settings>,
+    conf: &ZoneServerSettings,
+    store: &Arc<dyn Store>,
+    context: &mut ServerContext,
+) -> Result<BoundServer> {
+    let versions = HttpVersions::Http1And2(ZONES);
+    let mut http = context.http_settings("zone server", Server::Zones, versions, global_server::DRAIN_TIMEOUT);
+    if conf.tls_enabled {
+        http.tls = Some(context.tls(conf.tls.as_ref(), settings, "multizone.global.kds")?);
+    }
+    let bound = bind(&conf.listener, http).await?;
+    let of_global = settings.of_global(&context.instance_id);
+    let (zones, instances, drain) = (context.zones.clone(), Arc::clone(&context.instances), context.drain.clone());
+    let router = global_server::router(Arc::clone(store), of_global, zones, instances, drain)?;
+    Ok(context.serve(bound, router))
+}
+
+/// Binds the server for proxies.
+async fn dataplanes(
+    settings: &Arc<Settings>,
+    store: &Arc<dyn Store>,
+    proxies: &ControlPlane,
+    context: &mut ServerContext,
+) -> Result<BoundServer> {
+    let conf = &settings.dp_server;
+    let certificate = context.certificate(conf.tls.as_ref(), settings)?;
+    let params = settings.bootstrap_params();
+    let names = ServerNames::of_pem(&certificate.pem());
+    if !params.xds_host.is_empty() && !names.hold_for(&params.xds_host) {
+        let (host, listed) = (&params.xds_host, names.listed());
+        bail!(
+            "bootstrapServer.params.xdsHost: the certificate of the dataplane server is valid for {listed}, not for {host:?}"
+        );
+    }
+    let versions = HttpVersions::Http1And2(Http2Settings { read_header_timeout: conf.read_header_timeout, ..PROXIES });
+    let http = HttpServerSettings {
+        tls: Some(Arc::new(server_config(Arc::clone(&certificate), None, settings, "dpServer")?)),
+        connections: context.of_proxies.clone(),
+        ..context.http_settings("dataplane server", Server::Proxies, versions, conf.graceful_shutdown_timeout)
+    };
+    let bound = bind(&conf.listener, http).await?;
+    let bootstrap = BootstrapService {
+        store: Arc::clone(store),
+        certificate,
+        params,
+        token_required: conf.authentication != "none",
+    };
+    let mut grpc = tonic::service::Routes::new(proxies.ads());
+    if let Some(health) = proxies.health() {
+        grpc = grpc.add_service(health);
+    }
+    let router =
+        dp_server::router(Arc::new(bootstrap), dp_server::of_proxies(proxies.clone(), grpc.into_axum_router()));
+    Ok(context.serve(bound, router))
+}
+
+/// Binds the diagnostics server. Its readiness covers all parts registered so far.
+pub(crate) async fn diagnostics(
+    settings: &Settings,
+    metrics: PrometheusHandle,
+    log_levels: LogLevels,
+    api: Arc<ApiState>,
+    context: &mut ServerContext,
+) -> Result<BoundServer> {
+    let conf = &settings.diagnostics;
+    let mut http = context.http_settings("diagnostics server", Server::Diagnostics, PROGRAMS, PROGRAMS_DRAIN_TIMEOUT);
+    if conf.tls_enabled {
+        http.tls = Some(context.tls(conf.tls.as_ref(), settings, "diagnostics")?);
+    }
+    let bound = bind(&conf.listener, http).await?;
+    let own = context.readiness.register(bound.name());
+    let readiness = Arc::new(std::mem::take(&mut context.readiness));
+    let diagnostics = Diagnostics { readiness, metrics, log_levels: Arc::new(log_levels) };
+    Ok(Box::pin(serve(bound, diagnostics::router(diagnostics, api), own, context.drain.clone())))
+}

@@ -1,0 +1,175 @@
+//! The certificates of the servers: from configured files, or generated once in the work directory.
+
+use std::fs;
+use std::io::Write;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail};
+use identity::x509::{CertificatePair, GeneratedServer, KeyAlgorithm, generate_server};
+use model::Timestamp;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{ConfigBuilder, ServerConfig, SupportedProtocolVersion, WantsVerifier};
+use server::tls_files::{ServedCertificate, TlsFiles};
+
+use crate::server::ciphers;
+use crate::settings::Settings;
+
+/// Sections of the servers that may use the general certificate.
+const SECTIONS: &[&str] = &["dpServer", "apiServer.https", "diagnostics", "monitoringAssignmentServer"];
+
+/// The TLS configuration of a server. With a file of CAs, clients must present a certificate of one of
+/// them.
+///
+/// # Errors
+/// If no TLS version or cipher suite is left, or the file contains no CA.
+pub(crate) fn server_config(
+    certificate: Arc<ServedCertificate>,
+    client_ca_file: Option<&Path>,
+    settings: &Settings,
+    section: &str,
+) -> Result<ServerConfig> {
+    let builder = server_builder(settings, section)?;
+    let builder = match client_ca_file {
+        None => builder.with_no_client_auth(),
+        Some(file) => builder.with_client_cert_verifier(client_verifier(file, section)?),
+    };
+    let mut config = builder.with_cert_resolver(certificate);
+    if client_ca_file.is_some() {
+        identity::client_verifier::forbid_resumption(&mut config);
+    }
+    // Proxies and zones use HTTP/2; for the other servers the protocols are those of Kuma.
+    let speaks_grpc = ["dpServer", "multizone.global.kds"].contains(&section);
+    config.alpn_protocols = if speaks_grpc { vec![b"h2".to_vec()] } else { Vec::new() };
+    config.alpn_protocols.push(b"http/1.1".to_vec());
+    Ok(config)
+}
+
+/// The TLS versions and cipher suites of the server with this section of the settings.
+pub(crate) fn server_builder(settings: &Settings, section: &str) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>> {
+    let versions = protocol_versions(settings, section)?;
+    let provider = ciphers::provider(&settings.tls_cipher_suites(section));
+    Ok(ServerConfig::builder_with_provider(Arc::new(provider)).with_protocol_versions(&versions)?)
+}
+
+fn client_verifier(file: &Path, section: &str) -> Result<Arc<dyn ClientCertVerifier>> {
+    let context = || format!("{section}.tlsCaFile: could not read the CAs of clients from {}", file.display());
+    let pem = fs::read_to_string(file).with_context(context)?;
+    identity::client_verifier::client_verifier(&pem).with_context(context)
+}
+
+fn protocol_versions(settings: &Settings, section: &str) -> Result<Vec<&'static SupportedProtocolVersion>> {
+    let (min, max) = settings.tls_versions(section);
+    let mut versions = Vec::new();
+    if min != "TLSv1_3" {
+        versions.push(&rustls::version::TLS12);
+    }
+    if max != "TLSv1_2" {
+        versions.push(&rustls::version::TLS13);
+    }
+    if versions.is_empty() {
+        bail!("{section}.tlsMinVersion {min} and {section}.tlsMaxVersion {max} allow no TLS version");
+    }
+    Ok(versions)
+}
+
+/// The files of the certificate for all servers: the configured ones, or those in the work directory, which
+/// are generated if they are missing.
+///
+/// # Errors
+/// If the directory cannot be written.
+pub(crate) fn general(settings: &Settings) -> Result<TlsFiles> {
+    if let Some(files) = &settings.general_tls {
+        return Ok(files.clone());
+    }
+    let dir = &settings.work_dir;
+    let files = TlsFiles { certificate: dir.join("kuma-cp.crt"), key: dir.join("kuma-cp.key") };
+    let is_there = |path: &PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0);
+    if is_there(&files.certificate) && is_there(&files.key) {
+        let checked = private_files::check(&files.certificate).and_then(|()| private_files::check(&files.key));
+        checked.context("the certificate in general.workDir is not used")?;
+        return Ok(files);
+    }
+    let hosts = own_hosts();
+    tracing::info!(dir = %dir.display(), ?hosts, "generating a certificate for all servers");
+    let server = GeneratedServer { common_name: "kuma-control-plane", hosts: &hosts, algorithm: algorithm(settings) };
+    let pair = generate_server(server, Timestamp::now())?;
+    write_pair(dir, &files, &pair).with_context(|| {
+        format!("could not write the generated certificate into {} (general.workDir)", dir.display())
+    })?;
+    Ok(files)
+}
+
+/// Handshakes are much cheaper with ECDSA keys, which matters when thousands of proxies connect at once.
+/// But the configured cipher suites may allow only RSA.
+fn algorithm(settings: &Settings) -> KeyAlgorithm {
+    let is_limited = SECTIONS.iter().any(|section| !settings.tls_cipher_suites(section).is_empty());
+    if is_limited { KeyAlgorithm::Rsa } else { KeyAlgorithm::P256 }
+}
+
+fn write_pair(dir: &Path, files: &TlsFiles, pair: &CertificatePair) -> Result<()> {
+    private_files::create_dir(dir)?;
+    for (path, text) in [(&files.certificate, &pair.certificate_pem), (&files.key, &pair.key_pem)] {
+        let mut file = private_files::create(path, private_files::OWNER_ONLY)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+    }
+    Ok(())
+}
+
+/// Names and addresses of this machine.
+pub(crate) fn own_hosts() -> Vec<String> {
+    let mut hosts = vec![hostname(), "localhost".to_owned()];
+    let addresses = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
+        let address = interface.address?;
+        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
+        v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
+    });
+    hosts.extend(addresses.map(|address| address.to_string()));
+    hosts.sort();
+    hosts.dedup();
+    hosts.retain(|host| !host.is_empty());
+    hosts
+}
+
+/// The host name of this machine.
+pub(crate) fn hostname() -> String {
+    fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::load;
+
+    fn settings(dir: &Path) -> Settings {
+        let dir = dir.display().to_string();
+        let variable = move |name: &str| (name == "KUMA_GENERAL_WORK_DIR").then(|| dir.clone());
+        load(None, &variable).unwrap().settings
+    }
+
+    #[test]
+    fn a_generated_certificate_is_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = settings(&dir.path().join("work"));
+        let files = general(&settings).unwrap();
+        let first = ServedCertificate::load(files.clone()).unwrap().pem();
+        assert_eq!(general(&settings).unwrap(), files);
+        let served = ServedCertificate::load(files).unwrap();
+        assert_eq!(served.pem(), first);
+        server_config(served, None, &settings, "dpServer").unwrap();
+        assert!(own_hosts().contains(&"127.0.0.1".to_owned()));
+    }
+
+    #[test]
+    fn a_server_that_asks_for_certificates_resumes_no_session() {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = settings(&dir.path().join("work"));
+        let served = ServedCertificate::load(general(&settings).unwrap()).unwrap();
+        let authority = dir.path().join("clients.pem");
+        fs::write(&authority, &*served.pem()).unwrap();
+        let config = server_config(served, Some(&authority), &settings, "apiServer.https").unwrap();
+        assert!(!config.session_storage.can_cache() && !config.ticketer.enabled());
+    }
+}

@@ -1,0 +1,201 @@
+//! What the servers share: limits, certificates, readiness and shutdown.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use axum::Router;
+use futures::future::BoxFuture;
+use server::http::{HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
+use raft::RaftStore;
+use rustls::ServerConfig;
+use server::tls_files::{ServedCertificate, TlsFiles};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use webhooks::ControlPlaneWebhooks;
+use zones::global::ConnectedZones;
+
+use crate::readiness::{Part, Readiness};
+use crate::server::certificates::{self, server_config};
+use crate::server::client_limits::{Server, SharedLimits};
+use crate::settings::{Listener, Settings};
+use crate::zones::gone_instances::Instances;
+
+/// A server with a bound port. It serves when it is polled.
+pub(crate) type BoundServer = BoxFuture<'static, ()>;
+
+/// What the servers share.
+pub(crate) struct ServerContext {
+    pub(crate) instance_id: String,
+    pub(crate) limits: SharedLimits,
+    pub(crate) readiness: Readiness,
+    /// Cancelled when the control plane stops.
+    pub(crate) drain: CancellationToken,
+    pub(crate) tasks: TaskTracker,
+    /// The certificate of all servers that have none of their own, once one of them needs it.
+    general: Option<Arc<ServedCertificate>>,
+    /// Connections to the dataplane server.
+    pub(crate) of_proxies: OpenConnections,
+    /// The zones that are connected to this instance.
+    pub(crate) zones: ConnectedZones,
+    /// The instances of this control plane, if it has zones.
+    pub(crate) instances: Arc<Instances>,
+}
+
+impl ServerContext {
+    pub(crate) fn new(instance_id: String, limits: SharedLimits, replica: Option<RaftStore>) -> Self {
+        Self {
+            instances: Arc::new(Instances { replica, own: instance_id.clone() }),
+            instance_id,
+            limits,
+            readiness: Readiness::default(),
+            drain: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+            general: None,
+            of_proxies: OpenConnections::default(),
+            zones: ConnectedZones::default(),
+        }
+    }
+
+    /// The settings of a plain server with its own limits.
+    pub(crate) fn http_settings(
+        &self,
+        name: &'static str,
+        server: Server,
+        versions: HttpVersions,
+        drain_timeout: Duration,
+    ) -> HttpServerSettings {
+        HttpServerSettings {
+            name,
+            tls: None,
+            tls_timeout: self.limits.tls_timeout(),
+            versions,
+            drain_timeout,
+            connections: OpenConnections::default(),
+            gate: self.limits.gate(server),
+        }
+    }
+
+    /// The TLS configuration of a server, with its own certificate or the general one.
+    pub(crate) fn tls(
+        &mut self,
+        own: Option<&TlsFiles>,
+        settings: &Settings,
+        section: &str,
+    ) -> Result<Arc<ServerConfig>> {
+        let certificate = self.certificate(own, settings)?;
+        Ok(Arc::new(server_config(certificate, None, settings, section)?))
+    }
+
+    /// The certificate of a server: its own, or the general one.
+    pub(crate) fn certificate(
+        &mut self,
+        own: Option<&TlsFiles>,
+        settings: &Settings,
+    ) -> Result<Arc<ServedCertificate>> {
+        if let Some(files) = own {
+            return self.watched(files.clone());
+        }
+        if let Some(general) = &self.general {
+            return Ok(Arc::clone(general));
+        }
+        let general = self.watched(certificates::general(settings)?)?;
+        self.general = Some(Arc::clone(&general));
+        Ok(general)
+    }
+
+    fn watched(&self, files: TlsFiles) -> Result<Arc<ServedCertificate>> {
+        let certificate = ServedCertificate::load(files)?;
+        self.tasks.spawn(Arc::clone(&certificate).keep_fresh(self.drain.clone()));
+        Ok(certificate)
+    }
+
+    /// Serves the webhooks of Kubernetes. Their certificate is that of all servers, unless another one is set.
+    pub(crate) fn serve_webhooks(&mut self, webhooks: ControlPlaneWebhooks, settings: &Settings) -> Result<()> {
+        if settings.general_tls.is_none() {
+            self.general = Some(self.watched(webhooks.certificate().clone())?);
+        }
+        let (part, stop) = (self.readiness.register("admission webhooks"), self.drain.clone());
+        part.set(true);
+        self.tasks.spawn(webhooks.run(stop));
+        Ok(())
+    }
+
+    /// A server whose readiness is a part of that of the control plane.
+    pub(crate) fn serve(&mut self, server: HttpServer, router: Router) -> BoundServer {
+        let part = self.readiness.register(server.name());
+        Box::pin(serve(server, router, part, self.drain.clone()))
+    }
+}
+
+/// Binds the port of a server.
+///
+/// # Errors
+/// If the port cannot be bound. The message names the port and its setting.
+pub(crate) async fn bind(at: &Listener, settings: HttpServerSettings) -> Result<HttpServer> {
+    let (name, address) = (settings.name, SocketAddr::new(at.interface, at.port));
+    let bound = HttpServer::bind(address, settings).await;
+    bound.with_context(|| format!("could not listen on {address} for the {name} ({}: {})", at.port_key, at.port))
+}
+
+/// Serves until `drain`. The part is ready in the meantime.
+pub(crate) async fn serve(server: HttpServer, router: Router, ready: Part, drain: CancellationToken) {
+    ready.set(true);
+    let unready = async {
+        drain.cancelled().await;
+        ready.set(false);
+    };
+    let (is_drained, ()) = tokio::join!(server.run(router, drain.clone()), unready);
+    if !is_drained {
+        metrics::counter!("dp_server_force_stop_total", "reason" => "shutdown_timeout").increment(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use server::http::ClientTimeouts;
+    use server::limits::{Gate, GateLimits};
+
+    use super::*;
+
+    fn settings() -> HttpServerSettings {
+        HttpServerSettings {
+            name: "test server",
+            tls: None,
+            tls_timeout: Duration::ZERO,
+            versions: HttpVersions::Http1(ClientTimeouts::default()),
+            drain_timeout: Duration::ZERO,
+            connections: OpenConnections::default(),
+            gate: Gate::new("test", GateLimits::default()),
+        }
+    }
+
+    fn anywhere() -> Listener {
+        Listener { interface: [127, 0, 0, 1].into(), port: 0, port_key: "test.port" }
+    }
+
+    #[tokio::test]
+    async fn a_server_is_ready_while_it_serves() {
+        let (server, drain) = (bind(&anywhere(), settings()).await.unwrap(), CancellationToken::new());
+        let mut readiness = Readiness::default();
+        let serving = serve(server, Router::new(), readiness.register("test server"), drain.clone());
+        assert_eq!(readiness.missing(), ["test server"]);
+        let check = async {
+            assert!(readiness.missing().is_empty());
+            drain.cancel();
+        };
+        tokio::join!(serving, check);
+        assert_eq!(readiness.missing(), ["test server"]);
+    }
+
+    #[tokio::test]
+    async fn a_taken_port_is_told_with_its_key() {
+        let first = bind(&anywhere(), settings()).await.unwrap();
+        let port = first.address().unwrap().port();
+        let taken = Listener { port, ..anywhere() };
+        let error = format!("{:#}", bind(&taken, settings()).await.unwrap_err());
+        let expected = format!("could not listen on 127.0.0.1:{port} for the test server (test.port: {port}): ");
+        assert!(error.starts_with(&expected), "{error}");
+    }
+}

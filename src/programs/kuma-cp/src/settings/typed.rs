@@ -1,0 +1,262 @@
+//! The settings as checked types.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use server::http::ClientTimeouts;
+use identity::AccessRules;
+use identity::token::PublicKeyEntry;
+use model::labels::{Namespace, Site};
+use model::{Kind, crd};
+use settings::SettingsTree;
+use server::tls_files::TlsFiles;
+
+use super::ClientLimits;
+
+/// All settings, checked.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    /// The whole configuration, for output.
+    pub(crate) tree: SettingsTree,
+    pub(crate) mode: Mode,
+    /// Whether proxies run in pods.
+    pub(crate) kubernetes: bool,
+    /// Directory of generated certificates and of the store.
+    pub(crate) work_dir: PathBuf,
+    pub(crate) store: StoreSettings,
+    /// The certificate of all servers that have none of their own.
+    pub(crate) general_tls: Option<TlsFiles>,
+    pub(crate) api: ApiSettings,
+    pub(crate) dp_server: DpServerSettings,
+    pub(crate) diagnostics: DiagnosticsSettings,
+    /// `None` if monitoring assignments are disabled.
+    pub(crate) mads: Option<MadsSettings>,
+    pub(crate) client_limits: ClientLimits,
+    /// The server for zones; only on a global control plane.
+    pub(crate) zone_server: Option<ZoneServerSettings>,
+    /// Public keys of zone tokens.
+    pub(crate) zone_token_keys: Vec<PublicKeyEntry>,
+    /// `access.static`.
+    pub(crate) access: AccessRules,
+    /// `defaults.skipMeshCreation`.
+    pub(crate) skip_mesh_creation: bool,
+    /// `defaults.skipTenantResources`.
+    pub(crate) skip_tenant_resources: bool,
+    /// `defaults.skipHostnameGenerators`.
+    pub(crate) skip_hostname_generators: bool,
+}
+
+/// The role of the control plane.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Manages zones.
+    Global,
+    /// Manages the proxies of one zone.
+    Zone {
+        name: String,
+        /// The global control plane, if there is one.
+        global_address: Option<String>,
+    },
+}
+
+/// The type of the store.
+#[allow(clippy::large_enum_variant, reason = "there is one in a process")]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum StoreSettings {
+    /// In memory: lost when the process ends.
+    Memory,
+    /// On disk, and replicated by Raft.
+    Raft {
+        /// Directory of the log and snapshots.
+        data_dir: PathBuf,
+        /// File with the keys that encrypt secrets; by default in the data directory.
+        key_file: Option<PathBuf>,
+        /// The address for other replicas. Without one the replica stays alone.
+        listen: Option<SocketAddr>,
+        /// `host:port` that the others use, if it differs from `listen`.
+        advertise: Option<String>,
+        /// Replicas of the group that a new replica joins.
+        join: Vec<String>,
+        /// File with the join token of that group.
+        join_token_file: Option<PathBuf>,
+        /// Replicas that found a group together. All must have the same list.
+        peers: Vec<String>,
+        /// File with the shared secret of the peers.
+        secret_file: Option<PathBuf>,
+        /// Whether to move proxies to replicas that have fewer, by closing their connections.
+        spread_proxies: bool,
+        /// Interval of the leader's heartbeats.
+        heartbeat: Duration,
+        /// Minimum time without heartbeats before a follower starts an election.
+        election_timeout: Duration,
+        /// Timeout of a write that waits for a majority.
+        commit_timeout: Duration,
+        /// Number of log entries between two snapshots.
+        snapshot_after_entries: u64,
+        /// Number of older entries that are kept for replicas that are slightly behind.
+        entries_kept: u64,
+    },
+    /// As objects of the cluster that the control plane runs in.
+    Kubernetes {
+        /// The namespace of the control plane.
+        system_namespace: String,
+        /// How long other replicas wait for a leader that is gone.
+        lease_duration: Duration,
+        /// When a leader without connection stops to lead.
+        renew_deadline: Duration,
+    },
+}
+
+impl StoreSettings {
+    /// Whether to move proxies to replicas that have fewer, by closing their connections.
+    pub(crate) fn spreads_proxies(&self) -> bool {
+        matches!(self, Self::Raft { spread_proxies: true, .. })
+    }
+}
+
+/// The address of a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Listener {
+    pub(crate) interface: IpAddr,
+    pub(crate) port: u16,
+    /// The setting of the port, for messages.
+    pub(crate) port_key: &'static str,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ApiSettings {
+    /// The listener without TLS.
+    pub(crate) http: Option<Listener>,
+    /// The listener with TLS.
+    pub(crate) https: Option<Listener>,
+    /// Its own certificate, if it has one.
+    pub(crate) tls: Option<TlsFiles>,
+    /// Public keys of user tokens.
+    pub(crate) user_token_keys: Vec<PublicKeyEntry>,
+    /// The CAs of clients, if clients must present a certificate.
+    pub(crate) client_ca_file: Option<PathBuf>,
+    /// `apiServer.authn.tokens.bootstrapAdminToken`.
+    pub(crate) bootstrap_admin_token: bool,
+    /// Timeouts for clients.
+    pub(crate) client_timeouts: ClientTimeouts,
+}
+
+/// The server for proxies.
+#[derive(Clone, Debug)]
+pub(crate) struct DpServerSettings {
+    /// It always uses TLS.
+    pub(crate) listener: Listener,
+    /// Its own certificate, if it has one.
+    pub(crate) tls: Option<TlsFiles>,
+    /// `serviceAccountToken`, `dpToken` or `none`.
+    pub(crate) authentication: String,
+    /// Public keys of dataplane tokens.
+    pub(crate) dataplane_token_keys: Vec<PublicKeyEntry>,
+    /// Timeout for the headers of a request.
+    pub(crate) read_header_timeout: Duration,
+    /// How long open requests may take during shutdown.
+    pub(crate) graceful_shutdown_timeout: Duration,
+}
+
+/// Health and metrics.
+#[derive(Clone, Debug)]
+pub(crate) struct DiagnosticsSettings {
+    pub(crate) listener: Listener,
+    pub(crate) tls_enabled: bool,
+    /// Its own certificate, if it has one.
+    pub(crate) tls: Option<TlsFiles>,
+}
+
+/// Monitoring assignments for Prometheus.
+#[derive(Clone, Debug)]
+pub(crate) struct MadsSettings {
+    pub(crate) listener: Listener,
+    pub(crate) tls_enabled: bool,
+    /// Its own certificate, if it has one.
+    pub(crate) tls: Option<TlsFiles>,
+    /// How long a request waits for changes if the client sets no timeout.
+    pub(crate) fetch_timeout: Duration,
+    /// The shortest time between two checks for a client that waits.
+    pub(crate) refresh_interval: Duration,
+}
+
+/// The server for zones.
+#[derive(Clone, Debug)]
+pub(crate) struct ZoneServerSettings {
+    pub(crate) listener: Listener,
+    pub(crate) tls_enabled: bool,
+    /// Its own certificate, if it has one.
+    pub(crate) tls: Option<TlsFiles>,
+}
+
+impl Settings {
+    /// The role of this control plane in labels of resources.
+    pub(crate) fn site(&self) -> Site {
+        match &self.mode {
+            Mode::Global => Site::Global,
+            Mode::Zone { name, global_address } => {
+                Site::Zone { name: name.clone(), federated: global_address.is_some(), kubernetes: self.kubernetes }
+            }
+        }
+    }
+
+    /// The name under which the store keeps a resource of the control plane itself.
+    pub(crate) fn stored_name(&self, kind: Kind, name: &str) -> String {
+        match &self.store {
+            StoreSettings::Kubernetes { system_namespace, .. } if crd::is_namespaced(kind) => {
+                format!("{name}.{system_namespace}")
+            }
+            _ => name.to_owned(),
+        }
+    }
+
+    /// The namespace of such resources; `None` when the store has none.
+    pub(crate) fn own_namespace(&self) -> Option<Namespace<'_>> {
+        match &self.store {
+            StoreSettings::Kubernetes { system_namespace, .. } => {
+                Some(Namespace { name: system_namespace, is_system: true })
+            }
+            StoreSettings::Memory | StoreSettings::Raft { .. } => None,
+        }
+    }
+
+    /// Whether this is a zone of a global control plane.
+    pub(crate) fn is_federated_zone(&self) -> bool {
+        matches!(&self.mode, Mode::Zone { global_address: Some(_), .. })
+    }
+
+    /// Name of the zone; empty on a global control plane.
+    pub(crate) fn site_name(&self) -> &str {
+        match &self.mode {
+            Mode::Global => "",
+            Mode::Zone { name, .. } => name,
+        }
+    }
+
+    /// The lowest and highest TLS version of a server; `""` means no limit. The section `general` is the
+    /// default.
+    pub(crate) fn tls_versions(&self, section: &str) -> (&str, &str) {
+        let of = |key: &str| {
+            let own = self.tree.text(&format!("{section}.{key}"));
+            let general = self.tree.text(&format!("general.{key}"));
+            // The lower limit has a default in every section, so the stricter one applies.
+            if own.is_empty() || general == "TLSv1_3" && key == "tlsMinVersion" { general } else { own }
+        };
+        (of("tlsMinVersion"), of("tlsMaxVersion"))
+    }
+
+    /// The cipher suites of a server, by Go's names; empty means all. Those in `general` apply to every server.
+    pub(crate) fn tls_cipher_suites(&self, section: &str) -> Vec<String> {
+        let general = self.tree.list("general.tlsCipherSuites");
+        if general.is_empty() { self.tree.list(&format!("{section}.tlsCipherSuites")) } else { general }
+    }
+
+    /// The value of the label `zone` in all metrics.
+    pub(crate) fn zone_of_metrics(&self) -> &str {
+        match &self.mode {
+            Mode::Global => "Global",
+            Mode::Zone { name, .. } => name,
+        }
+    }
+}

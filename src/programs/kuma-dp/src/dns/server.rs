@@ -1,0 +1,244 @@
+//! The server's sockets.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use hickory_proto::op::{Message, ResponseCode};
+use server::limits::{Gate, GateLimits, LimitedListener, ReceiveBuffers};
+use socket2::{Domain, Socket, Type};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, UdpSocket};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use super::answer::{from_table, read_query, reply};
+use super::counts::{self, Source};
+use super::records::SharedRecords;
+use super::upstream::{Transport, Upstreams, read_framed, write_framed};
+use crate::settings::{Dns, TransparentProxy};
+
+/// The largest query that is taken over UDP.
+const QUERY_LEN_MAX: usize = 4096;
+
+/// How long a TCP client may be silent, or not take its answer.
+const TCP_IDLE: Duration = Duration::from_secs(10);
+
+/// Connections that the system accepts before the server does.
+const BACKLOG: i32 = 1024;
+
+/// Where the server listens: on loopback, where queries of this machine are redirected to. Those of virtual
+/// networks come from outside, in the address family of their network.
+pub(crate) fn listen_addresses(proxy: Option<&TransparentProxy>, port: u16) -> Vec<SocketAddr> {
+    let networks = proxy.map_or(&[][..], |proxy| &proxy.redirect.vnet.networks);
+    let has_network = |is_ipv6| {
+        networks.iter().filter_map(|text| text.split_once(':')).any(|(_, cidr)| cidr.contains(':') == is_ipv6)
+    };
+    let has_ipv6 = proxy.is_some_and(|proxy| proxy.ip_family_mode != "ipv4");
+    let v4 = if has_network(false) { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+    let v6 = if has_network(true) { Ipv6Addr::UNSPECIFIED } else { Ipv6Addr::LOCALHOST };
+    let ips = std::iter::once(IpAddr::V4(v4)).chain(has_ipv6.then_some(IpAddr::V6(v6)));
+    ips.map(|ip| SocketAddr::new(ip, port)).collect()
+}
+
+/// A bound server.
+#[derive(Debug)]
+pub(crate) struct DnsServer {
+    udp: Vec<Arc<UdpSocket>>,
+    tcp: Vec<LimitedListener>,
+    resolver: Resolver,
+}
+
+/// What a query is answered from.
+#[derive(Clone, Debug)]
+struct Resolver {
+    records: SharedRecords,
+    upstreams: Upstreams,
+    /// Queries over UDP that wait for other resolvers.
+    forwarded: Arc<Semaphore>,
+}
+
+/// What is known of a query without asking anybody.
+enum Known {
+    /// The bytes of the answer.
+    Answer(Vec<u8>),
+    /// Another resolver may know.
+    Forward(Message),
+}
+
+impl DnsServer {
+    /// Binds UDP and TCP on every address.
+    ///
+    /// # Errors
+    /// The first address that cannot be bound.
+    pub(crate) fn bind(
+        addresses: &[SocketAddr],
+        records: SharedRecords,
+        upstreams: Upstreams,
+        settings: &Dns,
+    ) -> Result<Self> {
+        let connections = settings.max_tcp_connections as usize;
+        let limits =
+            GateLimits { connections, anonymous: connections, authentication_timeout: None, ..GateLimits::default() };
+        let gate = Gate::new("dns", limits);
+        let (mut udp, mut tcp) = (Vec::new(), Vec::new());
+        for address in addresses {
+            let advice = || format!("could not listen on {address} for DNS (--dns-proxy-port); is the port taken?");
+            let listener = bind(*address, Type::STREAM).and_then(|socket| TcpListener::from_std(socket.into()));
+            let listener = listener.with_context(advice)?;
+            // Port 0 is for tests: UDP takes the port that TCP got.
+            let socket =
+                bind(listener.local_addr()?, Type::DGRAM).and_then(|socket| UdpSocket::from_std(socket.into()));
+            udp.push(Arc::new(socket.with_context(advice)?));
+            tcp.push(LimitedListener::new(listener, gate.clone(), ReceiveBuffers::Small)?);
+        }
+        let forwarded = Arc::new(Semaphore::new(settings.max_forwarded_queries as usize));
+        let resolver = Resolver { records, upstreams, forwarded };
+        Ok(Self { udp, tcp, resolver })
+    }
+
+    /// Serves until `stop`.
+    ///
+    /// # Errors
+    /// When a socket fails.
+    pub(crate) async fn run(self, stop: CancellationToken) -> Result<()> {
+        let mut loops = JoinSet::new();
+        for socket in self.udp {
+            loops.spawn(serve_udp(socket, self.resolver.clone()));
+        }
+        for listener in self.tcp {
+            loops.spawn(serve_tcp(listener, self.resolver.clone()));
+        }
+        tokio::select! {
+            Some(ended) = loops.join_next() => ended.context("the DNS server panicked")?,
+            () = stop.cancelled() => Ok(()),
+        }
+    }
+}
+
+/// Binds a socket to one family: `[::]` must leave IPv4 to the socket at `0.0.0.0`.
+fn bind(address: SocketAddr, kind: Type) -> std::io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), kind, None)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
+    socket.set_nonblocking(true)?;
+    if kind == Type::STREAM {
+        // Connections of a former process may still be closing.
+        socket.set_reuse_address(true)?;
+        socket.bind(&address.into())?;
+        socket.listen(BACKLOG)?;
+    } else {
+        socket.bind(&address.into())?;
+    }
+    Ok(socket)
+}
+
+async fn serve_udp(socket: Arc<UdpSocket>, resolver: Resolver) -> Result<()> {
+    let mut buffer = vec![0; QUERY_LEN_MAX];
+    loop {
+        let (len, client) = match socket.recv_from(&mut buffer).await {
+            Ok(received) => received,
+            // An ICMP error of an earlier answer is reported here and concerns nobody else.
+            Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => continue,
+            Err(error) => return Err(error).context("DNS socket"),
+        };
+        let query = match resolver.look_up(&buffer[..len]) {
+            None => continue,
+            Some(Known::Answer(answer)) => {
+                send(&socket, client, &answer).await;
+                continue;
+            }
+            Some(Known::Forward(query)) => query,
+        };
+        // Names of the mesh are answered however many queries wait for others.
+        let Ok(permit) = Arc::clone(&resolver.forwarded).try_acquire_owned() else {
+            counts::refused();
+            if let Some(answer) = failure(&query) {
+                send(&socket, client, &answer).await;
+            }
+            continue;
+        };
+        let (bytes, socket, resolver) = (buffer[..len].to_vec(), Arc::clone(&socket), resolver.clone());
+        tokio::spawn(async move {
+            if let Some(answer) = resolver.forward(&query, &bytes, Transport::Udp).await {
+                send(&socket, client, &answer).await;
+            }
+            drop(permit);
+        });
+    }
+}
+
+async fn send(socket: &UdpSocket, client: SocketAddr, answer: &[u8]) {
+    if let Err(error) = socket.send_to(answer, client).await {
+        tracing::debug!(%client, %error, "could not send a DNS answer");
+    }
+}
+
+async fn serve_tcp(listener: LimitedListener, resolver: Resolver) -> Result<()> {
+    loop {
+        let (stream, client) = listener.accept().await;
+        let resolver = resolver.clone();
+        tokio::spawn(async move {
+            // A displaced connection must not go on waiting for another resolver.
+            let displaced = stream.client().clone().closed();
+            tokio::select! {
+                ended = converse(stream, &resolver) => if let Err(error) = ended {
+                    tracing::debug!(%client, error = format!("{error:#}"), "DNS connection ended");
+                },
+                () = displaced => {}
+            }
+        });
+    }
+}
+
+async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, resolver: &Resolver) -> Result<()> {
+    while let Some(bytes) = tokio::time::timeout(TCP_IDLE, read_framed(&mut stream)).await?? {
+        let answer = match resolver.look_up(&bytes) {
+            None => break,
+            Some(Known::Answer(answer)) => Some(answer),
+            Some(Known::Forward(query)) => resolver.forward(&query, &bytes, Transport::Tcp).await,
+        };
+        let Some(answer) = answer else { break };
+        tokio::time::timeout(TCP_IDLE, write_framed(&mut stream, &answer)).await??;
+    }
+    Ok(())
+}
+
+impl Resolver {
+    /// What the table says; `None` for what is no DNS query.
+    fn look_up(&self, bytes: &[u8]) -> Option<Known> {
+        let begun = Instant::now();
+        let query = read_query(bytes)?;
+        let Some(answer) = from_table(&query, &self.records.current()) else { return Some(Known::Forward(query)) };
+        let answer = answer.to_vec().ok()?;
+        counts::answered(&query, Source::Local, &answer, begun);
+        Some(Known::Answer(answer))
+    }
+
+    /// What another resolver says, or that none does.
+    async fn forward(&self, query: &Message, bytes: &[u8], transport: Transport) -> Option<Vec<u8>> {
+        let begun = Instant::now();
+        let outcome = self.upstreams.forward(bytes, transport).await;
+        counts::forwarded(outcome.is_ok(), begun);
+        let answer = match outcome {
+            Ok(answer) => answer,
+            Err(error) => {
+                tracing::debug!(error = format!("{error:#}"), "no resolver answered");
+                failure(query)?
+            }
+        };
+        counts::answered(query, Source::Upstream, &answer, begun);
+        Some(answer)
+    }
+}
+
+/// The answer that there is none; the client may ask again.
+fn failure(query: &Message) -> Option<Vec<u8>> {
+    reply(query, ResponseCode::ServFail).to_vec().ok()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,171 @@
+//! The DNS server with real sockets.
+
+use hickory_proto::op::Query;
+use hickory_proto::rr::{Name, RData, RecordType};
+use tokio::net::TcpStream;
+
+use super::*;
+use crate::dns::DnsHandler;
+use crate::dynamic_config::Handler;
+use crate::health::readiness::Readiness;
+use crate::metrics::OwnMetrics;
+
+async fn ask(upstream: SocketAddr, name: &str, ty: RecordType) -> Message {
+    let mut query = Message::query();
+    query.add_query(Query::query(Name::from_ascii(name).unwrap(), ty));
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    socket.send_to(&query.to_vec().unwrap(), upstream).await.unwrap();
+    let mut buffer = vec![0; 4096];
+    let len = socket.recv(&mut buffer).await.unwrap();
+    let answer = Message::from_vec(&buffer[..len]).unwrap();
+    assert_eq!(answer.metadata.id, query.metadata.id);
+    answer
+}
+
+fn settings() -> Dns {
+    crate::settings::Settings::default().dns
+}
+
+async fn start(upstreams: Upstreams) -> SocketAddr {
+    start_with(upstreams, settings()).await
+}
+
+async fn start_with(upstreams: Upstreams, settings: Dns) -> SocketAddr {
+    let records = SharedRecords::default();
+    let readiness = Arc::new(Readiness::new(true, None).unwrap());
+    let handler = DnsHandler::new(records.clone(), readiness);
+    handler.changed(Some(br#"{"records":[{"name":"web.mesh","ips":["241.0.0.1"]}],"ttl":30}"#)).unwrap();
+    let server = DnsServer::bind(&["127.0.0.1:0".parse().unwrap()], records, upstreams, &settings).unwrap();
+    let address = server.udp[0].local_addr().unwrap();
+    tokio::spawn(server.run(CancellationToken::new()));
+    address
+}
+
+#[tokio::test]
+async fn names_of_the_mesh_are_answered_and_others_forwarded() {
+    let upstream = start(nobody()).await;
+    let server = start(through(upstream)).await;
+    let answer = ask(server, "WEB.mesh.", RecordType::A).await;
+    assert!(answer.metadata.authoritative);
+    assert_eq!(answer.answers[0].data, RData::A(Ipv4Addr::new(241, 0, 0, 1).into()));
+    assert_eq!(answer.answers[0].ttl, 30);
+    for other in [RecordType::AAAA, RecordType::HTTPS, RecordType::SRV, RecordType::TXT] {
+        let none = ask(server, "web.mesh.", other).await;
+        assert_eq!((none.metadata.response_code, none.answers.len()), (ResponseCode::NoError, 0), "{other}");
+    }
+    let failed = ask(server, "elsewhere.example.", RecordType::A).await;
+    assert_eq!(failed.metadata.response_code, ResponseCode::ServFail);
+}
+
+#[tokio::test]
+async fn a_taken_port_is_named() {
+    let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = taken.local_addr().unwrap();
+    let bound = DnsServer::bind(&[address], SharedRecords::default(), nobody(), &settings());
+    let error = bound.unwrap_err().to_string();
+    assert!(error.contains(&address.to_string()) && error.contains("--dns-proxy-port"), "{error}");
+}
+
+#[tokio::test]
+async fn idle_connections_and_slow_resolvers_silence_nobody() {
+    let (metrics, _guard) = OwnMetrics::of_this_thread();
+    let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let settings = Dns { max_tcp_connections: 2, max_forwarded_queries: 1, ..settings() };
+    let server = start_with(through(silent.local_addr().unwrap()), settings).await;
+    let mut idle = Vec::new();
+    for _ in 0..4 {
+        idle.push(TcpStream::connect(server).await.unwrap());
+    }
+    assert_eq!(read_framed(&mut idle[0]).await.unwrap_or_default(), None, "the oldest one is closed");
+    let mut query = Message::query();
+    query.add_query(Query::query(Name::from_ascii("web.mesh.").unwrap(), RecordType::A));
+    write_framed(&mut idle[3], &query.to_vec().unwrap()).await.unwrap();
+    assert!(read_framed(&mut idle[3]).await.unwrap().is_some());
+
+    let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let mut other = Message::query();
+    other.add_query(Query::query(Name::from_ascii("elsewhere.example.").unwrap(), RecordType::A));
+    client.send_to(&other.to_vec().unwrap(), server).await.unwrap();
+    silent.recv(&mut [0; 512]).await.unwrap();
+    let failed = ask(server, "elsewhere.example.", RecordType::A).await;
+    assert_eq!(failed.metadata.response_code, ResponseCode::ServFail, "one query waits already");
+    assert_eq!(ask(server, "web.mesh.", RecordType::A).await.answers.len(), 1);
+
+    let told = metrics.text();
+    for line in [
+        "kuma_dp_connections_closed_total{server=\"dns\",reason=\"displaced\",mesh=\"default\"} 2\n",
+        "kuma_dp_dns_queries_refused_total{mesh=\"default\"} 1\n",
+        "kuma_dp_dns_queries_total{qtype=\"A\",source=\"local\",mesh=\"default\"} 2\n",
+        "kuma_dp_dns_response_codes_total{rcode=\"noerror\",mesh=\"default\"} 2\n",
+        "kuma_dp_dns_request_duration_seconds_count{mesh=\"default\"} 2\n",
+        "kuma_dp_dns_entries_total{mesh=\"default\"} 1\n",
+        "kuma_dp_dns_config_ready_wait_seconds_bucket{le=\"30\",mesh=\"default\"} 1\n",
+    ] {
+        assert!(told.contains(line), "{line}{told}");
+    }
+}
+
+#[tokio::test]
+async fn both_families_are_served_on_one_port() {
+    let port = sandbox::free_port().unwrap();
+    let any = [SocketAddr::from(([0u8; 4], port)), SocketAddr::from(([0u16; 8], port))];
+    let server = DnsServer::bind(&any, SharedRecords::default(), nobody(), &settings()).unwrap();
+    assert_eq!((server.udp.len(), server.tcp.len()), (2, 2));
+}
+
+fn nobody() -> Upstreams {
+    Upstreams::of(Vec::new())
+}
+
+fn through(server: SocketAddr) -> Upstreams {
+    Upstreams::of(vec![server])
+}
+
+#[test]
+fn addresses_follow_the_transparent_proxy() {
+    let text = |proxy: Option<&TransparentProxy>| {
+        listen_addresses(proxy, 53).iter().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    assert_eq!(text(None), ["127.0.0.1:53"]);
+    let mut proxy = TransparentProxy::default();
+    assert_eq!(text(Some(&proxy)), ["127.0.0.1:53", "[::1]:53"]);
+    proxy.ip_family_mode = "ipv4".to_owned();
+    assert_eq!(text(Some(&proxy)), ["127.0.0.1:53"]);
+    proxy.redirect.vnet.networks.push("docker0:172.17.0.0/16".to_owned());
+    assert_eq!(text(Some(&proxy)), ["0.0.0.0:53"]);
+    proxy.ip_family_mode = "dualstack".to_owned();
+    assert_eq!(text(Some(&proxy)), ["0.0.0.0:53", "[::1]:53"]);
+}
+
+#[test]
+fn only_the_first_question_of_a_query_is_read() {
+    let mut query = Message::query();
+    query.add_query(Query::query(Name::from_ascii("web.mesh.").unwrap(), RecordType::A));
+    let mut bytes = query.to_vec().unwrap();
+    bytes[4..12].fill(0xff);
+    bytes.resize(60_000, 0xc0);
+    assert_eq!(read_query(&bytes).unwrap().queries, query.queries);
+    assert!(read_query(&failure(&query).unwrap()).is_none(), "two servers would answer each other for ever");
+}
+
+#[tokio::test]
+async fn a_displaced_connection_stops_waiting_for_other_resolvers() {
+    let (metrics, _guard) = OwnMetrics::of_this_thread();
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (any, upstreams) = ([SocketAddr::from(([127, 0, 0, 1], 0))], through(silent.local_addr().unwrap()));
+    let server =
+        DnsServer::bind(&any, SharedRecords::default(), upstreams, &Dns { max_tcp_connections: 1, ..settings() })
+            .unwrap();
+    let address = server.tcp[0].local_addr().unwrap();
+    tokio::spawn(server.run(CancellationToken::new()));
+    let mut query = Message::query();
+    query.add_query(Query::query(Name::from_ascii("example.org.").unwrap(), RecordType::A));
+    let mut first = TcpStream::connect(address).await.unwrap();
+    write_framed(&mut first, &query.to_vec().unwrap()).await.unwrap();
+    let (mut forwarded, _) = silent.accept().await.unwrap();
+    read_framed(&mut forwarded).await.unwrap().unwrap();
+
+    let _second = TcpStream::connect(address).await.unwrap();
+    assert!(!matches!(read_framed(&mut forwarded).await, Ok(Some(_))));
+    assert!(!metrics.text().contains("source=\"upstream\""), "it has waited for the timeout");
+}

@@ -1,0 +1,336 @@
+//! `kuma-dp run`: from settings to a running proxy.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use model::kinds::references::without_private_keys;
+use serde_json::{Map, json};
+
+use crate::bootstrap::{self, Bootstrap, Request};
+use crate::dataplane::{self, DataplaneResource};
+use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
+use crate::dynamic_config::{Fetcher, Handler};
+use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::envoy::process::Invocation;
+use crate::envoy::{binary, connection_limit, workers};
+use crate::health::probes::{self, Probes};
+use crate::health::readiness::{self, Readiness};
+use crate::lifecycle::{Components, Drain, Signals};
+use crate::machine::{self, WorkDir, is_ipv6, private_files, socket_path};
+use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
+use crate::otel::{self, OtelHandler, SharedPlan};
+use crate::settings::flags::RunFlags;
+use crate::settings::{Settings, TransparentProxy, env};
+use crate::stop_notice::StopNotice;
+use crate::token::TokenFile;
+use crate::{access_log, version};
+
+/// How long Envoy's admin interface may take.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+const RESOLV_CONF: &str = "/etc/resolv.conf";
+
+/// Runs the proxy until it is told to stop.
+///
+/// # Errors
+/// Whatever keeps the proxy from running; the message says what to do.
+pub(crate) async fn run(flags: RunFlags, log_level: &str) -> Result<()> {
+    let mut signals = Signals::listen()?;
+    let proxy = tokio::select! {
+        prepared = prepare(flags, log_level) => prepared?,
+        () = signals.stop() => anyhow::bail!("stopped while fetching the bootstrap configuration"),
+    };
+    proxy.run(signals).await
+}
+
+/// The settings in force.
+fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<Settings> {
+    let lookup = |name: &str| std::env::var(name).ok();
+    let mut settings = Settings::default();
+    let (transparent, files) = (flags.transparent_proxy, flags.transparent_proxy_config.clone());
+    flags.apply(&mut settings)?;
+    for warning in env::unknown_variables() {
+        tracing::warn!("{warning}");
+    }
+    env::apply(&mut settings, lookup)?;
+    if !settings.has_resource() {
+        settings.complete_name(lookup);
+    }
+    settings.validate()?;
+    if transparent == Some(true) || !files.is_empty() {
+        let mut proxy = TransparentProxy::load(&files)?;
+        proxy.redirect.dns.enabled = settings.dns.enabled;
+        proxy.redirect.dns.port = settings.dns.proxy_port;
+        settings.dataplane_runtime.transparent_proxy = Some(proxy);
+    }
+    if settings.dataplane_runtime.envoy_log_level.is_empty() {
+        log_level.clone_into(&mut settings.dataplane_runtime.envoy_log_level);
+    }
+    if settings.dataplane_runtime.system_ca_path.is_empty() {
+        settings.dataplane_runtime.system_ca_path = machine::system_ca_path();
+    }
+    if settings.dataplane_runtime.max_connections.is_none() {
+        settings.dataplane_runtime.max_connections = connection_limit::fitting(open_files, settings.memory_bytes());
+    }
+    if settings.dataplane_runtime.concurrency == 0
+        && let Some(workers) = workers::fitting(workers::cores(), settings.memory_bytes())
+    {
+        tracing::info!(
+            workers,
+            "the memory allows fewer worker threads than there are cores; --concurrency sets another number"
+        );
+        settings.dataplane_runtime.concurrency = workers;
+    }
+    let control_plane = &mut settings.control_plane;
+    if control_plane.ca_cert.is_empty() && !control_plane.ca_cert_file.is_empty() {
+        let path = &control_plane.ca_cert_file;
+        control_plane.ca_cert =
+            std::fs::read_to_string(path).with_context(|| format!("could not read certificate file {path}"))?;
+    }
+    control_plane.ca_cert = without_private_keys(&control_plane.ca_cert).context(
+        "the certificate authority of the control plane (--ca-cert-file) has a private key and no certificate",
+    )?;
+    settings.dataplane_runtime.ipv6_enabled &= machine::has_ipv6();
+    Ok(settings)
+}
+
+/// A proxy that is ready to be started.
+struct Proxy {
+    settings: Settings,
+    mesh: String,
+    name: String,
+    has_transparent_proxy: bool,
+    /// Whether traffic of this machine is known to be redirected into the proxy.
+    is_redirected: bool,
+    work_dir: WorkDir,
+    envoy: PathBuf,
+    bootstrap: Bootstrap,
+    dns: Option<(DnsServer, SharedRecords)>,
+    own_metrics: OwnMetrics,
+    /// `None` when the operator has stored the Dataplane.
+    stop_notice: Option<StopNotice>,
+}
+
+async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
+    let mut settings = settle(flags, log_level, server::limits::raise_open_files())?;
+    tracing::info!(settings = %serde_json::to_string(&settings)?, "effective configuration");
+    let resource = dataplane::load(&settings)?;
+    if let Some(resource) = &resource {
+        settings.dataplane.mesh.clone_from(&resource.mesh);
+        settings.dataplane.name.clone_from(&resource.name);
+    }
+    let work_dir = WorkDir::open(&settings.dataplane_runtime.work_dir)?;
+    let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
+    let runtime = &settings.dataplane_runtime;
+    let token = TokenFile::prepare(
+        &runtime.dataplane_token,
+        &runtime.dataplane_token_path,
+        work_dir.path(),
+        &settings.dataplane.name,
+    )?;
+    let own_metrics = OwnMetrics::install()?;
+    // Ports are bound before the control plane is asked, so that a clash is told at once.
+    let dns = if settings.dns.enabled { Some(bind_dns(&settings)?) } else { None };
+    let mut bootstrap = bootstrap::fetch(&settings, async || {
+        request(&settings, resource.as_ref(), token.as_ref(), work_dir.path(), &envoy).await
+    })
+    .await?;
+    if let Some(limit) = settings.connection_limit() {
+        connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
+    }
+    // JSON is YAML as well.
+    let text = serde_json::to_string_pretty(&bootstrap.value)?;
+    private_files::write(&work_dir.path().join("bootstrap.yaml"), text.as_bytes())?;
+    let redirects = |resource: &DataplaneResource| resource.json.contains("\"transparentProxying\"");
+    let is_redirected =
+        settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
+    // A Dataplane that only the control plane has may want redirection.
+    let has_transparent_proxy = is_redirected || resource.is_none();
+    let stop_notice = resource.is_some().then(|| StopNotice::new(&settings, token)).transpose()?;
+    Ok(Proxy {
+        mesh: settings.dataplane.mesh.clone(),
+        name: settings.dataplane.name.clone(),
+        has_transparent_proxy,
+        is_redirected,
+        settings,
+        work_dir,
+        envoy,
+        bootstrap,
+        dns,
+        own_metrics,
+        stop_notice,
+    })
+}
+
+fn bind_dns(settings: &Settings) -> Result<(DnsServer, SharedRecords)> {
+    let port = u16::try_from(settings.dns.proxy_port).context("--dns-proxy-port")?;
+    let addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
+    let records = SharedRecords::default();
+    let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF)?;
+    Ok((DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?, records))
+}
+
+async fn request(
+    settings: &Settings,
+    resource: Option<&DataplaneResource>,
+    token: Option<&TokenFile>,
+    work_dir: &Path,
+    envoy: &Path,
+) -> Result<Request> {
+    let envoy_version = binary::version(envoy).await?;
+    if !envoy_version.kuma_dp_compatible {
+        tracing::info!(version = envoy_version.version, "kuma-dp was made for another version of Envoy");
+    }
+    let runtime = &settings.dataplane_runtime;
+    let (resources, metrics_resources, spire_resources) = bootstrap::resources(settings);
+    let mut dynamic_metadata = Map::new();
+    if let Some(bytes) = settings.memory_bytes() {
+        dynamic_metadata.insert(model::kinds::dataplane_insight::MEMORY_BYTES.to_owned(), bytes.to_string().into());
+        let workers = if runtime.concurrency > 0 { runtime.concurrency } else { workers::cores() };
+        dynamic_metadata.insert(model::kinds::dataplane_insight::WORKERS.to_owned(), workers.to_string().into());
+    }
+    if let Ok(host_ip) = std::env::var("HOST_IP") {
+        dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
+    }
+    Ok(Request {
+        mesh: settings.dataplane.mesh.clone(),
+        name: settings.dataplane.name.clone(),
+        proxy_type: settings.dataplane.proxy_type.clone(),
+        dataplane_token: token.map(TokenFile::read).transpose()?.unwrap_or_default(),
+        dataplane_token_path: token.map(|t| t.path().display().to_string()).unwrap_or_default(),
+        dataplane_resource: resource.map(|r| r.json.clone()).unwrap_or_default(),
+        version: json!({"kumaDp": version::build_info(), "envoy": envoy_version}),
+        ca_cert: settings.control_plane.ca_cert.clone(),
+        dynamic_metadata,
+        otel_env: Some(json!({"pipeEnabled": true})),
+        dns_port: settings.dns.proxy_port,
+        readiness_port: settings.dataplane.readiness_port,
+        app_probe_proxy_disabled: settings.application_probe_proxy_port > 0,
+        operating_system: std::env::consts::OS.to_owned(),
+        features: bootstrap::features(settings),
+        resources,
+        workdir: work_dir.display().to_string(),
+        metrics_resources,
+        system_ca_path: runtime.system_ca_path.clone(),
+        dataplane_config: runtime.transparent_proxy.clone(),
+        ipv6_enabled: runtime.ipv6_enabled,
+        spire_resources,
+    })
+}
+
+impl Proxy {
+    async fn run(self, signals: Signals) -> Result<()> {
+        let admin_address = AdminAddress::of(&self.bootstrap.value);
+        let waits_for_dns = self.dns.is_some() && self.has_transparent_proxy;
+        let readiness = Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?);
+        let mut components = Components::default();
+        self.start(&mut components, admin_address.as_ref(), &readiness)?;
+        self.add_probes(&mut components).await?;
+        let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
+        let (name, mesh) = (self.name.clone(), self.mesh.clone());
+        let time = self.settings.dataplane.drain_time;
+        let Self { dns, stop_notice, .. } = self;
+        if let Some((server, _)) = dns {
+            components.add("dns-server", server.run(components.stop_token()));
+        }
+        tracing::info!(mesh, dataplane = name, "starting the data plane proxy");
+        components.run(signals, Drain { readiness, stop_notice, admin, time }).await
+    }
+
+    fn start(
+        &self,
+        components: &mut Components,
+        admin: Option<&AdminAddress>,
+        readiness: &Arc<Readiness>,
+    ) -> Result<()> {
+        let settings = &self.settings;
+        let work_dir = self.work_dir.path().display().to_string();
+        let stop = components.stop_token();
+        // Before Envoy starts, which would create a regular file there.
+        let pipe = PathBuf::from(socket_path(&work_dir, &format!("kuma-al-{}-{}", self.name, self.mesh)));
+        private_files::make_pipe(&pipe)?;
+        let envoy = Invocation {
+            binary: self.envoy.clone(),
+            config_path: self.work_dir.path().join("bootstrap.yaml"),
+            drain_time: settings.dataplane.drain_time,
+            log_level: settings.dataplane_runtime.envoy_log_level.clone(),
+            component_log_level: settings.dataplane_runtime.envoy_component_log_level.clone(),
+            concurrency: settings.dataplane_runtime.concurrency,
+            further_variables: settings.dataplane_runtime.envoy_variables.clone(),
+        };
+        components.add("envoy", envoy.spawn()?.watch(stop.clone()));
+
+        let mut handlers: Vec<Box<dyn Handler>> = Vec::new();
+        if let Some((_, records)) = &self.dns {
+            handlers.push(Box::new(DnsHandler::new(records.clone(), Arc::clone(readiness))));
+        }
+        let metrics_config = SharedConfig::default();
+        handlers.push(Box::new(MetricsHandler(Arc::clone(&metrics_config))));
+        let telemetry = SharedPlan::default();
+        handlers.push(Box::new(OtelHandler(Arc::clone(&telemetry))));
+        self.add_metrics(components, admin, metrics_config, telemetry)?;
+        let interval = settings.dataplane_runtime.dynamic_configuration_refresh_interval;
+        let fetcher = Fetcher::new(&socket_path(&work_dir, "kuma-mesh-metric-config"), interval, handlers)?;
+        components.add("config-fetcher", fetcher.run(stop.clone()));
+
+        let (base, max) =
+            (settings.dataplane.resilient_component_base_backoff, settings.dataplane.resilient_component_max_backoff);
+        let log_stop = stop.clone();
+        components
+            .add_resilient("access-log-streamer", base, max, move || access_log::run(pipe.clone(), log_stop.clone()));
+
+        let port = u16::try_from(settings.dataplane.readiness_port).context("KUMA_READINESS_PORT")?;
+        let in_kubernetes = std::env::var_os("POD_NAME").is_some();
+        let address = readiness::bind_address(admin, in_kubernetes, &self.bootstrap.dataplane_address, port);
+        components.add("readiness-reporter", readiness::serve(Arc::clone(readiness), address, stop));
+        Ok(())
+    }
+
+    /// Serves probes of the workload when a port is set for that.
+    async fn add_probes(&self, components: &mut Components) -> Result<()> {
+        let port = self.settings.application_probe_proxy_port;
+        if port == 0 {
+            return Ok(());
+        }
+        let port = u16::try_from(port).context("KUMA_APPLICATION_PROBE_PROXY_PORT")?;
+        let any: IpAddr = if is_ipv6(&self.bootstrap.dataplane_address) {
+            Ipv6Addr::UNSPECIFIED.into()
+        } else {
+            Ipv4Addr::UNSPECIFIED.into()
+        };
+        let server = crate::health::server::bind("probes", (any, port).into()).await.with_context(|| {
+            format!("could not listen on port {port} for probes (KUMA_APPLICATION_PROBE_PROXY_PORT); is it taken?")
+        })?;
+        let probes = Probes::read(&self.settings.application_probes);
+        let target = probes::Target::of(&self.bootstrap.dataplane_address, probes)?;
+        let stop = components.stop_token();
+        components.add("application-probe-proxy", async move {
+            probes::serve(server, target, stop).await;
+            Ok(())
+        });
+        Ok(())
+    }
+
+    fn add_metrics(
+        &self,
+        components: &mut Components,
+        admin: Option<&AdminAddress>,
+        config: SharedConfig,
+        telemetry: SharedPlan,
+    ) -> Result<()> {
+        let envoy = admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?;
+        let address = &self.bootstrap.dataplane_address;
+        let scraper = Scraper::new(envoy, address, self.is_redirected, config, version::VERSION)?;
+        let scraper = Arc::new(scraper.with_own(self.own_metrics.clone()));
+        let stem = format!("kuma-mh-{}-{}", self.name, self.mesh);
+        let socket = PathBuf::from(socket_path(&self.work_dir.path().display().to_string(), &stem));
+        let stop = components.stop_token();
+        components.add("own-metrics", self.own_metrics.clone().run(stop.clone()));
+        components.add("otel-pipe", otel::run(telemetry, Arc::clone(&scraper), stop.clone()));
+        components.add("metrics-hijacker", async move { metrics::hijacker::serve(scraper, &socket, stop).await });
+        Ok(())
+    }
+}

@@ -1,0 +1,99 @@
+//! `kuma-injector`: gives new Pods their sidecar, apart from the control plane.
+
+mod diagnostics;
+mod settings;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use clap::{Args, Parser, Subcommand};
+use logging::Limits;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+use tracing_subscriber::filter::LevelFilter;
+use webhooks::{Webhook, WebhookServer, Webhooks};
+
+use crate::settings::InjectorConfig;
+
+/// Exit code for a failed start.
+const FAILED: u8 = 2;
+
+/// The sidecar injector of a service mesh, for Kubernetes.
+#[derive(Debug, Parser)]
+#[command(name = "kuma-injector", disable_version_flag = true)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run the injector.
+    Run(RunFlags),
+    /// Print the version.
+    Version,
+}
+
+#[derive(Debug, Args)]
+struct RunFlags {
+    /// The configuration file of the control plane; the injector reads its part.
+    #[arg(long, short = 'c')]
+    config_file: Option<PathBuf>,
+    /// Log level: one of off|info|debug.
+    #[arg(long, default_value = "info")]
+    log_level: LevelFilter,
+}
+
+fn main() -> ExitCode {
+    server::limits::limit_panic_messages();
+    let outcome = match Cli::parse().command {
+        Command::Version => {
+            println!("Kuma: {}", env!("CARGO_PKG_VERSION"));
+            Ok(())
+        }
+        Command::Run(flags) => start(&flags),
+    };
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("Error: {error:#}");
+            ExitCode::from(FAILED)
+        }
+    }
+}
+
+fn start(flags: &RunFlags) -> Result<()> {
+    let writer = logging::writer("kuma-injector", "", Limits::of_flags(100, 1, 1))?;
+    logging::start(flags.log_level, writer)?;
+    let config = InjectorConfig::load(flags.config_file.as_deref())?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("could not start")?;
+    runtime.block_on(run(config))
+}
+
+async fn run(config: InjectorConfig) -> Result<()> {
+    let metrics = diagnostics::install_metrics()?;
+    tokio::spawn(diagnostics::keep_histograms(metrics.clone()));
+    let api = kubernetes_client::connect(None).await?;
+    let mut webhooks = config.webhooks;
+    webhooks.read_cluster_version(&api).await.context("could not ask the API server for its version")?;
+    let router = webhooks::router(&Arc::new(Webhooks::new(webhooks, Arc::new(api))), &[Webhook::Injector]);
+    let server = WebhookServer::bind(config.address, config.certificate, router).await?;
+    let diagnostics = diagnostics::bind(config.diagnostics, metrics).await?;
+
+    let stop = CancellationToken::new();
+    let serving = [tokio::spawn(server.run(stop.clone())), tokio::spawn(diagnostics.run(stop.clone()))];
+    tracing::info!(address = %config.address, "injecting sidecars");
+    let mut terminate = signal(SignalKind::terminate()).context("could not listen for signals")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("could not listen for signals")?;
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
+    }
+    stop.cancel();
+    for server in serving {
+        server.await.context("a server failed")?;
+    }
+    Ok(())
+}

@@ -1,1 +1,0 @@
-//! What the API accepts, Envoy accepts; see `tests/it`.
