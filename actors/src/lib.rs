@@ -6,7 +6,6 @@
 //! passes it to its session, which sends the difference. Answers are reported to `propagation` and to
 //! `insights`. Decisions are made by plain types such as `xds::Session`; actors only receive and send.
 
-
 mod admission;
 mod ads;
 mod arbiters;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use controllers::LocalSources;
 use model::labels::Site;
 use xds::ViewSettings;
 use xds::generators::internal_addresses::InternalAddresses;
 use xds::health::HealthSettings;
-use controllers::LocalSources;
 
 use crate::admission::Authentication;
 use crate::dns_resolver::{DnsResolver, SystemResolver};

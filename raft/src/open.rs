@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use server::limits::Gate;
 use model::Timestamp;
+use server::limits::Gate;
 use store::Store;
 use tokio::sync::watch;
 

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use server::limits::GateLimits;
 use openraft::SnapshotPolicy;
+use server::limits::GateLimits;
 
 use crate::errors::OpenError;
 

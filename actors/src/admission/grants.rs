@@ -8,6 +8,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use controllers::identities::mesh_ca;
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType, path_template, selects};
@@ -16,7 +17,6 @@ use model::registry::{DATAPLANE, MESH_IDENTITY};
 use model::spiffe::derives_from_workload;
 use model::{Labels, Resource, Spec, Timestamp};
 use store::State;
-use controllers::identities::mesh_ca;
 
 use super::error::AdmissionError;
 use super::service_account::ReviewedAccount;

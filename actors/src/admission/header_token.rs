@@ -2,9 +2,9 @@
 //! with the first request.
 
 use identity::token::claimed_mesh;
-use server::limits::{OpenCall, OpenCalls};
 use model::Timestamp;
 use model::registry::MESH;
+use server::limits::{OpenCall, OpenCalls};
 
 use super::authenticate::Authentication;
 use super::error::AdmissionError;

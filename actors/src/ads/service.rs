@@ -5,8 +5,8 @@ use std::future::Ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use server::http::ConnectionDrain;
 use hyper::body::Body as HttpBody;
+use server::http::ConnectionDrain;
 use server::limits::Client;
 use tokio::sync::mpsc;
 use tonic::metadata::GRPC_CONTENT_TYPE;

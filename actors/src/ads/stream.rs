@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
-use server::limits::{AuthenticatedStream, Client, FirstMessageError, LogLimit};
 use model::Timestamp;
+use server::limits::{AuthenticatedStream, Client, FirstMessageError, LogLimit};
 use tonic::Status;
 use tracing::{info, warn};
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use futures::stream::{StreamExt, once};
-use server::limits::rate_limited;
 use model::{Timestamp, Unapplied, UnappliedReason};
+use server::limits::rate_limited;
 use store::Revision;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use server::limits::BlockingPool;
 use model::Key;
+use server::limits::BlockingPool;
 use xds::nack_cause::{RejectedName, causes, causes_of_address, former_causes, older_cause};
 use xds::session::Rejection;
 use xds::{ExcludedPolicies, MeshView, ProxyInputs};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use controllers::identities::mesh_ca::{self, has_provider};
 use identity::CertificatePair;
 use identity::x509::{LeafKey, validity};
 use jiff::SignedDuration;
@@ -14,7 +15,6 @@ use model::spiffe::SpiffeId;
 use model::{Kri, Resource};
 use store::State;
 use xds::{ContentHash, IdentitySource, MeshView, WorkloadIdentity};
-use controllers::identities::mesh_ca::{self, has_provider};
 
 use crate::admission::{Claimant, Grants};
 use crate::proxy_id::ProxyId;

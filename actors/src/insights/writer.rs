@@ -48,7 +48,7 @@ pub(crate) async fn write(shared: Arc<SharedContext>) {
             () = shared.insights.wake.notified() => {
                 let due = shared.insights.queue().most_urgent();
                 if due >= Urgency::Soon {
-                    soon_at.get_or_insert_with(|| Instant::now() + soon.min(lately.patience()));
+                    soon_at.get_or_insert_with(|| Instant::now() + soon.min(lately.timeout()));
                 }
                 if due >= Urgency::Later {
                     later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
@@ -58,7 +58,7 @@ pub(crate) async fn write(shared: Arc<SharedContext>) {
                 let written = flush(&shared, Urgency::Soon).await;
                 lately.written += written.weight();
                 let is_left = shared.insights.queue().most_urgent() >= Urgency::Soon;
-                let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(lately.patience()) };
+                let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(lately.timeout()) };
                 soon_at = is_left.then(|| Instant::now() + pause);
                 if shared.insights.queue().most_urgent() >= Urgency::Later {
                     later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
@@ -104,7 +104,7 @@ struct RecentWrites {
 
 impl RecentWrites {
     /// The delay of the next urgent write.
-    fn patience(&mut self) -> Duration {
+    fn timeout(&mut self) -> Duration {
         if self.since.elapsed() >= SOON {
             *self = Self { since: Instant::now(), written: 0 };
         }
@@ -187,16 +187,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn few_are_written_at_once_and_many_wait_for_each_other() {
         let mut lately = RecentWrites { since: Instant::now(), written: 0 };
-        assert_eq!(lately.patience(), AT_ONCE);
+        assert_eq!(lately.timeout(), AT_ONCE);
         lately.written += FEW;
-        assert_eq!(lately.patience(), SOON);
+        assert_eq!(lately.timeout(), SOON);
         tokio::time::advance(SOON).await;
-        assert_eq!(lately.patience(), AT_ONCE);
+        assert_eq!(lately.timeout(), AT_ONCE);
     }
 
     #[tokio::test(start_paused = true)]
     async fn one_large_insight_counts_as_many() {
         let written = Written { count: 1, bytes: 300 << 10 }.weight();
-        assert_eq!(RecentWrites { since: Instant::now(), written }.patience(), SOON);
+        assert_eq!(RecentWrites { since: Instant::now(), written }.timeout(), SOON);
     }
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use controllers::identities::mesh_ca;
 use model::kinds::references::authority_secrets;
 use model::registry::{GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_TLS, MESH_TRUST, SECRET};
 use model::{Change, Key, Kind, Resource};
 use store::ChangeBatch;
 use xds::view::{Mode, ViewSettings};
 use xds::{MeshView, Touched};
-use controllers::identities::mesh_ca;
 
 use crate::identities::is_admin_authority;
 use crate::settings::ActorSettings;

@@ -19,15 +19,15 @@ use crate::world::{Proxy, World, dataplane_document, settings};
 
 /// What names stand for. Those that end in `.silent` get no answer.
 #[derive(Clone, Debug, Default)]
-struct Book(Arc<Mutex<BTreeMap<String, IpAddr>>>);
+struct FakeResolver(Arc<Mutex<BTreeMap<String, IpAddr>>>);
 
-impl Book {
+impl FakeResolver {
     fn write(&self, name: &str, ip: &str) {
         self.0.lock().unwrap().insert(name.to_owned(), ip.parse().unwrap());
     }
 }
 
-impl DnsResolver for Book {
+impl DnsResolver for FakeResolver {
     fn look_up(&self, name: &str) -> BoxFuture<'static, Vec<IpAddr>> {
         if name.ends_with(".silent") {
             return pending().boxed();
@@ -43,9 +43,10 @@ fn address(control_plane: &ControlPlane, name: &str) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_replaced_by_their_addresses_and_followed() {
-    let book = Book::default();
-    book.write("web.example", "10.0.0.7");
-    let settings = ActorSettings { names: Arc::new(book.clone()), names_ttl: Duration::from_millis(1), ..settings() };
+    let resolver = FakeResolver::default();
+    resolver.write("web.example", "10.0.0.7");
+    let settings =
+        ActorSettings { names: Arc::new(resolver.clone()), names_ttl: Duration::from_millis(1), ..settings() };
     let world = World::with(settings).await;
     for (name, host) in [("web", "web.example"), ("db", "db.example")] {
         let spec = json!({"networking": {"address": host, "inbound": [{"port": 8080}]}});
@@ -54,19 +55,19 @@ async fn names_are_replaced_by_their_addresses_and_followed() {
     world.until(|cp| address(cp, "web").as_deref() == Some("10.0.0.7")).await;
     assert_eq!(address(&world.control_plane, "db"), None, "what is not found is not there");
 
-    book.write("db.example", "10.0.0.9");
-    book.write("web.example", "10.0.0.8");
+    resolver.write("db.example", "10.0.0.9");
+    resolver.write("web.example", "10.0.0.8");
     world.until(|cp| address(cp, "db").as_deref() == Some("10.0.0.9")).await;
     world.until(|cp| address(cp, "web").as_deref() == Some("10.0.0.8")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_is_served_with_a_host_name_and_with_each_new_token() {
-    let book = Book::default();
-    book.write("web.example", "10.0.0.7");
+    let resolver = FakeResolver::default();
+    resolver.write("web.example", "10.0.0.7");
     let deregistration_delay = Duration::from_secs(600);
     let (world, issue) =
-        world_with_tokens(ActorSettings { names: Arc::new(book), deregistration_delay, ..settings() }).await;
+        world_with_tokens(ActorSettings { names: Arc::new(resolver), deregistration_delay, ..settings() }).await;
     for address in ["web.example", "web.example", "10.0.0.8", "10.0.0.8"] {
         let token = issue(DataplaneClaims { mesh: "default".into(), ..Default::default() });
         let document = dataplane_document("web", &[]).replace("127.0.0.1", address);
@@ -79,10 +80,10 @@ async fn a_proxy_is_served_with_a_host_name_and_with_each_new_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn silent_names_of_a_zone_keep_no_other_name_and_no_first_view_back() {
-    let book = Book::default();
-    book.write("north.example", "10.0.0.7");
+    let resolver = FakeResolver::default();
+    resolver.write("north.example", "10.0.0.7");
     let settings =
-        || ActorSettings { names: Arc::new(book.clone()), names_ttl: Duration::from_millis(1), ..settings() };
+        || ActorSettings { names: Arc::new(resolver.clone()), names_ttl: Duration::from_millis(1), ..settings() };
     let world = World::with(settings()).await;
     let put = async |zone, name: &str, host: &str| {
         let spec = json!({"address": host, "port": 10001});
@@ -99,7 +100,7 @@ async fn silent_names_of_a_zone_keep_no_other_name_and_no_first_view_back() {
             .is_some_and(|(view, _)| view.resource(&key).is_some_and(|north| north.spec.json().contains(ip)))
     };
     world.until(|cp| has(cp, "10.0.0.7")).await;
-    book.write("north.example", "10.0.0.8");
+    resolver.write("north.example", "10.0.0.8");
     world.until(|cp| has(cp, "10.0.0.8")).await;
     let restarted = ControlPlane::start(Arc::clone(&world.store) as _, settings()).unwrap();
     world.until(|_| has(&restarted, "10.0.0.8")).await;
@@ -107,9 +108,9 @@ async fn silent_names_of_a_zone_keep_no_other_name_and_no_first_view_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn silent_names_of_one_token_keep_no_other_proxy_waiting() {
-    let book = Book::default();
-    book.write("web.example", "10.0.0.7");
-    let world = World::with(ActorSettings { names: Arc::new(book), ..settings() }).await;
+    let resolver = FakeResolver::default();
+    resolver.write("web.example", "10.0.0.7");
+    let world = World::with(ActorSettings { names: Arc::new(resolver), ..settings() }).await;
     let spec = |address: &str| json!({"networking": {"address": address, "inbound": [{"port": 80}]}});
     let status = model::Spec::of(Registration { token_id: "evil".to_owned(), ..Registration::default() }).unwrap();
     for number in 0..200 {

@@ -169,7 +169,7 @@ async fn token_of_another_dataplane_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_that_a_stranger_describes_is_parsed() {
+async fn nothing_that_an_anonymous_client_describes_is_parsed() {
     let (world, issue) = world_with_tokens(settings()).await;
     let malformed = [(RESOURCE, "{")];
     for token in ["", "no token"] {

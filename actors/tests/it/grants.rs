@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use actors::ActorSettings;
-use controllers::{ControllerSettings};
+use controllers::ControllerSettings;
 use identity::token::{DataplaneClaims, KeyRing};
 use model::kinds::mesh_service::MeshService;
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE};

@@ -20,7 +20,7 @@ use tonic::{Request, Streaming};
 
 use crate::admission::{RESOURCE, world_with_tokens};
 use crate::grants::revoke;
-use crate::world::{PATIENCE, Proxy, World, dataplane_document, settings};
+use crate::world::{Proxy, TIMEOUT, World, dataplane_document, settings};
 
 struct Reporter {
     requests: mpsc::Sender<HealthCheckRequestOrEndpointHealthResponse>,
@@ -42,7 +42,7 @@ impl Reporter {
 
     /// The names of what is to be checked.
     async fn asked(&mut self) -> Vec<String> {
-        let next = tokio::time::timeout(PATIENCE, self.specifiers.message()).await;
+        let next = tokio::time::timeout(TIMEOUT, self.specifiers.message()).await;
         let specifier = next.expect("a specifier in time").expect("no error").expect("the stream goes on");
         specifier.cluster_health_checks.into_iter().map(|cluster| cluster.cluster_name).collect()
     }
@@ -125,7 +125,7 @@ async fn proxy_is_asked_once_there_is_something_to_check() {
     world.put(DATAPLANE, "web", spec(json!({"port": 80, "serviceProbe": {"tcp": {}}}))).await;
     assert_eq!(early.asked().await, ["system_envoy_admin", "localhost:80"]);
     world.delete(DATAPLANE, "web").await;
-    let end = tokio::time::timeout(PATIENCE, early.specifiers.message()).await.expect("an end in time");
+    let end = tokio::time::timeout(TIMEOUT, early.specifiers.message()).await.expect("an end in time");
     assert_eq!(end.unwrap_err().message(), "the dataplane is gone");
 }
 
@@ -168,7 +168,7 @@ async fn a_token_without_a_name_reports_only_on_what_it_has_registered() {
         assert!(stops(node, &other).await.unwrap_err().to_string().contains("was not registered with this token"));
     }
     let mut reporter = Reporter::open(&world, "default.web", &other).await;
-    let end = tokio::time::timeout(PATIENCE, reporter.specifiers.message()).await.expect("an end in time");
+    let end = tokio::time::timeout(TIMEOUT, reporter.specifiers.message()).await.expect("an end in time");
     assert!(end.unwrap_err().message().contains("was not registered with this token"));
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
     stops("default.web", &own).await.unwrap();
@@ -198,7 +198,7 @@ async fn nobody_reports_health_with_a_revoked_token() {
     let mut proxy = Reporter::open(&world, "default.web", &token).await;
     proxy.asked().await;
     revoke(&world, &token).await;
-    let end = tokio::time::timeout(PATIENCE, proxy.specifiers.message()).await.expect("an end in time");
+    let end = tokio::time::timeout(TIMEOUT, proxy.specifiers.message()).await.expect("an end in time");
     assert_eq!(end.unwrap_err().message(), "authentication failed: token is revoked");
 }
 
@@ -214,15 +214,15 @@ async fn nobody_reports_the_health_of_a_proxy_that_has_taken_over_the_name() {
     let mut proxy = Reporter::open(&world, "default.web", &token).await;
     proxy.asked().await;
     put("payments").await;
-    let end = tokio::time::timeout(PATIENCE, proxy.specifiers.message()).await.expect("an end in time");
+    let end = tokio::time::timeout(TIMEOUT, proxy.specifiers.message()).await.expect("an end in time");
     assert!(end.unwrap_err().message().contains("the credential of this stream is not valid for it"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stranger_does_not_wait_for_a_dataplane() {
+async fn an_anonymous_client_does_not_wait_for_a_dataplane() {
     let (world, _) = world_with_tokens(settings()).await;
-    let mut stranger = Reporter::open(&world, "default.gone", "no token").await;
-    let end = tokio::time::timeout(PATIENCE, stranger.specifiers.message()).await.expect("an end in time");
+    let mut anonymous = Reporter::open(&world, "default.gone", "no token").await;
+    let end = tokio::time::timeout(TIMEOUT, anonymous.specifiers.message()).await.expect("an end in time");
     let refused = end.unwrap_err();
     assert!(refused.message().starts_with("authentication failed: could not parse token"), "{refused}");
 }

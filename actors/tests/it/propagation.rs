@@ -49,7 +49,7 @@ async fn whoever_waits_for_a_revision_is_woken_by_the_answer() {
     proxy.answer(&change, None).await;
     let mut proxy = proxy.accept_all();
     proxy.until(|_| true).await;
-    tokio::time::timeout(crate::world::PATIENCE, waits).await.expect("woken");
+    tokio::time::timeout(crate::world::TIMEOUT, waits).await.expect("woken");
     assert_eq!(world.control_plane.propagation(next).acked, 1);
 }
 
@@ -63,7 +63,7 @@ async fn deleted_dataplane_leaves_its_proxy_what_it_has_and_nobody_waits_for_it(
     world.until(|control_plane| control_plane.standing().acked == 1).await;
     let deletion = world.delete(model::registry::DATAPLANE, "web").await;
     let settled = world.control_plane.settled(Some(deletion));
-    tokio::time::timeout(crate::world::PATIENCE, settled).await.expect("nothing to wait for");
+    tokio::time::timeout(crate::world::TIMEOUT, settled).await.expect("nothing to wait for");
     let propagation = world.control_plane.propagation(deletion);
     assert_eq!((propagation.concerned, propagation.acked), (1, 1));
 }

@@ -32,12 +32,12 @@ fn fault(state: &State, name: &str) -> Option<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_certificates_of_allowed_files_are_published() {
     let root = tempfile::tempdir().unwrap();
-    let folder = root.path().join("sources");
-    std::fs::create_dir(&folder).unwrap();
+    let directory = root.path().join("sources");
+    std::fs::create_dir(&directory).unwrap();
     let authority = generate_authority(CertificateSubject::TrustDomain("x"), Timestamp::now()).unwrap();
     // As the file in which a replica keeps the secret of its group and the key of its authority.
     let content = format!("{} join-secret\n{}{}", "4711".repeat(8), authority.key_pem, authority.certificate_pem);
-    for path in [folder.join("ca.pem"), root.path().join("cluster.pki")] {
+    for path in [directory.join("ca.pem"), root.path().join("cluster.pki")] {
         std::fs::write(path, &content).unwrap();
     }
 
@@ -45,11 +45,11 @@ async fn only_certificates_of_allowed_files_are_published() {
     let stop = CancellationToken::new();
     let _stopped = stop.clone().drop_guard();
     let settings = controllers::ControllerSettings {
-        local_sources: LocalSources::below(&folder),
+        local_sources: LocalSources::below(&directory),
         ..controllers::ControllerSettings::default()
     };
     tokio::spawn(controllers::run(world.store.clone(), settings, stop));
-    world.put(MESH_IDENTITY, "allowed", identity(&file(&folder.join("ca.pem")))).await;
+    world.put(MESH_IDENTITY, "allowed", identity(&file(&directory.join("ca.pem")))).await;
     world.until_stored(|state| state.get(&Key::new(MESH_TRUST, "default", "allowed")).is_some()).await;
     let state = world.store.snapshot();
     let trust = state.get(&Key::new(MESH_TRUST, "default", "allowed")).unwrap().spec::<MeshTrust>().unwrap();
@@ -64,7 +64,7 @@ async fn only_certificates_of_allowed_files_are_published() {
     world.until_stored(|state| refused.iter().all(|(name, _)| fault(state, name).is_some())).await;
     let state = world.store.snapshot();
     assert_eq!(fault(&state, "outside"), fault(&state, "missing"));
-    assert!(fault(&state, "outside").unwrap().contains("below general.dataSourceFolder"));
+    assert!(fault(&state, "outside").unwrap().contains("below general.dataSourceDirectory"));
     assert!(refused.iter().all(|(name, _)| state.get(&Key::new(MESH_TRUST, "default", name)).is_none()));
 }
 

@@ -28,7 +28,7 @@ use tonic::{Request, Status, Streaming};
 use xds::ResourceType;
 
 /// How long a test waits for anything.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct World {
     pub(crate) store: Arc<MemoryStore>,
@@ -146,7 +146,7 @@ impl World {
                 watch.next().await.unwrap();
             }
         };
-        tokio::time::timeout(PATIENCE, satisfied).await.expect("the store does not get there");
+        tokio::time::timeout(TIMEOUT, satisfied).await.expect("the store does not get there");
     }
 
     /// A connected proxy of a new Dataplane that runs all that there is.
@@ -168,7 +168,7 @@ impl World {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, satisfied).await.expect("the control plane does not get there");
+        tokio::time::timeout(TIMEOUT, satisfied).await.expect("the control plane does not get there");
     }
 }
 
@@ -239,14 +239,14 @@ impl Proxy {
     }
 
     pub(crate) async fn next(&mut self) -> DeltaDiscoveryResponse {
-        let next = tokio::time::timeout(PATIENCE, self.responses.message()).await;
+        let next = tokio::time::timeout(TIMEOUT, self.responses.message()).await;
         next.expect("a response in time").expect("no error").expect("the stream goes on")
     }
 
     /// The status with which the stream ends; responses before that are ignored.
     pub(crate) async fn end(&mut self) -> Status {
         loop {
-            match tokio::time::timeout(PATIENCE, self.responses.message()).await.expect("an end in time") {
+            match tokio::time::timeout(TIMEOUT, self.responses.message()).await.expect("an end in time") {
                 Ok(Some(_)) => {}
                 Ok(None) => return Status::ok("ended"),
                 Err(status) => return status,
@@ -256,7 +256,7 @@ impl Proxy {
 
     /// The status of a stream that ends before it serves anything; `None` when it serves.
     pub(crate) async fn refused_or_served(&mut self) -> Option<Status> {
-        tokio::time::timeout(PATIENCE, self.responses.message()).await.expect("an answer in time").err()
+        tokio::time::timeout(TIMEOUT, self.responses.message()).await.expect("an answer in time").err()
     }
 
     pub(crate) async fn answer(&mut self, response: &DeltaDiscoveryResponse, error: Option<&str>) {
@@ -349,7 +349,7 @@ impl Accepting {
 
     /// Waits until the predicate holds of its clusters.
     pub(crate) async fn until(&mut self, condition: impl FnMut(&BTreeMap<String, String>) -> bool) {
-        let reached = tokio::time::timeout(PATIENCE, self.clusters.wait_for(condition)).await;
+        let reached = tokio::time::timeout(TIMEOUT, self.clusters.wait_for(condition)).await;
         drop(reached.expect("clusters in time").expect("the stream goes on"));
     }
 }

@@ -293,7 +293,7 @@ cni:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 100Mi}
   podSecurityContext: {}
-  # Only root may write the folders of a node.
+  # Only root may write the directories of a node.
   containerSecurityContext:
     runAsUser: 0
     runAsGroup: 0

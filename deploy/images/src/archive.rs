@@ -45,9 +45,9 @@ impl Blob {
 /// # Errors
 /// When a file cannot be read or written.
 pub fn write(image: &Image, name: &str, path: &Path) -> Result<String> {
-    let folder = path.parent().unwrap_or(Path::new("."));
-    std::fs::create_dir_all(folder).with_context(|| format!("could not make {}", folder.display()))?;
-    let mut layer = tempfile::tempfile_in(folder).context("could not make a temporary file")?;
+    let directory = path.parent().unwrap_or(Path::new("."));
+    std::fs::create_dir_all(directory).with_context(|| format!("could not make {}", directory.display()))?;
+    let mut layer = tempfile::tempfile_in(directory).context("could not make a temporary file")?;
     write_layer(&image.files, &mut layer)?;
     let layer_blob = hash_file(&mut layer)?;
     let config = config(image, &layer_blob).to_string();
@@ -74,7 +74,7 @@ pub fn write(image: &Image, name: &str, path: &Path) -> Result<String> {
     let readable = std::fs::Permissions::from_mode(0o644);
     let unfinished = tempfile::Builder::new()
         .permissions(readable)
-        .tempfile_in(folder)
+        .tempfile_in(directory)
         .context("could not make a temporary file")?;
     let mut archive = Builder::new(unfinished);
     for (path, text) in [
@@ -152,7 +152,7 @@ fn write_layer(files: &Files, layer: &mut File) -> Result<()> {
     for (path, entry) in files.entries() {
         let name = path.strip_prefix("/").unwrap_or(path).display().to_string();
         let added = match entry {
-            Entry::SharedFolder => append(&mut archive, &name, EntryType::Directory, 0o1777, 0, &[][..]),
+            Entry::SharedDirectory => append(&mut archive, &name, EntryType::Directory, 0o1777, 0, &[][..]),
             Entry::Text(text) => {
                 append(&mut archive, &name, EntryType::Regular, 0o644, text.len() as u64, text.as_bytes())
             }
@@ -216,13 +216,13 @@ mod tests {
 
     #[test]
     fn the_same_files_give_the_same_image_and_all_parts_find_each_other() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let mut files = Files::default();
         files.add_program(&find_program("true", "coreutils").unwrap(), "/usr/bin/true").unwrap();
         files.add_link("/bin/true", "/usr/bin/true");
-        files.add_shared_folder("/tmp");
+        files.add_shared_directory("/tmp");
         let image = Image { files, command: vec!["/usr/bin/true".to_owned()], user: "1:1".to_owned() };
-        let paths = ["a.tar", "b.tar"].map(|name| folder.path().join(name));
+        let paths = ["a.tar", "b.tar"].map(|name| directory.path().join(name));
         let digests = paths.each_ref().map(|path| write(&image, "registry.example.com/mesh/true:1", path).unwrap());
         assert_eq!(digests[0], digests[1]);
         let parts = read(&paths[0]);
@@ -240,8 +240,8 @@ mod tests {
             (&of_docker["Config"], &of_docker["Layers"][0]),
             (&blob(&manifest["config"]["digest"]).into(), &layer.clone().into())
         );
-        std::fs::write(folder.path().join("layer"), &parts[&layer]).unwrap();
-        let files = read(&folder.path().join("layer"));
+        std::fs::write(directory.path().join("layer"), &parts[&layer]).unwrap();
+        let files = read(&directory.path().join("layer"));
         assert!(files.contains_key("bin/true") && files.contains_key("tmp"));
         assert!(files.keys().any(|name| name.contains("libc.so")), "{:?}", files.keys());
     }

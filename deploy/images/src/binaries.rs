@@ -19,13 +19,13 @@ pub(crate) fn libraries(program: &Path) -> Result<Vec<PathBuf>> {
     parse(&String::from_utf8_lossy(&output.stdout)).with_context(|| program.display().to_string())
 }
 
-/// A copy of a program in `folder`, without what only debuggers read.
+/// A copy of a program in `directory`, without what only debuggers read.
 ///
 /// # Errors
 /// When the program is missing, or `strip` is.
-pub(crate) fn strip(program: &Path, folder: &Path) -> Result<PathBuf> {
+pub(crate) fn strip(program: &Path, directory: &Path) -> Result<PathBuf> {
     program.metadata().with_context(|| format!("{} is not there: build it first", program.display()))?;
-    let copy = folder.join(program.file_name().unwrap_or_default());
+    let copy = directory.join(program.file_name().unwrap_or_default());
     let output = Command::new("strip").arg("--strip-debug").arg("-o").arg(&copy).arg(program).output();
     let output = output.context("could not run strip: apt-get install binutils")?;
     if !output.status.success() {

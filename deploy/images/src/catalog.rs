@@ -36,7 +36,7 @@ impl Catalog {
     /// # Errors
     /// When there is no place for copies of them.
     pub fn new(bin_dir: &Path, envoy: &Path) -> Result<Self> {
-        let stripped = tempfile::tempdir().context("could not make a folder")?;
+        let stripped = tempfile::tempdir().context("could not make a directory")?;
         Ok(Self { bin_dir: bin_dir.to_owned(), envoy: envoy.to_owned(), stripped })
     }
 
@@ -50,7 +50,7 @@ impl Catalog {
         }
         let mut files = Files::default();
         files.add_text("/etc/passwd", USERS);
-        files.add_shared_folder("/tmp");
+        files.add_shared_directory("/tmp");
         files.add_own(AUTHORITIES, "ca-certificates")?;
         let program = if name == "kuma-init" { "kumactl" } else { name };
         let place = format!("/usr/bin/{program}");

@@ -7,14 +7,14 @@ use anyhow::{Context, Result};
 
 use crate::binaries::libraries;
 
-/// Where programs are looked for: `PATH`, and the folders of the administrator.
-const FOLDERS: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
+/// Where programs are looked for: `PATH`, and the directories of the administrator.
+const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
 
 /// What lies at a path of an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
-    /// A folder in which everybody may write, as `/tmp`.
-    SharedFolder,
+    /// A directory in which everybody may write, as `/tmp`.
+    SharedDirectory,
     /// A file of this machine.
     Copy { from: PathBuf, is_executable: bool },
     /// A file with this text.
@@ -61,12 +61,12 @@ impl Files {
         self.0.insert(path.into(), Entry::Link(target.into()));
     }
 
-    /// Adds a folder in which everybody may write.
-    pub fn add_shared_folder(&mut self, path: &str) {
-        self.0.insert(path.into(), Entry::SharedFolder);
+    /// Adds a directory in which everybody may write.
+    pub fn add_shared_directory(&mut self, path: &str) {
+        self.0.insert(path.into(), Entry::SharedDirectory);
     }
 
-    /// Adds the modules that a library of the image loads when it needs them: those in the folder `modules` beside it.
+    /// Adds the modules that a library of the image loads when it needs them: those in the directory `modules` beside it.
     ///
     /// # Errors
     /// When they are not there.
@@ -75,9 +75,9 @@ impl Files {
             |path: &&PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(library));
         let path = self.0.keys().find(is_library).with_context(|| format!("no program here uses {library}"))?;
         let path = path.canonicalize().with_context(|| format!("could not look at {}", path.display()))?;
-        let folder = path.with_file_name(modules);
-        for module in folder.read_dir().with_context(|| format!("could not read {}", folder.display()))? {
-            let module = module.with_context(|| format!("could not read {}", folder.display()))?.path();
+        let directory = path.with_file_name(modules);
+        for module in directory.read_dir().with_context(|| format!("could not read {}", directory.display()))? {
+            let module = module.with_context(|| format!("could not read {}", directory.display()))?.path();
             self.copy(&module, &module, false);
         }
         Ok(())
@@ -99,8 +99,10 @@ impl Files {
 /// When it is not there; it says which Debian package has it.
 pub fn find_program(name: &str, package: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut folders = std::env::split_paths(&path).chain(FOLDERS.map(PathBuf::from));
-    folders.find_map(|folder| Some(folder.join(name)).filter(|path| path.is_file())).context(missing(name, package))
+    let mut directories = std::env::split_paths(&path).chain(DIRECTORIES.map(PathBuf::from));
+    directories
+        .find_map(|directory| Some(directory.join(name)).filter(|path| path.is_file()))
+        .context(missing(name, package))
 }
 
 fn missing(what: &str, package: &str) -> String {

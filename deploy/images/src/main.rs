@@ -13,13 +13,13 @@ use images::{Catalog, IMAGES, write};
 struct Cli {
     /// Which images; all when none is named
     names: Vec<String>,
-    /// Registry and folder, as registry.example.com/mesh
+    /// Registry and directory, as registry.example.com/mesh
     #[arg(long, default_value = "")]
     registry: String,
     /// Tag; the version of the Helm chart by default
     #[arg(long, default_value = env!("CARGO_PKG_VERSION"))]
     tag: String,
-    /// Folder for the files; `oci` beside this program by default
+    /// Directory for the files; `oci` beside this program by default
     #[arg(long)]
     output: Option<PathBuf>,
 }
@@ -37,7 +37,7 @@ async fn main() -> ExitCode {
 
 async fn write_images(Cli { names, registry, tag, output }: Cli) -> Result<()> {
     let program = std::env::current_exe().context("could not find my own executable")?;
-    let bin_dir = program.parent().context("my own executable has no folder")?;
+    let bin_dir = program.parent().context("my own executable has no directory")?;
     let output = output.unwrap_or_else(|| bin_dir.join("oci"));
     let envoy = sandbox::envoy::find_or_fetch(bin_dir).await?;
     let names = if names.is_empty() { IMAGES.map(str::to_owned).to_vec() } else { names };

@@ -14,7 +14,7 @@ use one_zone::OneZone;
 use two_zones::Federation;
 
 /// Starts a control plane, two services and a client behind real Envoys, and shows identities, mTLS
-/// and a permission at work. Everything runs on loopback, without root, in one temporary folder.
+/// and a permission at work. Everything runs on loopback, without root, in one temporary directory.
 #[derive(Debug, Parser)]
 #[command(name = "quickstart")]
 struct Cli {

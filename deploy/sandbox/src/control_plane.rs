@@ -163,7 +163,7 @@ impl ControlPlaneProcess {
         self.told_port = dp_port;
     }
 
-    /// Its folder: certificates, and the store in `data`.
+    /// Its directory: certificates, and the store in `data`.
     pub fn work_dir(&self) -> &Path {
         &self.work_dir
     }

@@ -1,5 +1,5 @@
 //! A mesh of real processes on this machine: control planes, agents with their Envoys, and the
-//! workloads behind them, all on loopback, all in one folder, all gone when it is dropped.
+//! workloads behind them, all on loopback, all in one directory, all gone when it is dropped.
 //!
 //! The quickstart shows it to people; the end-to-end tests ask questions of it.
 
@@ -22,10 +22,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
-pub use ports::{free_port, free_ports};
 pub use calls::{Call, Calls};
 pub use control_plane::{ControlPlaneProcess, ControlPlaneSettings};
 pub use load_balancer::TcpLoadBalancer;
+pub use ports::{free_port, free_ports};
 pub use process::Process;
 pub use proxy::{INBOUND, Proxy, ProxySettings, Upstream, ZoneProxyKind, call};
 pub use replicas::{Place, Replica, ReplicaSettings, Replicas, voters};
@@ -33,7 +33,7 @@ pub use two_zones::TwoZones;
 pub use workload::RunningWorkload;
 pub use zone::{SandboxZone, global_settings, zone_settings};
 
-/// A folder for everything that one mesh of processes leaves on disk.
+/// A directory for everything that one mesh of processes leaves on disk.
 #[derive(Debug)]
 pub struct Sandbox {
     dir: TempDir,
@@ -42,7 +42,7 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// A new folder; the project's binaries are looked for beside the running one, and Envoy is
+    /// A new directory; the project's binaries are looked for beside the running one, and Envoy is
     /// fetched when it is not there yet.
     ///
     /// # Errors
@@ -52,19 +52,19 @@ impl Sandbox {
         rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
         let bin_dir = bin_dir(&["kuma-cp", "kuma-dp", "kumactl"])?;
         let envoy = envoy::find_or_fetch(&bin_dir).await?;
-        Ok(Self { dir: folder()?, bin_dir, envoy })
+        Ok(Self { dir: directory()?, bin_dir, envoy })
     }
 
-    /// A new folder for control planes alone: neither Envoy nor the other binaries are needed.
+    /// A new directory for control planes alone: neither Envoy nor the other binaries are needed.
     ///
     /// # Errors
     /// When `kuma-cp` is missing; it says how to build it.
     pub fn of_control_planes() -> Result<Self> {
         rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-        Ok(Self { dir: folder()?, bin_dir: bin_dir(&["kuma-cp"])?, envoy: PathBuf::new() })
+        Ok(Self { dir: directory()?, bin_dir: bin_dir(&["kuma-cp"])?, envoy: PathBuf::new() })
     }
 
-    /// The folder.
+    /// The directory.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
@@ -92,11 +92,11 @@ impl Drop for Sandbox {
     }
 }
 
-fn folder() -> Result<TempDir> {
-    tempfile::Builder::new().prefix("kuma-").tempdir().context("could not make a folder")
+fn directory() -> Result<TempDir> {
+    tempfile::Builder::new().prefix("kuma-").tempdir().context("could not make a directory")
 }
 
-/// The folder of the project's binaries: that of this process, or (for tests) the one above.
+/// The directory of the project's binaries: that of this process, or (for tests) the one above.
 fn bin_dir(wanted: &[&str]) -> Result<PathBuf> {
     let me = std::env::current_exe().context("could not find my own executable")?;
     for dir in me.ancestors().skip(1).take(2) {

@@ -12,7 +12,7 @@ use crate::control_plane::{ControlPlaneProcess, ControlPlaneSettings};
 use free_ports::free_port;
 
 /// How long anything may take that must happen; a loaded machine is slow.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A replica, by its place in the group. A place is never given twice.
 pub type Place = usize;
@@ -44,7 +44,7 @@ pub struct Replica {
 pub struct Replicas {
     all: BTreeMap<Place, Replica>,
     next: Place,
-    /// The folder of the founder, with the token and the certificate.
+    /// The directory of the founder, with the token and the certificate.
     founder: Option<PathBuf>,
 }
 
@@ -64,7 +64,7 @@ impl Replicas {
         Ok(group)
     }
 
-    /// Starts one more with an empty folder, without waiting.
+    /// Starts one more with an empty directory, without waiting.
     ///
     /// # Errors
     /// When it cannot be started.
@@ -112,7 +112,7 @@ impl Replicas {
     /// # Errors
     /// When it does not become so.
     pub async fn ready(&mut self, place: Place) -> Result<()> {
-        self.at(place)?.control_plane.ready(PATIENCE).await
+        self.at(place)?.control_plane.ready(TIMEOUT).await
     }
 
     /// The places of all replicas, the oldest first.
@@ -155,9 +155,9 @@ impl Replicas {
     /// When it does not become so, with the end of its log.
     pub async fn until(&mut self, place: Place, what: &str, wanted: impl Fn(&Value) -> bool) -> Result<Value> {
         let replica = self.at(place)?;
-        replica.control_plane.until("/raft", PATIENCE, wanted).await.with_context(|| {
+        replica.control_plane.until("/raft", TIMEOUT, wanted).await.with_context(|| {
             let log = replica.control_plane.process().log_tail();
-            format!("replica {place}: {what}: not within {PATIENCE:?}; the end of its log:\n{log}")
+            format!("replica {place}: {what}: not within {TIMEOUT:?}; the end of its log:\n{log}")
         })
     }
 
@@ -174,7 +174,7 @@ impl Replicas {
     /// # Errors
     /// When nobody does for long.
     pub async fn leader_among(&self, places: &[Place]) -> Result<Place> {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut looks = tokio::time::interval(Duration::from_millis(20));
         loop {
             looks.tick().await;
@@ -183,7 +183,7 @@ impl Replicas {
                     return Ok(place);
                 }
             }
-            ensure!(tokio::time::Instant::now() < deadline, "nobody leads within {PATIENCE:?}");
+            ensure!(tokio::time::Instant::now() < deadline, "nobody leads within {TIMEOUT:?}");
         }
     }
 
@@ -225,7 +225,7 @@ impl Replicas {
     /// When nobody does it for long; with the last answer.
     pub async fn change(&self, what: &str, place: Place) -> Result<()> {
         let id = self.get(place)?.id;
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut tries = tokio::time::interval(Duration::from_millis(100));
         loop {
             tries.tick().await;
@@ -237,7 +237,7 @@ impl Replicas {
                     return Ok(());
                 }
                 if tokio::time::Instant::now() > deadline {
-                    bail!("{what} {place}: not within {PATIENCE:?}: {last:#}");
+                    bail!("{what} {place}: not within {TIMEOUT:?}: {last:#}");
                 }
             }
         }

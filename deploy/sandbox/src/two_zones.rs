@@ -20,7 +20,7 @@ const BACKEND_PORT: u16 = 80;
 const BANK_PORT: u16 = 443;
 
 /// How long a change may take to be seen.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The running zones.
 #[derive(Debug)]
@@ -144,7 +144,7 @@ async fn exchange_trust(global: &ControlPlaneProcess, zones: [&SandboxZone; 2]) 
         let is_of_zone = |trust: &&Value| trust["labels"]["kuma.io/zone"] == *name;
         let of_zone = |trusts: &Value| trusts["items"].as_array()?.iter().find(is_of_zone).cloned();
         let path = format!("/meshes/{MESH}/meshtrusts");
-        let trusts = global.until(&path, PATIENCE, |trusts| of_zone(trusts).is_some()).await?;
+        let trusts = global.until(&path, TIMEOUT, |trusts| of_zone(trusts).is_some()).await?;
         let spec = of_zone(&trusts).map(|mut trust| trust["spec"].take()).context("no trust")?;
         let trust = json!({"type": "MeshTrust", "mesh": MESH, "name": format!("zone-{name}"), "spec": spec});
         global.apply(&trust).await?;

@@ -216,7 +216,7 @@ mod tests {
         ] {
             assert_eq!(to_do(own, others).unwrap(), &WHOLE[3 - left..], "{own:?} {others:?}");
         }
-        let stranger = trust("c", "", "");
-        assert!(to_do(&trusting, [&trusting, &stranger]).unwrap_err().contains("replica 2"));
+        let untrusted = trust("c", "", "");
+        assert!(to_do(&trusting, [&trusting, &untrusted]).unwrap_err().contains("replica 2"));
     }
 }

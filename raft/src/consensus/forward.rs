@@ -180,14 +180,14 @@ impl RaftStore {
 }
 
 /// Waits until there is a leader or `stops` resolves. `false` if that takes until `deadline`, or if there
-/// has been no leader for `patience`; after that it waits only for a moment.
+/// has been no leader for `timeout`; after that it waits only for a moment.
 async fn wait_for_leader(
     contact: &mut watch::Receiver<Contact>,
     stops: impl Future<Output = ()>,
-    patience: Duration,
+    timeout: Duration,
     deadline: Instant,
 ) -> bool {
-    let end = (contact.borrow_and_update().since + patience).max(Instant::now() + WAIT_MIN);
+    let end = (contact.borrow_and_update().since + timeout).max(Instant::now() + WAIT_MIN);
     let found = async {
         tokio::select! {
             _ = contact.wait_for(|now| now.leader.is_some()) => {}
@@ -198,8 +198,8 @@ async fn wait_for_leader(
 }
 
 /// Waits until this replica has applied a committed transaction, so that its writer can read it here. After
-/// `patience`, or if a snapshot brought it, the list of changes is empty.
-async fn wait_until_applied(feed: &Feed, revision: Revision, patience: Duration) -> Committed {
+/// `timeout`, or if a snapshot brought it, the list of changes is empty.
+async fn wait_until_applied(feed: &Feed, revision: Revision, timeout: Duration) -> Committed {
     let mut watch = feed.watch(Some(Revision(revision.0 - 1)), KindFilter::All);
     let arrives = async {
         loop {
@@ -211,7 +211,7 @@ async fn wait_until_applied(feed: &Feed, revision: Revision, patience: Duration)
             }
         }
     };
-    let batch = tokio::time::timeout(patience, arrives).await.unwrap_or_else(|_| {
+    let batch = tokio::time::timeout(timeout, arrives).await.unwrap_or_else(|_| {
         tracing::warn!(%revision, "a write was committed, but this replica has not applied it yet");
         None
     });
@@ -234,7 +234,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(2);
+    const TIMEOUT: Duration = Duration::from_secs(2);
 
     /// Waits for a leader after there was none for `alone`. One is elected after `comes`. Returns the
     /// result and the virtual time that it took.
@@ -252,7 +252,7 @@ mod tests {
         };
         let stops = std::future::pending();
         tokio::select! {
-            found = wait_for_leader(&mut contact, stops, PATIENCE, start + deadline) => (found, start.elapsed()),
+            found = wait_for_leader(&mut contact, stops, TIMEOUT, start + deadline) => (found, start.elapsed()),
             () = elected => unreachable!("it waits for ever"),
         }
     }
@@ -260,9 +260,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn after_a_long_time_without_leader_a_write_fails_quickly() {
         let (none, second, long) = (Duration::ZERO, Duration::from_secs(1), Duration::from_secs(60));
-        assert_eq!(waited(none, None, long).await, (false, PATIENCE));
-        assert_eq!(waited(second, None, long).await, (false, PATIENCE - second), "it has waited before");
-        assert_eq!(waited(PATIENCE, None, long).await, (false, WAIT_MIN));
+        assert_eq!(waited(none, None, long).await, (false, TIMEOUT));
+        assert_eq!(waited(second, None, long).await, (false, TIMEOUT - second), "it has waited before");
+        assert_eq!(waited(TIMEOUT, None, long).await, (false, WAIT_MIN));
         assert_eq!(waited(long, None, long).await, (false, WAIT_MIN));
         // A leader that is elected in time is found.
         assert_eq!(waited(none, Some(second), long).await, (true, second));
@@ -275,7 +275,7 @@ mod tests {
     async fn waiting_for_a_leader_ends_when_the_replica_stops() {
         let (_sender, mut contact) = watch::channel(Contact::none());
         let start = Instant::now();
-        assert!(wait_for_leader(&mut contact, async {}, PATIENCE, start + PATIENCE).await);
+        assert!(wait_for_leader(&mut contact, async {}, TIMEOUT, start + TIMEOUT).await);
         assert_eq!(start.elapsed(), Duration::ZERO);
     }
 
@@ -290,18 +290,18 @@ mod tests {
         let mut state = State::new();
         let first = written(&mut state, "a");
         let feed = Feed::new(state.clone());
-        let here = wait_until_applied(&feed, first, PATIENCE).await;
+        let here = wait_until_applied(&feed, first, TIMEOUT).await;
         assert_eq!((here.revision, here.batch.changes.len()), (first, 1));
         let start = Instant::now();
         let second = written(&mut state, "b");
         let arrives = async {
-            tokio::time::sleep(PATIENCE / 2).await;
+            tokio::time::sleep(TIMEOUT / 2).await;
             feed.publish(state.clone());
         };
-        let (later, ()) = tokio::join!(wait_until_applied(&feed, second, PATIENCE), arrives);
-        assert_eq!((later.revision, later.batch.changes.len(), start.elapsed()), (second, 1, PATIENCE / 2));
+        let (later, ()) = tokio::join!(wait_until_applied(&feed, second, TIMEOUT), arrives);
+        assert_eq!((later.revision, later.batch.changes.len(), start.elapsed()), (second, 1, TIMEOUT / 2));
         let third = written(&mut state, "c");
-        let never = wait_until_applied(&feed, third, PATIENCE).await;
+        let never = wait_until_applied(&feed, third, TIMEOUT).await;
         assert_eq!((never.revision, never.batch.changes.len()), (third, 0));
         assert!(feed.snapshot().revision() < third);
     }

@@ -150,8 +150,8 @@ impl<W: FollowerLink> Pipeline<W> {
         Self { link, target, notifier, in_flight: None, is_ready: false, sent: None }
     }
 
-    /// Sends entries, unless they were sent already. `None` if the answer takes longer than `patience`.
-    pub(crate) async fn send(&mut self, rpc: AppendEntriesRequest<TypeConfig>, patience: Duration) -> Option<Answer> {
+    /// Sends entries, unless they were sent already. `None` if the answer takes longer than `timeout`.
+    pub(crate) async fn send(&mut self, rpc: AppendEntriesRequest<TypeConfig>, timeout: Duration) -> Option<Answer> {
         let held = self.notifier.lock().held;
         if held.is_some_and(|pause| self.sent.is_some_and(|sent| sent.elapsed() < pause)) {
             return Some(Err(Unreachable::new(&CutOff).into()));
@@ -163,7 +163,7 @@ impl<W: FollowerLink> Pipeline<W> {
         let in_flight = known.unwrap_or_else(|| InFlight { span: asked, answer: spawn(&self.link, rpc) });
         // Stored here because openraft may drop this future before the answer arrives.
         let in_flight = self.in_flight.insert(in_flight);
-        let answer = tokio::time::timeout(patience, &mut in_flight.answer).await.ok()?;
+        let answer = tokio::time::timeout(timeout, &mut in_flight.answer).await.ok()?;
         self.in_flight = None;
         let answer = match answer {
             Ok(answer) => answer,
@@ -216,7 +216,7 @@ mod tests {
     use crate::format::raft_types::{log_id, vote};
     use crate::format::record::{LogIdRecord, VoteRecord};
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
     const TARGET: ReplicaId = 2;
 
     /// Accepts everything and reports what arrived.
@@ -252,7 +252,7 @@ mod tests {
         let (told, mut came) = unbounded_channel();
         let notifier = AppendNotifier::default();
         let mut pipeline = Pipeline::new(Agreeing(told), TARGET, notifier.clone());
-        pipeline.send(rpc(3, 0, vec![blank(3, 1)]), PATIENCE).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 0, vec![blank(3, 1)]), TIMEOUT).await.unwrap().unwrap();
         came.recv().await.unwrap();
         (notifier, pipeline, came)
     }
@@ -264,9 +264,9 @@ mod tests {
         // Sent by the log; openraft has not asked for it yet.
         assert_eq!(came.recv().await.unwrap(), (leader(3), Some(at(3, 1)), Some(at(3, 2))));
         // A heartbeat does not take the early answer.
-        pipeline.send(rpc(3, 1, Vec::new()), PATIENCE).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap().unwrap();
         assert_eq!(came.recv().await.unwrap().2, None);
-        pipeline.send(rpc(3, 1, vec![blank(3, 2)]), PATIENCE).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, vec![blank(3, 2)]), TIMEOUT).await.unwrap().unwrap();
         assert!(came.try_recv().is_err(), "it is not sent again");
         notifier.appended(&[blank(3, 3)]);
         assert_eq!(came.recv().await.unwrap().1, Some(at(3, 2)));
@@ -290,13 +290,13 @@ mod tests {
         let pause = Duration::from_secs(2);
         notifier.hold(Some(pause));
         notifier.appended(&[blank(3, 2)]);
-        let refused = pipeline.send(rpc(3, 1, Vec::new()), PATIENCE).await.unwrap();
+        let refused = pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap();
         assert!(matches!(refused, Err(RPCError::Unreachable(_))), "{refused:?}");
         assert!(came.try_recv().is_err());
         tokio::time::advance(pause).await;
-        pipeline.send(rpc(3, 1, Vec::new()), PATIENCE).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap().unwrap();
         notifier.hold(None);
-        pipeline.send(rpc(3, 1, Vec::new()), PATIENCE).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap().unwrap();
         let heartbeat = (leader(3), Some(at(3, 1)), None);
         assert_eq!([came.try_recv().unwrap(), came.try_recv().unwrap()], [heartbeat, heartbeat]);
     }
@@ -306,7 +306,7 @@ mod tests {
         let (notifier, mut pipeline, mut came) = ready().await;
         notifier.appended(&[blank(3, 2)]);
         came.recv().await.unwrap();
-        pipeline.send(rpc(3, 1, vec![blank(3, 2), blank(3, 3)]), PATIENCE).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, vec![blank(3, 2), blank(3, 3)]), TIMEOUT).await.unwrap().unwrap();
         assert_eq!(came.recv().await.unwrap().2, Some(at(3, 3)));
     }
 }

@@ -77,9 +77,9 @@ impl RaftStore {
         if !leads && self.raft().trigger().elect().await.is_err() {
             return Reply::Refused(self.fault());
         }
-        let in_vain = self.failed_campaigns().fetch_add(1, Ordering::Relaxed).min(ELECTION_WAIT_DOUBLINGS);
+        let failures = self.failed_campaigns().fetch_add(1, Ordering::Relaxed).min(ELECTION_WAIT_DOUBLINGS);
         let won = metrics.wait_for(|now| now.state == ServerState::Leader);
-        match tokio::time::timeout(ELECTION_WAIT * 2u32.pow(in_vain), won).await {
+        match tokio::time::timeout(ELECTION_WAIT * 2u32.pow(failures), won).await {
             Ok(Ok(_)) => {
                 self.failed_campaigns().store(0, Ordering::Relaxed);
                 Reply::Done

@@ -198,7 +198,7 @@ impl WaitingServer {
     /// Stops and frees the port.
     async fn close(mut self) {
         drop(self.close);
-        // A graceful shutdown also waits for idle strangers.
+        // A graceful shutdown also waits for idle anonymous clients.
         if tokio::time::timeout(ANSWER_MAX, &mut self.task).await.is_err() {
             self.task.abort();
             drop(self.task.await);

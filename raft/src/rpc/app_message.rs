@@ -73,14 +73,14 @@ impl RaftStore {
     }
 
     /// Sends a message to every other replica. Each answer is a future of its own and takes at most
-    /// `patience`.
-    pub fn ask_others(&self, question: &Value, patience: Duration) -> Vec<BoxFuture<'static, AppReply>> {
+    /// `timeout`.
+    pub fn ask_others(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, AppReply>> {
         let others = self.members().into_iter().filter(|(id, _)| *id != self.id());
         others
             .map(|(id, address)| {
                 let (store, question) = (self.clone(), question.clone());
                 let said: BoxFuture<'static, AppReply> = Box::pin(async move {
-                    let answer = store.question(id, &address, &question, patience).await;
+                    let answer = store.question(id, &address, &question, timeout).await;
                     AppReply { id, address, answer }
                 });
                 said
@@ -88,11 +88,11 @@ impl RaftStore {
             .collect()
     }
 
-    async fn question(&self, id: ReplicaId, address: &str, what: &Value, patience: Duration) -> Result<Value, String> {
+    async fn question(&self, id: ReplicaId, address: &str, what: &Value, timeout: Duration) -> Result<Value, String> {
         let open = self.last_reports().app_messages.open.try_acquire();
         let _open = open.map_err(|_| "too many questions to other replicas are open")?;
         let text = serde_json::to_vec(what).map_err(|e| e.to_string())?;
-        match self.call_replica(id, address, &Request::AppMessage(text.into()), patience).await {
+        match self.call_replica(id, address, &Request::AppMessage(text.into()), timeout).await {
             Ok(Reply::AppMessage(text)) => off_thread(move || serde_json::from_slice(&text)).await,
             Ok(Reply::Refused(why)) => Err(why),
             Ok(other) => Err(format!("{address}: unexpected answer {other:?}")),

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use server::limits::{Gate, LimitedListener, ReceiveBuffers};
 use openraft::Snapshot;
+use server::limits::{Gate, LimitedListener, ReceiveBuffers};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -49,7 +49,7 @@ pub(crate) struct Listener(LimitedListener);
 #[derive(Clone, Debug)]
 pub(crate) struct ReloadingServer {
     servers: Arc<Mutex<Servers>>,
-    /// That of Raft. A new certificate can come from a task of the API, whose threads strangers can keep busy.
+    /// That of Raft. A new certificate can come from a task of the API, whose threads anonymous clients can keep busy.
     runtime: Handle,
 }
 
@@ -111,7 +111,7 @@ impl ReloadingServer {
         // By default the connection is closed when 20 calls are cancelled at once. Raft would lose its heartbeats with it.
         let server = grpc_server().http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize));
         let timeout = store.inner().tls_timeout;
-        // Without a router, so that the requests of strangers count whatever their path is.
+        // Without a router, so that the requests of anonymous clients count whatever their path is.
         let service = ReplicaService { store: store.clone(), trusted: trusted.into() };
         let (connections, accepted) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
@@ -200,7 +200,7 @@ impl Service<http::Request<tonic::body::Body>> for ReplicaService {
     }
 }
 
-/// Maximum size of a request to join, in bytes. Longer messages of strangers are not decoded.
+/// Maximum size of a request to join, in bytes. Longer messages of anonymous clients are not decoded.
 const JOIN_BYTES_MAX: usize = 4096;
 
 /// Open calls on one connection. A follower has one for each write that it forwards.

@@ -215,7 +215,7 @@ impl FollowerLink for Way {
 }
 
 /// Longer than it takes to notice a lost message.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 impl RaftNetwork<TypeConfig> for Link {
     async fn append_entries(
@@ -223,7 +223,7 @@ impl RaftNetwork<TypeConfig> for Link {
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<ReplicaId>> {
-        match self.pipeline.send(rpc, PATIENCE).await {
+        match self.pipeline.send(rpc, TIMEOUT).await {
             Some(answer) => answer,
             None => Err(NetworkError::new(&LostMessage(self.way.from, self.way.to)).into()),
         }

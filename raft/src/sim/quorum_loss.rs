@@ -15,11 +15,11 @@ use crate::consensus::proposer::{Proposal, ProposeError};
 use crate::format::raft_types::{Outcome, ReplicaId, encode_txn};
 use crate::format::secret_encryption::Keyring;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn simulated(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
-    let test = async { tokio::time::timeout(PATIENCE, test).await.expect("it happens") };
+    let test = async { tokio::time::timeout(TIMEOUT, test).await.expect("it happens") };
     runtime.expect("a runtime can be built").block_on(test);
 }
 

@@ -11,7 +11,7 @@ use store::{CommitError, Store};
 use store_conformance::fixture::{config, number, put};
 use tempfile::TempDir;
 
-use crate::fixture::{Group, PATIENCE, applied, electing, listening, surely, until};
+use crate::fixture::{Group, TIMEOUT, applied, electing, listening, surely, until};
 use crate::members::{free_addresses, peer, soon};
 use crate::stolen_ca_key::Thief;
 
@@ -26,7 +26,7 @@ async fn rotated(store: &RaftStore) {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, done).await.expect("the authority is replaced");
+    tokio::time::timeout(TIMEOUT, done).await.expect("the authority is replaced");
 }
 
 fn pki(dir: &TempDir) -> String {
@@ -208,7 +208,7 @@ async fn a_ca_rotation_needs_all_replicas_in_the_new_version() {
                 }
             }
         };
-        let why = tokio::time::timeout(PATIENCE, asked).await.expect("an answer");
+        let why = tokio::time::timeout(TIMEOUT, asked).await.expect("an answer");
         assert!(why.contains(&format!("replica {id} {reason}")) && why.contains("nothing was changed"), "{why}");
     };
     refused(&group, "does not answer, bring it back or remove it").await;

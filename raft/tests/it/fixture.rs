@@ -10,11 +10,11 @@ use store_conformance::fixture::canonical;
 use tempfile::TempDir;
 
 /// How long a test waits for an event.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Settings of a single replica. On a loaded machine a write may take long.
 pub(crate) fn alone(dir: &Path) -> RaftSettings {
-    RaftSettings { commit_timeout: PATIENCE, ..RaftSettings::new(dir) }
+    RaftSettings { commit_timeout: TIMEOUT, ..RaftSettings::new(dir) }
 }
 
 pub(crate) async fn open_in(dir: &Path) -> RaftStore {
@@ -33,8 +33,8 @@ pub(crate) fn listening(dir: &Path) -> RaftSettings {
     RaftSettings {
         listen: Some(SocketAddr::from(([127, 0, 0, 1], 0))),
         heartbeat: Duration::from_millis(100),
-        election_timeout_min: PATIENCE,
-        election_timeout_max: PATIENCE * 2,
+        election_timeout_min: TIMEOUT,
+        election_timeout_max: TIMEOUT * 2,
         ..alone(dir)
     }
 }
@@ -61,7 +61,7 @@ pub(crate) async fn surely(store: &RaftStore, txn: Txn) -> Committed {
             }
         }
     };
-    let committed = tokio::time::timeout(PATIENCE, acknowledged).await;
+    let committed = tokio::time::timeout(TIMEOUT, acknowledged).await;
     committed.unwrap_or_else(|_| panic!("no acknowledgement: {:#?}", store.status()))
 }
 
@@ -127,7 +127,7 @@ impl Group {
                 store
             })
         });
-        let (leader, ..) = tokio::time::timeout(PATIENCE, futures::future::select_all(leads)).await.expect("a leader");
+        let (leader, ..) = tokio::time::timeout(TIMEOUT, futures::future::select_all(leads)).await.expect("a leader");
         leader
     }
 
@@ -146,7 +146,7 @@ pub(crate) async fn until(store: &RaftStore, wanted: impl Fn(&Status) -> bool) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    if tokio::time::timeout(PATIENCE, reached).await.is_err() {
+    if tokio::time::timeout(TIMEOUT, reached).await.is_err() {
         panic!("not reached: {:#?}", store.status());
     }
 }

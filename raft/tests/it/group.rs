@@ -143,7 +143,7 @@ async fn the_sixth_replica_reads_and_writes_but_does_not_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stranger_gets_nothing() {
+async fn an_anonymous_client_gets_nothing() {
     let group = Group::of(1).await;
     let other = Group::of(1).await;
     let dir = tempfile::tempdir().unwrap();

@@ -12,10 +12,10 @@ use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::fixture::{Group, PATIENCE, applied, electing, listening, surely, until};
+use crate::fixture::{Group, TIMEOUT, applied, electing, listening, surely, until};
 
 pub(crate) async fn soon<T>(event: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, event).await.expect("it happens")
+    tokio::time::timeout(TIMEOUT, event).await.expect("it happens")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,12 +208,12 @@ async fn messages_reach_all_other_replicas_and_missing_answers_are_marked() {
     let id = second.status().id;
     second.respond(std::sync::Arc::new(move |question| Box::pin(async move { serde_json::json!([id, question]) })));
     let question = serde_json::json!({"what": 1});
-    let said = futures::future::join_all(first.ask_others(&question, PATIENCE)).await;
+    let said = futures::future::join_all(first.ask_others(&question, TIMEOUT)).await;
     let of = |id: u64| said.iter().find(|said| said.id == id).map(|said| said.answer.clone()).unwrap();
     assert_eq!((said.len(), of(id)), (2, Ok(serde_json::json!([id, question]))));
     assert_eq!(of(third.status().id), Err("this replica serves no proxies".to_owned()));
     third.shutdown().await;
-    let said = futures::future::join_all(first.ask_others(&question, PATIENCE)).await;
+    let said = futures::future::join_all(first.ask_others(&question, TIMEOUT)).await;
     assert_eq!(said.iter().filter(|said| said.answer.is_ok()).map(|said| said.id).collect::<Vec<_>>(), [id]);
 }
 
@@ -222,7 +222,7 @@ async fn questions_that_wait_leave_streams_for_raft() {
     let group = Group::of(2).await;
     let (leader, follower) = (group.leader().await, group.follower().await);
     follower.respond(std::sync::Arc::new(|_| Box::pin(std::future::pending())));
-    let questions = (0..1100).flat_map(|_| leader.ask_others(&serde_json::Value::Null, PATIENCE));
+    let questions = (0..1100).flat_map(|_| leader.ask_others(&serde_json::Value::Null, TIMEOUT));
     let mut open: tokio::task::JoinSet<_> = questions.collect();
     assert!(open.join_next().await.unwrap().unwrap().answer.unwrap_err().contains("too many questions"));
     crate::fixture::surely(leader, store::Txn::new().delete(store_conformance::fixture::config("any"))).await;
@@ -235,7 +235,7 @@ async fn messages_are_not_answered_on_the_threads_of_raft() {
     let follower = group.follower().await.clone();
     let thread = |_| futures::FutureExt::boxed(std::future::ready(serde_json::json!(std::thread::current().name())));
     of_api.spawn(async move { follower.respond(std::sync::Arc::new(thread)) }).await.unwrap();
-    let said = futures::future::join_all(group.leader().await.ask_others(&serde_json::Value::Null, PATIENCE)).await;
+    let said = futures::future::join_all(group.leader().await.ask_others(&serde_json::Value::Null, TIMEOUT)).await;
     of_api.shutdown_background();
     assert_eq!(said[0].answer, Ok("api".into()));
 }

@@ -18,8 +18,8 @@ mod status;
 mod tokens;
 mod zones;
 
-pub use envoy_admin::direct_admin::DirectAdmin;
 pub use ::server::http::Connection;
+pub use envoy_admin::direct_admin::DirectAdmin;
 pub use replicas::replica_admin;
 pub use replicas::replica_question::{ReplicaPeers, answer_replica};
 pub use request::auth::administrators_only;

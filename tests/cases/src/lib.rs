@@ -7,14 +7,14 @@ mod obsolete;
 
 use std::path::{Path, PathBuf};
 
-/// The folder of a family of cases; `None`, with a word on standard error, when `KUMA_CASES` is not set.
+/// The directory of a family of cases; `None`, with a word on standard error, when `KUMA_CASES` is not set.
 pub fn family_dir(family: &str) -> Option<PathBuf> {
     let Some(root) = std::env::var_os("KUMA_CASES") else {
         test_support::skip_optional("KUMA_CASES is not set");
         return None;
     };
     let dir = Path::new(&root).join(family);
-    assert!(dir.is_dir(), "KUMA_CASES has no folder {family}");
+    assert!(dir.is_dir(), "KUMA_CASES has no directory {family}");
     Some(dir)
 }
 

@@ -15,12 +15,12 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::group::{Address, Addresses, PATIENCE};
+use crate::group::{Address, Addresses, TIMEOUT};
 use crate::history::{Asked, History, Operation, Seen, Told};
 
 const CLIENTS: u64 = 4;
 
-/// So many values are written into a few resources; then others take their place.
+/// At most this many values are written into a few resources; then others take their place.
 const VALUES_OF_AGE: u64 = 200;
 const KEYS_OF_AGE: u64 = 4;
 
@@ -82,7 +82,7 @@ impl Clients {
         let mut acknowledged = self.acknowledged.subscribe();
         let goal = *acknowledged.borrow() + more;
         let reached = acknowledged.wait_for(|count| *count >= goal);
-        let in_time = tokio::time::timeout(PATIENCE, reached).await.is_ok();
+        let in_time = tokio::time::timeout(TIMEOUT, reached).await.is_ok();
         ensure!(in_time, "{meanwhile}: {} of {more} writes acknowledged", self.acknowledged() + more - goal);
         Ok(())
     }
@@ -100,7 +100,7 @@ impl Clients {
                 for consistent in [true, false] {
                     let start = Instant::now();
                     while !matches!(caller.read(&address, key, consistent).await, Told::Read(_)) {
-                        ensure!(start.elapsed() < PATIENCE, "{} does not answer", address.api);
+                        ensure!(start.elapsed() < TIMEOUT, "{} does not answer", address.api);
                     }
                 }
             }

@@ -8,7 +8,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 /// Where distributions put the library for programs with threads.
-const FOLDERS: [&str; 5] = [
+const DIRECTORIES: [&str; 5] = [
     "/usr/lib/x86_64-linux-gnu/faketime",
     "/usr/lib/aarch64-linux-gnu/faketime",
     "/usr/lib64/faketime",
@@ -24,7 +24,7 @@ const FAR: Duration = Duration::from_secs(3 * 24 * 60 * 60);
 
 /// The library; `Err` is why clocks cannot be set here.
 pub(crate) fn library() -> Result<PathBuf, String> {
-    let places = FOLDERS.iter().map(|folder| Path::new(folder).join(LIBRARY));
+    let places = DIRECTORIES.iter().map(|directory| Path::new(directory).join(LIBRARY));
     places.into_iter().find(|path| path.is_file()).ok_or_else(|| format!("{LIBRARY} is not installed (faketime)"))
 }
 

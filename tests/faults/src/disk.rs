@@ -11,7 +11,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::process::Child;
 
-use crate::group::PATIENCE;
+use crate::group::TIMEOUT;
 
 /// The file that a replica's log grows in, and how far it is in use: zeros are behind.
 pub(crate) fn log_file(work_dir: &Path) -> Result<(PathBuf, usize)> {
@@ -86,7 +86,7 @@ impl Tampered {
             .kill_on_drop(true)
             .spawn();
         let mut strace = strace.map_err(|error| format!("strace: {error}"))?;
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut looks = tokio::time::interval(Duration::from_millis(20));
         loop {
             looks.tick().await;
@@ -107,7 +107,7 @@ impl Tampered {
             // It may have ended with the process.
             kill(Pid::from_raw(process), Signal::SIGINT).ok();
         }
-        let ended = tokio::time::timeout(PATIENCE, self.strace.wait()).await;
+        let ended = tokio::time::timeout(TIMEOUT, self.strace.wait()).await;
         ended.context("strace does not end")?.context("could not wait for strace")?;
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::clock::Clock;
 use crate::wires::Wires;
 
 /// How long anything may take that must happen; a loaded machine is slow.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Where clients find a replica that runs.
 #[derive(Clone, Debug)]
@@ -79,7 +79,7 @@ impl Group {
         Ok(group)
     }
 
-    /// Starts one more with an empty folder and waits until it votes.
+    /// Starts one more with an empty directory and waits until it votes.
     pub(crate) async fn join(&mut self) -> Result<Place> {
         let port = free_port()?;
         let mut variables = self.load_balancer.variables();

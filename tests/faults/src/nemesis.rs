@@ -10,7 +10,7 @@ use crate::checker;
 use crate::clients::Clients;
 use crate::clock;
 use crate::disk;
-use crate::group::{Group, PATIENCE};
+use crate::group::{Group, TIMEOUT};
 use crate::history::{Asked, Operation, Told};
 use crate::latency::Felt;
 use crate::namespaces::Namespaces;
@@ -226,7 +226,7 @@ impl Nemesis {
             return Ok(Done::Skipped(why));
         }
         clients.write_more(self.writes, "with a full disk").await?;
-        let ended = control_plane.process().ended(PATIENCE).await?;
+        let ended = control_plane.process().ended(TIMEOUT).await?;
         let said = group.control_plane(victim)?.process().log_tail();
         ensure!(!ended.success() && said.contains("File too large"), "it ended with {ended} and said\n{said}");
         group.start(victim).await?;
@@ -241,7 +241,7 @@ impl Nemesis {
             Err(why) => return Ok(Done::Skipped(why)),
         };
         clients.write_more(self.writes, "with a failing disk").await?;
-        let ended = group.control_plane(victim)?.process().ended(PATIENCE).await?;
+        let ended = group.control_plane(victim)?.process().ended(TIMEOUT).await?;
         failing.detach().await?;
         let said = group.control_plane(victim)?.process().log_tail();
         ensure!(!ended.success() && said.contains("Input/output error"), "it ended with {ended} and said\n{said}");
@@ -253,16 +253,16 @@ impl Nemesis {
     async fn damage(&mut self, group: &mut Group, clients: &Clients, fault: Fault) -> Result<()> {
         let victim = self.victim(group, false).await?;
         group.kill(victim).await?;
-        let folder = group.control_plane(victim)?.work_dir().to_owned();
+        let directory = group.control_plane(victim)?.work_dir().to_owned();
         if fault == Fault::DamagedLog {
-            disk::damage_log(&folder, &mut self.rng)?;
+            disk::damage_log(&directory, &mut self.rng)?;
         } else {
-            for file in disk::snapshot_files(&folder)? {
+            for file in disk::snapshot_files(&directory)? {
                 disk::flip(&file, &mut self.rng)?;
             }
         }
         group.start(victim).await?;
-        let ended = group.control_plane(victim)?.process().ended(PATIENCE).await?;
+        let ended = group.control_plane(victim)?.process().ended(TIMEOUT).await?;
         let said = group.control_plane(victim)?.process().log_tail();
         if ended.success() || !said.contains("is corrupted") {
             bail!("{fault:?}: it ended with {ended} and said\n{said}");

@@ -10,7 +10,7 @@ use sandbox::{ControlPlaneProcess, Proxy, ProxySettings, RunningWorkload, Upstre
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use crate::group::{Group, PATIENCE};
+use crate::group::{Group, TIMEOUT};
 
 /// Pause between two calls.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -45,7 +45,7 @@ impl Traffic {
             ..ProxySettings::service("default", "client-1", "client", 0)
         };
         let client = launch(group, &client).await?;
-        client.call_until(PATIENCE, |status, _| status == 200).await.context("the client is not let in")?;
+        client.call_until(TIMEOUT, |status, _| status == 200).await.context("the client is not let in")?;
         let (answered, stop) = (Arc::<AtomicU64>::default(), Arc::<AtomicBool>::default());
         let port = client.outbound_port(0).context("no outbound")?;
         let calls = tokio::spawn(call_on(port, Arc::clone(&answered), Arc::clone(&stop)));

@@ -86,7 +86,7 @@ impl Wires {
     pub(crate) fn heal(&self) -> Result<()> {
         match self {
             Self::Relays(board) => board.heal(),
-            Self::Namespaces(namespaces) => namespaces.heal().context("wires cannot be mended")?,
+            Self::Namespaces(namespaces) => namespaces.heal().context("wires cannot be fixed")?,
         }
         Ok(())
     }

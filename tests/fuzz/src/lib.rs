@@ -1,4 +1,4 @@
-//! Every parser that strangers reach, each behind a function that takes any bytes. They must neither panic nor
+//! Every parser that anonymous clients reach, each behind a function that takes any bytes. They must neither panic nor
 //! take long, and what they accept must hold what the functions assert.
 //!
 //! `cargo run -p fuzz` changes the seeds at random; `cargo fuzz` runs the same functions and is guided by what

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 use clap::Parser;
 use fuzz::{Length, TARGETS, Target, run_for};
 
-/// Gives anything to the parsers that strangers reach.
+/// Gives anything to the parsers that anonymous clients reach.
 #[derive(Debug, Parser)]
 struct Flags {
     /// Targets; all by default
@@ -23,7 +23,7 @@ struct Flags {
     /// Repeats a run
     #[arg(long)]
     seed: Option<u64>,
-    /// Writes the seeds into folders of this one, for cargo fuzz, instead of running
+    /// Writes the seeds into directories of this one, for cargo fuzz, instead of running
     #[arg(long)]
     write_seeds: Option<PathBuf>,
     /// Runs the inputs in these files instead, with one target

@@ -1,4 +1,4 @@
-//! Requests of a stranger to the REST API: method, path, query, headers and body.
+//! Requests of an anonymous client to the REST API: method, path, query, headers and body.
 
 use std::sync::{Arc, LazyLock};
 
@@ -17,7 +17,7 @@ use tower::ServiceExt;
 const SECRET: &str = "bm90IGZvciBzdHJhbmdlcnMh";
 
 const ADMINISTRATOR: [u8; 4] = [127, 0, 0, 1];
-const STRANGER: [u8; 4] = [192, 0, 2, 1];
+const ANONYMOUS: [u8; 4] = [192, 0, 2, 1];
 
 /// The API with default settings and a small mesh.
 struct Api {
@@ -82,10 +82,13 @@ pub(crate) fn ask(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let Some(request) = parse(&text) else { return };
     let before = API.store.snapshot().revision();
-    let (_, body) = API.answer(STRANGER, request);
-    assert_eq!(API.store.snapshot().revision(), before, "a stranger has written");
+    let (_, body) = API.answer(ANONYMOUS, request);
+    assert_eq!(API.store.snapshot().revision(), before, "an anonymous client has written");
     // Errors quote the request.
-    assert!(text.contains(SECRET) || !String::from_utf8_lossy(&body).contains(SECRET), "a stranger has read a Secret");
+    assert!(
+        text.contains(SECRET) || !String::from_utf8_lossy(&body).contains(SECRET),
+        "an anonymous client has read a Secret"
+    );
 }
 
 pub(crate) fn requests() -> Vec<Vec<u8>> {

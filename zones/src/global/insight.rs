@@ -61,7 +61,7 @@ pub(super) async fn update(
     kept: usize,
 ) -> Result<(), InsightError> {
     const ROUNDS_MAX: usize = 10;
-    edit_patiently(store, zone, ROUNDS_MAX, |insight| subscription.show(insight, kept)).await?;
+    edit_with_retries(store, zone, ROUNDS_MAX, |insight| subscription.show(insight, kept)).await?;
     subscription.written();
     Ok(())
 }
@@ -80,14 +80,14 @@ pub(super) async fn disconnected(store: Arc<dyn Store>, zone: Arc<str>, mut subs
 /// Writes the end of a call, and tries that for some minutes. Until then other instances refuse the zone.
 async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight)) {
     const ROUNDS_MAX: usize = 1200;
-    if let Err(error) = edit_patiently(store, zone, ROUNDS_MAX, change).await {
+    if let Err(error) = edit_with_retries(store, zone, ROUNDS_MAX, change).await {
         tracing::warn!(zone, %error, "could not write that a call of a zone ended");
     }
 }
 
 /// Changes an existing insight, with pauses after failures. Other calls with the token of the zone can make a write fail, but their budget
 /// lets them do that only in bursts.
-async fn edit_patiently(
+async fn edit_with_retries(
     store: &dyn Store,
     zone: &str,
     rounds: usize,

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use server::limits::LogLimit;
 use model::Kind;
+use server::limits::LogLimit;
 use tokio::sync::mpsc;
 use tonic::Status;
 

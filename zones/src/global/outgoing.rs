@@ -8,9 +8,9 @@ use tokio_stream::wrappers::{ReceiverStream, WatchStream};
 use tonic::Status;
 use wire::zone_link::{Changes, GlobalMessage, Received, Request, global_message};
 
-/// So many messages with changes wait; then changes gather in the store's feed, where they cost nothing.
+/// At most this many messages with changes wait; then changes gather in the store's feed, where they cost nothing.
 const CHANGES_LEN_MAX: usize = 8;
-/// So many questions wait; then others are refused.
+/// At most this many questions wait; then others are refused.
 const REQUESTS_LEN_MAX: usize = 64;
 
 /// Where messages to a zone are put.

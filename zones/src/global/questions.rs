@@ -10,7 +10,7 @@ use wire::zone_link::{Answer, Request, answer, request};
 /// of large meshes have some tens of megabytes.
 const ANSWERS_LEN_MAX: usize = 40 << 20;
 static OF_ALL_ZONES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(5 * ANSWERS_LEN_MAX)));
-/// So many characters of an error are kept.
+/// At most this many characters of an error are kept.
 const REASON_LEN_MAX: usize = 2000;
 
 /// Why a zone did not answer.

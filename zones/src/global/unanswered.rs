@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// So many are remembered one by one. A zone answers in order, so later ones are remembered as one.
+/// At most this many are remembered one by one. A zone answers in order, so later ones are remembered as one.
 const ENTRIES_MAX: usize = 1024;
 
 /// Changes that were sent.

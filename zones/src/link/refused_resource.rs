@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use server::limits::LogLimit;
 use model::{Key, Kind, registry};
 use serde::{Deserialize, Serialize};
+use server::limits::LogLimit;
 use store::State;
 use wire::zone_link as proto;
 
@@ -24,11 +24,11 @@ pub struct RefusedResource {
     pub reason: String,
 }
 
-/// So many refused resources are remembered. More have one cause.
+/// Maximum number of rejections kept.
 const REFUSED_MAX: usize = 100;
 /// And none after so many bytes of text, because the list is stored again with each message.
 const REFUSED_LEN_MAX: usize = 32 << 10;
-/// So many bytes of a name, or of a reason, are remembered: the other side may have sent anything.
+/// At most this many bytes of a name, or of a reason, are remembered: the other side may have sent anything.
 const TEXT_LEN_MAX: usize = 1000;
 
 pub(super) static WARNINGS: LogLimit = LogLimit::for_refusals();
@@ -46,7 +46,7 @@ impl RefusedResource {
     }
 
     /// What a zone did not take, with the name that it has at the global control plane, whose state this is. The zone
-    /// chooses the resource and strangers can ask for the result, so no spec is read for it.
+    /// chooses the resource and anonymous clients can ask for the result, so no spec is read for it.
     #[must_use]
     pub fn at_global(self, state: &State, zone: &str) -> Self {
         let (peer, kind) = (ZonePeer::new(zone), registry::by_name(&self.kind));

@@ -106,7 +106,7 @@ spec:
     {{- include "kuma.controlPlane.volumes" . | nindent 4 }}
 {{- end }}
 
-{{/* Folders, not single files, are mounted: so a new certificate is seen without a restart. */}}
+{{/* Directories, not single files, are mounted: so a new certificate is seen without a restart. */}}
 {{- define "kuma.controlPlane.mounts" -}}
 {{- $cp := .Values.controlPlane -}}
 - {name: config, mountPath: /etc/kuma.io/kuma-control-plane, readOnly: true}

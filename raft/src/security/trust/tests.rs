@@ -106,7 +106,7 @@ fn two_replicas_rotate_the_ca_step_by_step() {
 #[test]
 fn repeated_steps_change_nothing_and_wrong_ones_fail() {
     let (dir, pki) = founded();
-    let stranger = Pki::generate().unwrap().trusted()[0];
+    let untrusted = Pki::generate().unwrap().trusted()[0];
     let (new, trust) = pki.trust_step().unwrap();
     let show = CaRotationStep::UseNew { authority: new, generation: 1 };
     let rely = CaRotationStep::DropOld { authority: new };
@@ -122,8 +122,8 @@ fn repeated_steps_change_nothing_and_wrong_ones_fail() {
         let after = pki.to_text();
         take(&pki, &dir, step).unwrap();
         assert_eq!(pki.to_text(), after);
-        refused(&CaRotationStep::UseNew { authority: stranger, generation: 9 });
-        refused(&CaRotationStep::DropOld { authority: stranger });
+        refused(&CaRotationStep::UseNew { authority: untrusted, generation: 9 });
+        refused(&CaRotationStep::DropOld { authority: untrusted });
     }
     refused(&CaRotationStep::TrustNew { certificate: "x".to_owned(), key: "y".to_owned() });
 }

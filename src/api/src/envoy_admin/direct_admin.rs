@@ -18,7 +18,6 @@ use std::time::Duration;
 use identity::client_tls::{Trust, client_config};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts, proxy_host};
-use server::limits::{Lookups, RequestQueue};
 use model::address::is_remote;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -27,6 +26,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder};
 use rustls::ClientConfig;
 use serde::Deserialize;
+use server::limits::{Lookups, RequestQueue};
 use store::Store;
 
 use crate::control_plane::{AdminAnswer, AdminRequest, EnvoyAdmin, EnvoyAdminError};

@@ -39,7 +39,7 @@ impl DataplaneView {
 
     /// The rules that policies of a kind produce for the dataplane; `None` without such policies.
     pub(super) fn rules(&self, kind: Kind) -> Option<Rules> {
-        Some(self.mesh.policies().book(kind)?.rules(&self.entry.subject, Shadow::Excluded))
+        Some(self.mesh.policies().rules_for(kind)?.rules(&self.entry.subject, Shadow::Excluded))
     }
 
     pub(super) fn resource(&self) -> &Resource {

@@ -40,18 +40,18 @@ pub(crate) enum ReplicaQuestion {
 }
 
 impl ReplicaQuestion {
-    /// Asks the other replicas, each with the timeout `patience`. The answers arrive independently.
+    /// Asks the other replicas, each with the timeout `timeout`. The answers arrive independently.
     pub(crate) fn ask<A: DeserializeOwned + 'static>(
         &self,
         api: &ApiState,
-        patience: Duration,
+        timeout: Duration,
     ) -> Vec<BoxFuture<'static, ReplicaReply<A>>> {
         let Some(peers) = &api.peers else { return Vec::new() };
         let question = serde_json::to_value(self).unwrap_or_else(|error| {
             tracing::error!(%error, "could not write a question to the other replicas");
             Value::Null
         });
-        peers.ask(&question, patience).into_iter().map(|reply| reply.map(read).boxed()).collect()
+        peers.ask(&question, timeout).into_iter().map(|reply| reply.map(read).boxed()).collect()
     }
 }
 

@@ -7,11 +7,11 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http::{HeaderMap, Uri, header};
-use server::http::{Connection, TlsServerName};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{Action, LocalRequest, User};
-use server::limits::LogLimit;
 use model::{Key, Kind, Timestamp};
+use server::http::{Connection, TlsServerName};
+use server::limits::LogLimit;
 use store::{Snapshot, Txn};
 
 use crate::request::call::Call;

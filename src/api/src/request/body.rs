@@ -6,8 +6,8 @@ use axum::body::{Body, Bytes};
 use http::{HeaderMap, header};
 use http_body_util::{BodyExt, Limited};
 use identity::{AccessRules, Action, User};
-use server::limits::Client;
 use model::Kind;
+use server::limits::Client;
 
 use crate::response::errors::{Problem, Refusal};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
-use server::limits::{Client, PoolError};
 use model::{Key, Kind, Resource, registry};
+use server::limits::{Client, PoolError};
 use store::{Atomicity, Snapshot};
 
 use crate::request::auth::UserToken;

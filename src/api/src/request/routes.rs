@@ -12,8 +12,8 @@ use axum::routing::{MethodFilter, on};
 use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderMap, Method, header};
-use server::http::Connection;
 use identity::User;
+use server::http::Connection;
 use server::limits::Client;
 
 use crate::request::auth;

@@ -45,7 +45,9 @@ where
         txn.ops.append(&mut checked.txn.ops);
         match call.api.store.commit(call.authorize(txn)?).await {
             Ok(committed) => return Ok((checked, committed.revision)),
-            Err(CommitError::Guard(failure)) if is_of_rights(&failure, key) && attempts.next().is_some() => {
+            Err(CommitError::Guard(failure))
+                if is_authorization_conflict(&failure, key) && attempts.next().is_some() =>
+            {
                 state = call.acknowledged_state().await?;
             }
             Err(error) => return Err(Problem::from_commit(checked.title, key, &error).of_precondition(expected)),
@@ -54,7 +56,7 @@ where
 }
 
 /// Whether another resource has changed, which decides about the rights of the user.
-fn is_of_rights(failure: &GuardFailure, written: &Key) -> bool {
+fn is_authorization_conflict(failure: &GuardFailure, written: &Key) -> bool {
     let (GuardFailure::Exists(key) | GuardFailure::Missing(key) | GuardFailure::Version { key, .. }) = failure else {
         return false;
     };

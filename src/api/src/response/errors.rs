@@ -6,9 +6,9 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
-use server::limits::PoolError;
 use model::{Key, Violation, Violations, shortened};
 use serde::Serialize;
+use server::limits::PoolError;
 use store::{CommitError, GuardFailure, ReadError};
 
 use crate::response::json;

@@ -30,9 +30,9 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     api: &ApiState,
     zone: &str,
     question: ZoneQuestion,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<Option<T>, NoAnswer> {
-    let list = ask_wherever_it_is(api, zone, question, patience).await?;
+    let list = ask_wherever_it_is(api, zone, question, time_limit).await?;
     list.map(|list| parse(&list).map_err(NoAnswer::Refused)).transpose()
 }
 
@@ -41,27 +41,27 @@ pub(crate) async fn ask_for_page(
     api: &ApiState,
     zone: &str,
     question: ZoneQuestion,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<String, NoAnswer> {
-    Ok(ask_wherever_it_is(api, zone, question, patience).await?.unwrap_or_default())
+    Ok(ask_wherever_it_is(api, zone, question, time_limit).await?.unwrap_or_default())
 }
 
 async fn ask_wherever_it_is(
     api: &ApiState,
     zone: &str,
     question: ZoneQuestion,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<Option<String>, NoAnswer> {
-    let late = || ZoneReply::Refused(format!("no answer within {patience:?}"));
+    let late = || ZoneReply::Refused(format!("no answer within {time_limit:?}"));
     let here = match &api.zones {
-        Some(zones) => timeout(patience, ask_here(&**zones, zone, question.clone())).await.unwrap_or_else(|_| late()),
+        Some(zones) => timeout(time_limit, ask_here(&**zones, zone, question.clone())).await.unwrap_or_else(|_| late()),
         None => ZoneReply::NotConnected,
     };
     if let Some(answer) = outcome(here) {
         return answer;
     }
     let forwarded = ReplicaQuestion::Zone { zone: zone.to_owned(), question };
-    let mut replies: FuturesUnordered<_> = forwarded.ask::<ZoneReply>(api, patience).into_iter().collect();
+    let mut replies: FuturesUnordered<_> = forwarded.ask::<ZoneReply>(api, time_limit).into_iter().collect();
     let mut silent = Vec::new();
     while let Some(reply) = replies.next().await {
         match reply.answer {

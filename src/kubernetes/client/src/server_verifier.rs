@@ -90,8 +90,8 @@ mod tests {
     #[test]
     fn the_api_server_needs_a_short_chain_to_the_current_authority() {
         let [former, current] = [(); 2].map(|()| generate_simple_self_signed(["api".to_owned()]).unwrap().cert);
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("ca.crt");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("ca.crt");
         let mut config = Config::new("https://api".parse().unwrap());
         (config.root_cert, config.root_cert_file) = (Some(vec![former.der().to_vec()]), Some(file.clone()));
         let verifier = ServerVerifier::new(&config).unwrap();

@@ -50,14 +50,14 @@ impl fmt::Display for Action {
 
 /// Why it was not done.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ActionFault {
+pub(crate) enum ActionError {
     #[error(transparent)]
     Api(#[from] ApiError),
     #[error(transparent)]
     Sidecar(#[from] SidecarAway),
 }
 
-impl ActionFault {
+impl ActionError {
     /// How long the API server wants to be left alone.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         if let Self::Api(error) = self { error.retry_after() } else { None }
@@ -66,7 +66,7 @@ impl ActionFault {
 
 impl TaskContext {
     /// Does it.
-    pub(crate) async fn do_action(&self, action: &Action) -> Result<(), ActionFault> {
+    pub(crate) async fn do_action(&self, action: &Action) -> Result<(), ActionError> {
         match action {
             Action::Annotate { namespace, name, keys } => {
                 let annotations: Map<_, _> = keys.iter().map(|key| ((*key).to_owned(), "true".into())).collect();

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_convert::objects::{PodView, ServiceView};
-use server::limits::Priority;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus};
 use model::labels::IS_HEADLESS_SERVICE;
 use model::registry::DATAPLANE;
 use model::{Key, Resource};
+use server::limits::Priority;
 
 use crate::plan::is_generated;
 use crate::work::{Work, source_of};

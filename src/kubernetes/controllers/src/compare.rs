@@ -43,7 +43,7 @@ impl Wanted {
         // The webhooks do not see what the control plane writes. Routes are checked where their author is told.
         let mut faults = labels::check_size(&object.labels);
         if let Some(networking) = spec.get::<Dataplane>().and_then(|dataplane| dataplane.networking.as_ref()) {
-            faults.nest("networking", networking.size_faults());
+            faults.nest("networking", networking.size_violations());
         } else if !kind.is_policy {
             let document = Document { mesh: &object.mesh, name: &object.name, labels: &object.labels, spec: &spec };
             faults.append((kind.codec.validate)(&document));
@@ -155,7 +155,7 @@ pub(crate) struct NotOwned {
 }
 
 /// The path where objects of this kind and namespace are.
-pub(crate) fn folder(key: &Key) -> String {
+pub(crate) fn directory(key: &Key) -> String {
     let namespace = key.name.rsplit_once('.').map_or("", |(_, namespace)| namespace);
     crd::path(key.kind, namespace)
 }
@@ -163,7 +163,7 @@ pub(crate) fn folder(key: &Key) -> String {
 /// The path of the object of a resource.
 pub(crate) fn path(key: &Key) -> String {
     let name = key.name.rsplit_once('.').map_or(&*key.name, |(name, _)| name);
-    format!("{}/{name}", folder(key))
+    format!("{}/{name}", directory(key))
 }
 
 #[cfg(test)]

@@ -7,23 +7,23 @@ mod inputs;
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
-use kubernetes_convert::objects::ObjectMeta;
 use kubernetes_client::{Backoff, Collection, KubernetesApi};
+use kubernetes_convert::objects::ObjectMeta;
 use kubernetes_store::KubernetesStore;
-use server::limits::FairQueue;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use serde_json::json;
+use server::limits::FairQueue;
 use store::{KindFilter, Leadership, Store};
 use tokio::time::Instant;
 
 use crate::objects::watch;
 use crate::runner::{KubernetesControllerSettings, until};
-use crate::write::{WriteFault, write};
+use crate::write::{WriteError, write};
 use cluster::{Cluster, Owner, RouteNews};
 use discovery::ServedKinds;
 use inputs::{RoutePlan, plan};
 
-/// So many changes are taken at most between two conversions.
+/// At most this many changes are taken at most between two conversions.
 const NEWS_MAX: usize = 256;
 
 /// Keeps the MeshHTTPRoutes of all routes, while this process leads. A cluster without the Gateway API has none.
@@ -103,7 +103,7 @@ async fn keep(
     served: &ServedKinds,
     cluster: &Cluster,
     owner: &Owner,
-) -> Result<(), WriteFault> {
+) -> Result<(), WriteError> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
     let (inputs, owner, state, settings) =
         (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());

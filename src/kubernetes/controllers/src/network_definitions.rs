@@ -1,9 +1,9 @@
 //! NetworkAttachmentDefinitions: by them Multus calls the CNI plugin for Pods, where it is no part of the cluster's network.
 
 use futures::StreamExt;
+use kubernetes_client::{ApiError, Backoff, Collection, KubernetesApi};
 use kubernetes_convert::annotations::SIDECAR_INJECTION;
 use kubernetes_convert::objects::MetadataView;
-use kubernetes_client::{ApiError, Backoff, Collection, KubernetesApi};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -66,7 +66,7 @@ async fn follow(api: &KubernetesApi) {
 }
 
 async fn change(api: &KubernetesApi, namespace: &str, is_wanted: bool) -> Result<(), ApiError> {
-    let folder = format!("{API}/namespaces/{namespace}/{PLURAL}");
+    let directory = format!("{API}/namespaces/{namespace}/{PLURAL}");
     let definition = json!({
         "apiVersion": "k8s.cni.cncf.io/v1",
         "kind": "NetworkAttachmentDefinition",
@@ -74,9 +74,9 @@ async fn change(api: &KubernetesApi, namespace: &str, is_wanted: bool) -> Result
         "spec": {"config": ""},
     });
     let done = if is_wanted {
-        api.create::<Value>(&folder, &definition).await.map(drop)
+        api.create::<Value>(&directory, &definition).await.map(drop)
     } else {
-        api.delete(&format!("{folder}/{NAME}"), json!({})).await.map(drop)
+        api.delete(&format!("{directory}/{NAME}"), json!({})).await.map(drop)
     };
     match done {
         // The watch has not told it yet.

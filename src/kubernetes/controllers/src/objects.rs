@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::stream::{self, BoxStream, StreamExt};
+use kubernetes_client::{Collection, KubernetesApi, WatchEvent, Watched, Watcher};
 use kubernetes_convert::controllers::gateway_api::{HttpRouteView, ReferenceGrantView};
 use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
-use kubernetes_client::{Collection, KubernetesApi, WatchEvent, Watched, Watcher};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use futures::future::{AbortHandle, abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
-use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_client::{Backoff, Collection, KubernetesApi, WatchEvent, Watcher};
+use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_store::KubernetesStore;
-use server::limits::{FairQueue, Priority};
 use model::labels::WORKLOAD as WORKLOAD_LABEL;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Change as StoredChange, Kind, Resource};
+use server::limits::{FairQueue, Priority};
 use store::{Event, KindFilter, Store};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
@@ -29,9 +29,9 @@ use crate::view::ClusterView;
 use crate::work::{Work, source_of};
 use crate::{gateway_api, network_definitions};
 
-/// So many changes of the cluster wait at most; then the API server waits with others.
+/// At most this many changes of the cluster wait at most; then the API server waits with others.
 const NEWS_MAX: usize = 256;
-/// So many collections are followed.
+/// At most this many collections are followed.
 const COLLECTIONS: usize = 5;
 /// Beyond `concurrency`, tasks can begin up to so many times that number, see [`Running::has_room`].
 const OVERFLOW: usize = 4;
@@ -47,7 +47,7 @@ pub struct KubernetesControllerSettings {
     pub allowed_namespaces: Vec<String>,
     /// Name of the zone.
     pub zone: String,
-    /// So many objects are written at the same time, and one more for each namespace that would have to wait.
+    /// At most this many objects are written at the same time, and one more for each namespace that would have to wait.
     pub concurrency: usize,
     /// Names this process in events.
     pub instance: String,

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::actions::Sidecars;
 use crate::events::Report;
 use crate::plan::Plan;
-use crate::write::{WriteFault, Written, write};
+use crate::write::{WriteError, Written, write};
 
 /// What came out of a task.
 #[derive(Debug)]
@@ -52,14 +52,14 @@ impl TaskContext {
                     tracing::debug!(%kind, %name, ?written, "written");
                     None
                 }
-                Err(WriteFault::NotOwned(fault)) => {
+                Err(WriteError::NotOwned(fault)) => {
                     tracing::warn!(%kind, %name, reason = %fault, "a resource of this name exists and was not made by a controller");
                     report("FailedToGenerateMeshService", true, fault.to_string())
                 }
                 Err(fault) => {
                     tracing::warn!(%kind, %name, reason = %fault, "could not write a resource, will retry");
                     outcome =
-                        Outcome::Failed(if let WriteFault::Api(error) = &fault { error.retry_after() } else { None });
+                        Outcome::Failed(if let WriteError::Api(error) = &fault { error.retry_after() } else { None });
                     None
                 }
             };
@@ -78,8 +78,8 @@ impl TaskContext {
 
     /// Tells the user. Nobody waits for it, so it is not repeated.
     async fn report(&self, report: &Report) {
-        let (folder, event) = report.event(&self.instance);
-        if let Err(error) = self.api.create::<Value>(&folder, &event).await {
+        let (directory, event) = report.event(&self.instance);
+        if let Err(error) = self.api.create::<Value>(&directory, &event).await {
             tracing::debug!(%error, reason = report.reason, "could not create an event");
         }
     }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kubernetes_client::WatchEvent;
 use kubernetes_convert::annotations::mesh_of;
 use kubernetes_convert::controllers::CniPods;
 use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
-use kubernetes_client::WatchEvent;
 
 use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
@@ -237,7 +237,8 @@ mod tests {
                 let metadata = ObjectMeta { namespace: "shop".into(), name: name.to_string(), ..ObjectMeta::default() };
                 Arriving(EndpointSliceView { metadata, ..EndpointSliceView::default() })
             };
-            let list = kubernetes_client::ObjectList { items: names.map(slice).collect(), metadata: Default::default() };
+            let list =
+                kubernetes_client::ObjectList { items: names.map(slice).collect(), metadata: Default::default() };
             view.take(ClusterNews::EndpointSlices(WatchEvent::Relisted(list)), &mut work);
         }
         assert_eq!(view.namespaces["shop"].slices.len(), 2);

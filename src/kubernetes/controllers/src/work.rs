@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use kubernetes_convert::annotations::ZONE_PROXY_TYPE;
 use kubernetes_convert::controllers::CniPods;
 use kubernetes_convert::objects::{EndpointSliceView, PodView, ServiceView};
-use server::limits::QueueItem;
 use model::Resource;
 use model::labels::SERVICE_NAME;
 use model::registry::{DATAPLANE, WORKLOAD};
+use server::limits::QueueItem;
 
 use crate::view::NamespaceView;
 
-/// So many changes of each kind wait for their search. Beyond that, everything in the namespace is looked at.
+/// At most this many changes of each kind wait for their search. Beyond that, everything in the namespace is looked at.
 const UNSEARCHED_MAX: usize = 1024;
 /// The same for a selector with more labels.
 const SELECTOR_LEN_MAX: usize = 16;

@@ -3,7 +3,7 @@
 use kubernetes_client::{ApiError, KubernetesApi};
 use serde_json::{Value, json};
 
-use crate::compare::{NotOwned, Wanted, folder, path};
+use crate::compare::{NotOwned, Wanted, directory, path};
 use crate::plan::Change;
 
 /// How often an object is read again because somebody else has written it.
@@ -19,7 +19,7 @@ pub(crate) enum Written {
 
 /// Why an object was not written.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WriteFault {
+pub(crate) enum WriteError {
     #[error(transparent)]
     NotOwned(#[from] NotOwned),
     #[error(transparent)]
@@ -31,14 +31,14 @@ pub(crate) enum WriteFault {
 }
 
 /// Does one write.
-pub(crate) async fn write(api: &KubernetesApi, change: &Change) -> Result<Written, WriteFault> {
+pub(crate) async fn write(api: &KubernetesApi, change: &Change) -> Result<Written, WriteError> {
     match change {
         Change::Create(wanted) => match create(api, wanted).await {
             Err(error) if error.status().is_some_and(|status| status.is_already_exists()) => update(api, wanted).await,
             created => Ok(created?),
         },
         Change::Update(wanted) => match update(api, wanted).await {
-            Err(WriteFault::Api(error)) if error.is_not_found() => Ok(create(api, wanted).await?),
+            Err(WriteError::Api(error)) if error.is_not_found() => Ok(create(api, wanted).await?),
             updated => updated,
         },
         Change::Delete(key) => Ok(delete(api, &path(key)).await?),
@@ -53,12 +53,12 @@ async fn delete(api: &KubernetesApi, path: &str) -> Result<Written, ApiError> {
 }
 
 async fn create(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, ApiError> {
-    api.create::<Value>(&folder(&wanted.key), &wanted.document()).await.map(|_| Written::Created)
+    api.create::<Value>(&directory(&wanted.key), &wanted.document()).await.map(|_| Written::Created)
 }
 
 /// An object whose new content is refused is deleted. Otherwise the author of its source could keep what it says for ever: an
 /// address that belongs to somebody else by now, or a backend whose ReferenceGrant is gone.
-async fn update(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, WriteFault> {
+async fn update(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, WriteError> {
     let path = path(&wanted.key);
     for _ in 0..ATTEMPTS_MAX {
         let mut object: Value = api.get(&path).await?;
@@ -78,5 +78,5 @@ async fn update(api: &KubernetesApi, wanted: &Wanted) -> Result<Written, WriteFa
             }
         }
     }
-    Err(WriteFault::Contended(path))
+    Err(WriteError::Contended(path))
 }

@@ -1,5 +1,5 @@
 //! What a control plane needs of its cluster: the definitions of its kinds, and rights. What is missing is named with the
-//! command that mends it.
+//! command that fixes it.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ pub enum KubernetesStoreError {
     Api(#[from] ApiError),
 }
 
-/// Sorts the errors of the first lists by what mends them.
+/// Sorts the errors of the first lists by what fixes them.
 pub(crate) fn diagnose(errors: Vec<(Kind, ApiError)>) -> Result<(), KubernetesStoreError> {
     let (mut definitions, mut rights) = (Vec::new(), Vec::new());
     for (kind, error) in errors {

@@ -19,7 +19,7 @@ use crate::object::StoredObject;
 /// How often a transaction is tried while others write the same objects.
 const ATTEMPTS_MAX: usize = 20;
 /// How long a write waits for an API server that has too much to do.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Writes one transaction.
 pub(crate) struct Writer<'a> {
@@ -158,8 +158,8 @@ impl Writer<'_> {
     async fn create(&self, id: &ObjectId, resource: &Resource) -> Result<Outcome, WriteError> {
         let (_, name) = self.locations.split(id)?;
         let object = document::new_object(resource, name, self.owner(resource));
-        let folder = self.locations.folder(id)?;
-        self.patiently(|| self.api.create(&folder, &object)).await.map(Outcome::Stored)
+        let directory = self.locations.directory(id)?;
+        self.with_retries(|| self.api.create(&directory, &object)).await.map(Outcome::Stored)
     }
 
     async fn update(&self, id: &ObjectId, before: &Resource, after: &Resource) -> Result<Outcome, WriteError> {
@@ -173,7 +173,7 @@ impl Writer<'_> {
         let version = known.version.to_string();
         operations.insert(0, json!({"op": "replace", "path": "/metadata/resourceVersion", "value": version}));
         let operations = Value::from(operations);
-        match self.patiently(|| self.api.patch(&path, &operations)).await {
+        match self.with_retries(|| self.api.patch(&path, &operations)).await {
             Err(WriteError::NotFound(_)) => Err(WriteError::Conflict),
             answer => answer.map(Outcome::Stored),
         }
@@ -184,7 +184,7 @@ impl Writer<'_> {
         let path = self.locations.path(id)?;
         let Some(known) = self.mirror.object(id) else { return Ok(Outcome::Gone) };
         let preconditions = json!({"uid": known.uid, "resourceVersion": known.version.to_string()});
-        let answer = match self.patiently(|| self.api.delete(&path, preconditions.clone())).await {
+        let answer = match self.with_retries(|| self.api.delete(&path, preconditions.clone())).await {
             Err(WriteError::NotFound(_)) => return Ok(Outcome::Gone),
             answer => answer?,
         };
@@ -195,7 +195,7 @@ impl Writer<'_> {
 
     async fn read_again(&self, id: &ObjectId) -> Result<Vec<Observation>, WriteError> {
         let path = self.locations.path(id)?;
-        let object = match self.patiently(|| self.api.get(&path)).await {
+        let object = match self.with_retries(|| self.api.get(&path)).await {
             Err(WriteError::NotFound(_)) => None,
             answer => Some(answer?),
         };
@@ -215,11 +215,11 @@ impl Writer<'_> {
     }
 
     /// Repeats a request while the API server has too much to do.
-    async fn patiently<T, F>(&self, request: impl Fn() -> F) -> Result<T, WriteError>
+    async fn with_retries<T, F>(&self, request: impl Fn() -> F) -> Result<T, WriteError>
     where
         F: Future<Output = Result<T, ApiError>>,
     {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut backoff = Backoff::default();
         loop {
             let error = match request().await {

@@ -32,7 +32,7 @@ pub(crate) struct KnownObjects {
     deleted: BTreeMap<String, Kind>,
     /// Objects that this process is writing.
     writing: BTreeSet<ObjectId>,
-    /// What watches told of those in the meantime.
+    /// Watch events buffered during our write.
     waiting: Vec<(Kind, WatchEvent<StoredObject>)>,
     /// Those that a list did not have in the meantime, with the version of that list.
     unlisted: BTreeMap<ObjectId, u64>,

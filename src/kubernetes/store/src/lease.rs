@@ -89,15 +89,15 @@ impl Lease {
 /// A process that wants to lead.
 pub(crate) struct Candidate {
     api: KubernetesApi,
-    folder: String,
+    directory: String,
     settings: ElectionSettings,
     leadership: watch::Sender<Leadership>,
 }
 
 impl Candidate {
     pub(crate) fn new(api: KubernetesApi, namespace: &str, settings: ElectionSettings) -> Self {
-        let folder = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
-        Self { api, folder, settings, leadership: watch::Sender::new(Leadership { term: 1, leads: false }) }
+        let directory = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
+        Self { api, directory, settings, leadership: watch::Sender::new(Leadership { term: 1, leads: false }) }
     }
 
     pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
@@ -179,7 +179,7 @@ impl Candidate {
 
     /// Waits until the holder gives the Lease back or does not renew it, and takes it.
     async fn wait_until_taken(&self) -> Lease {
-        let collection = Collection::new(&self.folder).with_field("metadata.name", NAME);
+        let collection = Collection::new(&self.directory).with_field("metadata.name", NAME);
         let mut watcher = Watcher::<Lease>::new(self.api.clone(), collection);
         let mut current: Option<Lease> = None;
         let mut seen = Instant::now();
@@ -216,7 +216,7 @@ impl Candidate {
                 "metadata": {"name": NAME},
                 "spec": self.spec(&Lease::default(), 0),
             });
-            return self.api.create(&self.folder, &object).await;
+            return self.api.create(&self.directory, &object).await;
         };
         let mut spec = self.spec(lease, lease.term());
         spec["acquireTime"] = now().into();
@@ -254,7 +254,7 @@ impl Candidate {
     }
 
     fn path(&self) -> String {
-        format!("{}/{NAME}", self.folder)
+        format!("{}/{NAME}", self.directory)
     }
 
     fn announce(&self, term: u64, leads: bool) {

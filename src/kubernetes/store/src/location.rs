@@ -100,7 +100,7 @@ impl Locations {
     }
 
     /// The path where objects like this one are created.
-    pub(crate) fn folder(&self, id: &ObjectId) -> Result<String, ObjectNameError> {
+    pub(crate) fn directory(&self, id: &ObjectId) -> Result<String, ObjectNameError> {
         let (namespace, _) = self.split(id)?;
         Ok(match id.kind {
             kind if is_builtin(kind) => self.collection(kind).path,
@@ -111,7 +111,7 @@ impl Locations {
     /// The path of an object.
     pub(crate) fn path(&self, id: &ObjectId) -> Result<String, ObjectNameError> {
         let (_, name) = self.split(id)?;
-        Ok(format!("{}/{name}", self.folder(id)?))
+        Ok(format!("{}/{name}", self.directory(id)?))
     }
 
     /// The name of a resource, by the name and the namespace of its object.

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
-use server::http::{ReadBodyError, read_counted_body};
 use kubernetes_convert::admission::{AdmissionRequest, Refusal};
 use kubernetes_convert::objects::escapes_len;
-use server::limits::Client;
 use model::parsed_json_len;
 use serde_json::Value;
+use server::http::{ReadBodyError, read_counted_body};
+use server::limits::Client;
 
 /// Maximum size of a body in bytes: the old and the new object, of up to 3 MiB each.
 const LEN_MAX: usize = 7 << 20;

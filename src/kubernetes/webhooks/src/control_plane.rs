@@ -7,9 +7,9 @@ use std::sync::Arc;
 use kubernetes_client::{ApiError, KubernetesApi};
 use model::labels::Site;
 use model::{Spec, Violations};
+use server::tls_files::TlsFiles;
 use settings::{SettingsError, SettingsTree};
 use store::{QuotaTracker, Store};
-use server::tls_files::TlsFiles;
 use tokio_util::sync::CancellationToken;
 
 use crate::certificate::{CertificateKeeper, CertificateSettings, KeeperError};

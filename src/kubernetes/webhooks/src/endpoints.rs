@@ -8,10 +8,10 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use server::http::{Json, ReadBodyError, count_response, pool_error_response};
 use kubernetes_convert::admission::{self, AdmissionRequest, Refusal};
-use server::limits::{BlockingPool, Client, LogLimit, PoolError, RequestQueue, short_reason};
 use serde_json::Value;
+use server::http::{Json, ReadBodyError, count_response, pool_error_response};
+use server::limits::{BlockingPool, Client, LogLimit, PoolError, RequestQueue, short_reason};
 
 use crate::body::{self, BodyError};
 use crate::webhook::{Webhook, Webhooks};

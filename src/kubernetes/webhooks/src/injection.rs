@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_convert::admission::{AdmissionRequest, Allowance, Refusal, difference};
 use kubernetes_convert::annotations::{Annotations, CONTAINER_PATCHES, mesh_of};
-use kubernetes_convert::injector::{ContainerPatchSpec, Injection, InjectionError, InjectionFacts, ProxyDefaults, inject};
+use kubernetes_convert::injector::{
+    ContainerPatchSpec, Injection, InjectionError, InjectionFacts, ProxyDefaults, inject,
+};
 use kubernetes_convert::objects::{ServiceView, read};
 use model::kinds::references::without_private_keys;
 
@@ -12,7 +14,7 @@ use crate::cluster::{ClusterReadError, types};
 use crate::facts::{metadata, namespace_labels};
 use crate::webhook::{Webhooks, unreadable};
 
-/// So many ContainerPatches a Pod may name. Each is a request to the API server, and everybody can send a review.
+/// At most this many ContainerPatches a Pod may name. Each is a request to the API server, and everybody can send a review.
 const PATCHES_MAX: usize = 32;
 
 /// What the injector knows of the cluster.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use rustls::ServerConfig;
 use server::http::{ClientTimeouts, HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
 use server::limits::{Gate, GateLimits};
-use rustls::ServerConfig;
 use server::tls_files::{ServedCertificate, TlsFileError, TlsFiles};
 use tokio_util::sync::CancellationToken;
 
@@ -24,7 +24,7 @@ const LIMITS: GateLimits = GateLimits {
     buffered_bytes: 64 << 20,
     groups_ipv6: false,
 };
-/// So many connections remain with little memory.
+/// At most this many connections remain with little memory.
 const CONNECTIONS_MIN: usize = 768;
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use kubernetes_client::{ApiError, KubernetesApi};
 use kubernetes_convert::admission::AdmissionSettings;
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults, has_native_sidecars};
-use kubernetes_client::{ApiError, KubernetesApi};
 use model::labels::Site;
 use model::{Spec, Violations};
 use serde::Deserialize as _;

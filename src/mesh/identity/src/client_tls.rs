@@ -299,8 +299,8 @@ mod tests {
     #[test]
     fn a_certificate_that_nobody_vouches_for_is_refused_unless_verification_is_off() {
         let server = self_signed_ca("localhost");
-        let stranger = self_signed_ca("localhost");
-        assert!(handshake(&server, &Trust::Pem(stranger.0), "localhost").is_err());
+        let untrusted = self_signed_ca("localhost");
+        assert!(handshake(&server, &Trust::Pem(untrusted.0), "localhost").is_err());
         assert_eq!(handshake(&server, &Trust::InsecureSkipVerify, "localhost"), Ok(()));
     }
 

@@ -21,7 +21,7 @@ const FORWARDING_HEADERS: [&str; 11] = [
 ];
 
 /// The source addresses of local programs. Other loopback addresses are chosen on purpose: a transparent proxy passes the
-/// connections of strangers on from 127.0.0.6, without adding headers.
+/// connections of anonymous clients on from 127.0.0.6, without adding headers.
 const LOCAL_PEERS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// The parts of a request that matter.

@@ -41,7 +41,7 @@ pub struct Codec {
     pub restore: fn(&str) -> Result<Spec, DecodeError>,
     /// Reads the canonical text of a status again.
     pub restore_status: fn(&str) -> Result<Spec, DecodeError>,
-    /// The kind's own rules, on a decoded spec. All faults are returned.
+    /// The kind's own rules, on a decoded spec. All violations are returned.
     pub validate: fn(&Document<'_>) -> Violations,
     /// Deprecation warnings for a decoded spec.
     pub warn: fn(&Document<'_>) -> Vec<String>,

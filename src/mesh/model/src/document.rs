@@ -6,7 +6,7 @@ use crate::codec::DecodeError;
 use crate::descriptor::{Form, Kind, Scope};
 use crate::meta::Labels;
 use crate::resource::Spec;
-use crate::schema::{self, Schema, SchemaFaults};
+use crate::schema::{self, Schema, SchemaViolations};
 use crate::{go, input};
 
 pub(crate) mod json_size;
@@ -40,7 +40,7 @@ impl Submission {
     ///
     /// # Errors
     /// [`DecodeError::Malformed`] when it has not the shape of a resource, and
-    /// [`DecodeError::Invalid`] with all faults that the schema finds.
+    /// [`DecodeError::Invalid`] with all violations that the schema finds.
     pub fn read(kind: Kind, document: Value) -> Result<Self, DecodeError> {
         let Value::Object(fields) = document else {
             let found = go_type(&document);
@@ -102,14 +102,14 @@ fn read_spec_form(kind: Kind, fields: Map<String, Value>) -> Result<Submission, 
     let metadata = metadata_schema(kind);
     let mut document = Value::Object(fields);
     metadata.fill(&mut document);
-    let mut faults = SchemaFaults::default();
-    metadata.check("", &document, &mut faults);
+    let mut violations = SchemaViolations::default();
+    metadata.check("", &document, &mut violations);
     let mut raw = document.get_mut("spec").map(Value::take).unwrap_or_default();
     if raw.is_object() {
         (kind.codec.default)(&mut raw);
-        faults.add_violations((kind.codec.schema)(&raw));
+        violations.add_violations((kind.codec.schema)(&raw));
     }
-    let violations = faults.into_violations();
+    let violations = violations.into_violations();
     if !violations.is_empty() {
         return Err(DecodeError::Invalid(violations));
     }

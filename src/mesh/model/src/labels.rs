@@ -276,11 +276,11 @@ pub fn namespace_of_http_route(labels: &Labels) -> Option<&str> {
 pub fn check_size(labels: &Labels) -> Violations {
     const COUNT_MAX: usize = 128;
     const LEN_MAX: usize = 8192;
-    let mut faults = Violations::new();
+    let mut violations = Violations::new();
     if labels.len() > COUNT_MAX || labels.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() > LEN_MAX {
-        faults.add("labels", format!("must be at most {COUNT_MAX}, with at most {LEN_MAX} bytes together"));
+        violations.add("labels", format!("must be at most {COUNT_MAX}, with at most {LEN_MAX} bytes together"));
     }
-    faults
+    violations
 }
 
 fn field(key: &str) -> String {
@@ -339,7 +339,7 @@ fn is_label_text(text: &str) -> bool {
 pub fn check_syntax(labels: &Labels) -> Violations {
     let mut violations = Violations::new();
     for (key, value) in labels {
-        for message in key_faults(key).into_iter().chain(value_faults(value)) {
+        for message in key_violations(key).into_iter().chain(value_violations(value)) {
             violations.add(field(key), message);
         }
     }
@@ -347,7 +347,7 @@ pub fn check_syntax(labels: &Labels) -> Violations {
 }
 
 /// What is wrong with a label's key.
-pub fn key_faults(key: &str) -> Vec<String> {
+pub fn key_violations(key: &str) -> Vec<String> {
     let mut messages = Vec::new();
     let name = match key.split('/').collect::<Vec<_>>()[..] {
         [name] => name,
@@ -377,7 +377,7 @@ pub fn key_faults(key: &str) -> Vec<String> {
 }
 
 /// What is wrong with a label's value.
-pub fn value_faults(value: &str) -> Vec<String> {
+pub fn value_violations(value: &str) -> Vec<String> {
     let mut messages = Vec::new();
     if value.len() > PART_LEN_MAX {
         messages.push("must be no more than 63 characters".to_owned());

@@ -1,10 +1,10 @@
 //! Structural schemas: what Kubernetes' OpenAPI validation checks and defaults, with its words.
 //!
-//! Every fault is one line of text, `spec.to[0].targetRef.kind in body should be one of [Mesh]`.
+//! Every violation is one line of text, `spec.to[0].targetRef.kind in body should be one of [Mesh]`.
 //! Fields that a schema does not name are reported by [`crate::input`].
 //!
 //! The schemas of kinds are derived from their structs. The checker is our own because
-//! clients know the words of Kubernetes, and a check must stop after enough faults.
+//! clients know the words of Kubernetes, and a check must stop after enough violations.
 
 use std::collections::BTreeSet;
 
@@ -170,21 +170,21 @@ impl Schema {
         }
     }
 
-    /// The faults of a spec: fields below `spec.` apart from their messages, all others as
+    /// The violations of a spec: fields below `spec.` apart from their messages, all others as
     /// message alone; sorted by text.
     pub fn violations(&self, spec: &Value) -> Violations {
-        let mut faults = SchemaFaults::default();
-        self.check("spec", spec, &mut faults);
-        faults.into_violations()
+        let mut violations = SchemaViolations::default();
+        self.check("spec", spec, &mut violations);
+        violations.into_violations()
     }
 }
 
-/// Faults as text: sorted and without repetition; of many the first that were found.
+/// Violations as text: sorted and without repetition; of many the first that were found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SchemaFaults(BTreeSet<String>);
+pub struct SchemaViolations(BTreeSet<String>);
 
-impl SchemaFaults {
-    /// Adds a fault.
+impl SchemaViolations {
+    /// Adds a violation.
     pub fn add(&mut self, text: impl Into<String>) {
         // One more than is told, so that `Violations` says that there are more.
         if !self.is_full() {
@@ -192,7 +192,7 @@ impl SchemaFaults {
         }
     }
 
-    /// Whether it is time to stop looking for faults.
+    /// Whether it is time to stop looking for violations.
     pub fn is_full(&self) -> bool {
         self.0.len() > VIOLATIONS_MAX
     }

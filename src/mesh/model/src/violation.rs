@@ -1,8 +1,8 @@
-//! What is wrong with an input: every fault with the path of its field.
+//! What is wrong with an input: every violation with the path of its field.
 
 use std::fmt;
 
-/// One fault of an input.
+/// One violation of an input.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Violation {
     /// Path of the field, as `spec.to[0].targetRef.kind` or `labels["kuma.io/zone"]`.
@@ -11,11 +11,11 @@ pub struct Violation {
     pub message: String,
 }
 
-/// How many faults are told. More help nobody, and a large input may have millions.
+/// How many violations are told. More help nobody, and a large input may have millions.
 pub const VIOLATIONS_MAX: usize = 100;
 
-/// What stands behind the last fault that is told.
-const MORE: &str = "there are more faults, only the first 100 are listed";
+/// What stands behind the last violation that is told.
+const MORE: &str = "there are more violations, only the first 100 are listed";
 
 /// A text that can quote an input, without the middle if it is long. Its end often says what was expected.
 pub fn shortened(text: String) -> String {
@@ -30,18 +30,18 @@ pub fn shortened(text: String) -> String {
     )
 }
 
-/// The faults of an input, in the order in which they were found; of many the first [`VIOLATIONS_MAX`], and a
+/// The violations of an input, in the order in which they were found; of many the first [`VIOLATIONS_MAX`], and a
 /// last entry without a field that says so.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Violations(pub Vec<Violation>);
 
 impl Violations {
-    /// No fault.
+    /// No violation.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a fault.
+    /// Adds a violation.
     pub fn add(&mut self, field: impl Into<String>, message: impl Into<String>) {
         if self.0.len() < VIOLATIONS_MAX {
             self.0.push(Violation { field: shortened(field.into()), message: shortened(message.into()) });
@@ -50,12 +50,12 @@ impl Violations {
         }
     }
 
-    /// Whether further faults would not be told: then it is time to stop looking for them.
+    /// Whether further violations would not be told: then it is time to stop looking for them.
     pub fn is_full(&self) -> bool {
         self.0.len() > VIOLATIONS_MAX
     }
 
-    /// Adds the faults of a nested value under `path`: `a` + `b` is `a.b`, `a` + `[0]` is `a[0]`.
+    /// Adds the violations of a nested value under `path`: `a` + `b` is `a.b`, `a` + `[0]` is `a[0]`.
     pub fn nest(&mut self, path: &str, inner: Violations) {
         if inner.is_empty() {
             return;
@@ -75,19 +75,19 @@ impl Violations {
         }
     }
 
-    /// Adds the faults of `other` as they are.
+    /// Adds the violations of `other` as they are.
     pub fn append(&mut self, other: Violations) {
         for v in other.0 {
             self.add(v.field, v.message);
         }
     }
 
-    /// Whether there is no fault.
+    /// Whether there is no violation.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// `Ok` when there is no fault.
+    /// `Ok` when there is no violation.
     pub fn into_result(self) -> Result<(), Violations> {
         if self.is_empty() { Ok(()) } else { Err(self) }
     }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_faults_the_first_are_told_and_that_there_are_more() {
+    fn of_many_violations_the_first_are_told_and_that_there_are_more() {
         assert!(!many(VIOLATIONS_MAX).is_full());
         let mut nested = Violations::new();
         nested.nest("spec.to", many(1000));
@@ -135,12 +135,12 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_quotes_little_of_a_long_input() {
+    fn a_violation_quotes_little_of_a_long_input() {
         let long = format!("begin {} end", "ä".repeat(1 << 20));
         let mut found = Violations::new();
         found.add(&*long, &*long);
         found.nest(&long, many(1));
-        for text in found.0.iter().map(|fault| &fault.field).chain([&found.0[0].message]) {
+        for text in found.0.iter().map(|violation| &violation.field).chain([&found.0[0].message]) {
             assert!(text.len() < 5000 && text.starts_with("begin") && text.contains(" end"), "{text}");
         }
     }

@@ -101,7 +101,7 @@ impl MeshRules {
     }
 
     /// Whether it should be replaced. It forgets no rules, and a proxy can ask for new ones again and again by changing its labels.
-    pub fn keeps_much_in_vain(&self) -> bool {
+    pub fn should_evict(&self) -> bool {
         const UNUSED_BYTES_MAX: usize = 64 << 20;
         let memory = self.memory.load(Ordering::Relaxed);
         if memory < UNUSED_BYTES_MAX {

@@ -153,7 +153,8 @@ pub(crate) fn by_producer(view: &MeshView, inputs: &ProxyInputs) -> Vec<Vec<Key>
 fn in_force(view: &MeshView, inputs: &ProxyInputs) -> Vec<Arc<Policy>> {
     let Some(entry) = view.dataplane(&inputs.dataplane) else { return Vec::new() };
     let policies = view.policies();
-    let rules = policies.kinds().filter_map(|kind| Some(policies.book(kind)?.rules(&entry.subject, inputs.shadow)));
+    let rules =
+        policies.kinds().filter_map(|kind| Some(policies.rules_for(kind)?.rules(&entry.subject, inputs.shadow)));
     rules.flat_map(|rules| rules.policies.to_vec()).collect()
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::exclusions::Family;
 
 /// Where to look for programs in addition to `PATH`.
-const FOLDERS: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
+const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
 
 /// Why iptables did not do what it should.
 #[derive(Debug, thiserror::Error)]
@@ -131,8 +131,8 @@ fn detect(family: Family, mode: Mode) -> Option<Programs> {
 
 fn places(name: &str) -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain(FOLDERS.iter().map(PathBuf::from));
-    folders.map(|folder| folder.join(name)).filter(|path| path.is_file()).collect()
+    let directories = std::env::split_paths(&path).chain(DIRECTORIES.iter().map(PathBuf::from));
+    directories.map(|directory| directory.join(name)).filter(|path| path.is_file()).collect()
 }
 
 /// The implementation of a program, from its version output. The oldest versions do not say.

@@ -28,7 +28,7 @@ pub struct TlsFiles {
 }
 
 impl TlsFiles {
-    /// The files of a folder in which a Secret of the type `kubernetes.io/tls` is mounted.
+    /// The files of a directory in which a Secret of the type `kubernetes.io/tls` is mounted.
     pub fn in_dir(dir: &Path) -> Self {
         Self { certificate: dir.join("tls.crt"), key: dir.join("tls.key") }
     }

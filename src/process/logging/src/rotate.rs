@@ -83,8 +83,8 @@ impl RotatingFile {
             let time = name.strip_prefix(&format!("{stem}-")).and_then(|rest| rest.strip_suffix(&extension));
             time.is_some_and(|time| jiff::civil::DateTime::strptime("%Y-%m-%dT%H-%M-%S.%f", time).is_ok())
         };
-        let folder = self.path.parent().map(std::fs::read_dir);
-        let entries = folder.and_then(Result::ok).into_iter().flatten().flatten();
+        let directory = self.path.parent().map(std::fs::read_dir);
+        let entries = directory.and_then(Result::ok).into_iter().flatten().flatten();
         let mut old: Vec<_> = entries.map(|entry| entry.path()).filter(|path| is_old(path)).collect();
         old.sort_unstable_by(|a, b| b.cmp(a));
         old

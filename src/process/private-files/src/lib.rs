@@ -165,20 +165,20 @@ mod tests {
         fs::set_permissions(at(""), Permissions::from_mode(0o1777)).unwrap();
         fs::write(at("own"), "kept").unwrap();
         fs::write(at("file"), "").unwrap();
-        fs::create_dir(at("folder")).unwrap();
+        fs::create_dir(at("directory")).unwrap();
         for (link, target) in [("link", "own"), ("dangling", "new"), ("own-link", "file"), ("here", ".")] {
             symlink(target, at(link)).unwrap();
         }
-        for name in ["file", "folder", "link", "dangling", "here"] {
+        for name in ["file", "directory", "link", "dangling", "here"] {
             lchown(at(name), Some(65534), None).unwrap();
         }
         fs::write(at("linked"), "").unwrap();
         fs::hard_link(at("linked"), at("hard")).unwrap();
-        for name in ["hard", "file", "folder/key", "link", "dangling", "own-link", "here/own"] {
+        for name in ["hard", "file", "directory/key", "link", "dangling", "own-link", "here/own"] {
             assert_eq!(write(&at(name), b"secret").unwrap_err().kind(), ErrorKind::PermissionDenied, "{name}");
         }
-        assert!(create_dir(&at("folder/data")).is_err() && create_dir(&at("here/")).is_err());
-        assert!(!at("folder/data").exists());
+        assert!(create_dir(&at("directory/data")).is_err() && create_dir(&at("here/")).is_err());
+        assert!(!at("directory/data").exists());
         assert_eq!(fs::read(at("own")).unwrap(), b"kept");
     }
 

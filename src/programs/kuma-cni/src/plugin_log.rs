@@ -1,5 +1,5 @@
 //! The log of the plugin. A runtime shows only its failures, so the plugin sends its lines to `install-cni` on its node,
-//! where `kubectl logs` shows them. The socket for that is beside the kubeconfig, in a folder that only root can write.
+//! where `kubectl logs` shows them. The socket for that is beside the kubeconfig, in a directory that only root can write.
 
 use std::convert::Infallible;
 use std::fs::{self, Permissions};

@@ -10,10 +10,10 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get};
 use axum::{Router, middleware};
-use server::http::Json;
-use server::limits::BlockingPool;
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::{Value, json};
+use server::http::Json;
+use server::limits::BlockingPool;
 
 use crate::log_levels::{LevelError, LogLevels};
 use crate::readiness::Readiness;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use model::Violations;
 use model::labels::Site;
-use settings::{SettingsError, SettingsTree};
 use server::tls_files::TlsFiles;
+use settings::{SettingsError, SettingsTree};
 use webhooks::WebhookSettings;
 
 /// The settings of the injector.
@@ -37,7 +37,7 @@ impl InjectorConfig {
         const CERT_DIR: &str = "runtime.kubernetes.admissionServer.certDir";
         let dir = PathBuf::from(tree.text(CERT_DIR));
         if dir.as_os_str().is_empty() {
-            return Err(SettingsError::Invalid(format!("{CERT_DIR}: expected a folder with tls.crt and tls.key")));
+            return Err(SettingsError::Invalid(format!("{CERT_DIR}: expected a directory with tls.crt and tls.key")));
         }
         let address = webhooks::server_address(&tree)?;
         let port = tree.number("diagnostics.serverPort");
@@ -72,7 +72,7 @@ mod tests {
         let config = load(&[dir, ("KUMA_RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_IMAGE", "dp:1")]).unwrap();
         assert_eq!((config.address.port(), config.diagnostics.port()), (5443, 5680));
         assert_eq!(config.webhooks.injector.sidecar_container.image, "dp:1");
-        assert!(load(&[]).unwrap_err().contains("certDir: expected a folder"));
+        assert!(load(&[]).unwrap_err().contains("certDir: expected a directory"));
         let error = load(&[dir, ("KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT", "70000")]).unwrap_err();
         assert!(error.contains("admissionServer.port: expected a port, got 70000"), "{error}");
     }

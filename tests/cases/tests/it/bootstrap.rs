@@ -152,7 +152,7 @@ fn run(dir: &Path, case: &Case) -> Result<(), String> {
 fn bootstraps_are_those_of_kuma() {
     let Some(dir) = family_dir("bootstrap") else { return };
     let mut tally = Tally::default();
-    // The folder may hold a part of the cases.
+    // The directory may hold a part of the cases.
     for case in cases().iter().filter(|case| dir.join(case.file).is_file()) {
         tally.record(case.file, run(&dir, case));
     }

@@ -33,7 +33,7 @@ pub(crate) fn resources(path: &Path) -> Vec<Arc<Resource>> {
     documents.into_iter().filter(is_resource).map(|document| Arc::new(resource(document))).collect()
 }
 
-/// Files of a folder that end in `suffix`, with the rest of their name.
+/// Files of a directory that end in `suffix`, with the rest of their name.
 pub(crate) fn stems(dir: &Path, suffix: &str) -> Vec<(String, PathBuf)> {
     let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
     let mut found: Vec<_> = entries

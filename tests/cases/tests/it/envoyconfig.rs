@@ -18,7 +18,7 @@ fn run(family: &str, fleet: &Fleet) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let world = runtime.block_on(World::new(fleet)).expect("a world");
     let mut tally = Tally::default();
-    for policy in folders(&dir) {
+    for policy in directories(&dir) {
         for (case, input) in stems(&policy, ".input.yaml") {
             // Kuma itself skips those that are named so.
             if case.starts_with('P') {
@@ -39,7 +39,7 @@ fn run(family: &str, fleet: &Fleet) {
     tally.finish(&format!("envoyconfig/{family}"));
 }
 
-fn folders(dir: &Path) -> Vec<std::path::PathBuf> {
+fn directories(dir: &Path) -> Vec<std::path::PathBuf> {
     let mut found: Vec<_> =
         std::fs::read_dir(dir).into_iter().flatten().flatten().map(|e| e.path()).filter(|p| p.is_dir()).collect();
     found.sort();

@@ -64,7 +64,7 @@ fn proxies_check_what_kumas_check() {
     let mut tally = Tally::default();
     for case in cases() {
         let golden = dir.join(format!("{}.golden.yaml", case.file));
-        // The folder may hold a part of the cases.
+        // The directory may hold a part of the cases.
         if !golden.is_file() {
             continue;
         }

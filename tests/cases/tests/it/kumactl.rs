@@ -22,7 +22,7 @@ const NOW: &str = "2008-04-01T16:05:36.995Z";
 /// The program, as `cargo build --workspace` has built it. To build it alone would compile its dependencies again, with other features.
 fn program() -> PathBuf {
     let this = std::env::current_exe().expect("the path of this test");
-    let program = this.ancestors().nth(2).expect("the folder of programs").join("kumactl");
+    let program = this.ancestors().nth(2).expect("the directory of programs").join("kumactl");
     assert!(program.is_file(), "kumactl is not built: run `cargo build --workspace`");
     program
 }
@@ -50,7 +50,7 @@ pub(crate) fn api_router(store: Arc<MemoryStore>) -> Router {
     api::router(ApiState::new(store, settings)).layer(Extension(local))
 }
 
-/// Runs a command line against a server, in a configuration folder of its own.
+/// Runs a command line against a server, in a configuration directory of its own.
 pub(crate) async fn kumactl(address: SocketAddr, args: &[&str]) -> Result<Output> {
     let config = std::env::temp_dir().join(format!("kumactl-cases-{}", address.port()));
     let text = format!(
@@ -104,7 +104,7 @@ pub(crate) fn record(tally: &mut Tally, case: &str, outcome: Result<()>) {
     tally.record(case, outcome.map_err(|e| format!("{e:#}")));
 }
 
-/// Every golden file of a folder, with its stem and what follows the stem.
+/// Every golden file of a directory, with its stem and what follows the stem.
 fn goldens(dir: &Path) -> Vec<(String, &'static str, PathBuf)> {
     let suffixes = [".pagination.golden.txt", ".golden.txt", ".golden.json", ".golden.yaml"];
     let mut found = Vec::new();
@@ -153,8 +153,8 @@ async fn get_case(input: &Path, stem: &str, suffix: &str, golden: &Path, is_sing
 #[test]
 fn get_prints_what_kuma_prints() {
     run("kumactl-get", async |dir, tally| {
-        for (folder, is_single) in [("get", true), ("list", false)] {
-            let dir = dir.join(folder);
+        for (directory, is_single) in [("get", true), ("list", false)] {
+            let dir = dir.join(directory);
             for (stem, suffix, golden) in goldens(&dir) {
                 let ending = if is_single { "golden.yaml" } else { "input.yaml" };
                 let input = dir.join(format!("{stem}.{ending}"));
@@ -201,7 +201,7 @@ async fn apply_refused(input: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Applies a file or folder; these names must then be in the store.
+/// Applies a file or directory; these names must then be in the store.
 async fn apply_and_find(args: &[&str], names: &[&str]) -> Result<()> {
     let (store, address) = control_plane(vec![mesh("default")]).await?;
     let output = kumactl(address, args).await?;
@@ -237,8 +237,8 @@ fn apply_does_and_prints_what_kuma_does() {
         let template = dir.join("apply-mesh-template.yaml");
         let args = ["apply", "-f", &template.to_string_lossy(), "-v", "name=meshinit", "-v", "type=Mesh"];
         record(tally, "apply-mesh-template", apply_and_find(&args, &["Mesh/meshinit"]).await);
-        let folder = dir.join("apply-dir");
-        let args = ["apply", "-f", &folder.to_string_lossy()];
+        let directory = dir.join("apply-dir");
+        let args = ["apply", "-f", &directory.to_string_lossy()];
         record(tally, "apply-dir", apply_and_find(&args, &["Mesh/sample", "Dataplane/sample"]).await);
     });
 }

@@ -16,18 +16,20 @@ use crate::variants::{Plane, labelled, synced};
 fn matchers() {
     let Some(root) = family_dir("matchers/matchedpolicies") else { return };
     let mut tally = Tally::default();
-    for (folder, dump) in
+    for (directory, dump) in
         [("dataplanepolicies", policies_value as Dump), ("fromrules", from_rules), ("torules", to_rules)]
     {
-        let dir = root.join(folder);
+        let dir = root.join(directory);
         for (case, path) in stems(&dir, ".dataplane.yaml") {
             let dataplane = resources(&path).remove(0);
             let policies = resources(&dir.join(format!("{case}.policies.yaml")));
             let services = dir.join(format!("{case}.mes.yaml"));
             let services = if services.exists() { resources(&services) } else { Vec::new() };
             let actual = dump(&matched(&dataplane, &policies, &services));
-            tally
-                .record(&format!("{folder}/{case}"), compare(&actual, &yaml(&dir.join(format!("{case}.golden.yaml")))));
+            tally.record(
+                &format!("{directory}/{case}"),
+                compare(&actual, &yaml(&dir.join(format!("{case}.golden.yaml")))),
+            );
         }
     }
     dataplane_kind(&root.join("dataplane-kind"), &mut tally);

@@ -20,7 +20,7 @@ use crate::{differences, documents};
 /// What stands for the address of the server in expected answers.
 const HOST: &str = "localhost:5681";
 
-/// Runs all cases of a family; those under a folder called `global` on a global control plane.
+/// Runs all cases of a family; those under a directory called `global` on a global control plane.
 pub(crate) fn run(family: &str) {
     let Some(dir) = cases::family_dir(family) else { return };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -35,12 +35,12 @@ pub(crate) fn run(family: &str) {
 
 fn inputs(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let mut folders = vec![dir.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+    let mut directories = vec![dir.to_owned()];
+    while let Some(directory) = directories.pop() {
+        for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
             let path = entry.path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if path.to_string_lossy().ends_with(".input.yaml") {
                 found.push(path);
             }

@@ -15,13 +15,13 @@ use serde_json::{Value, json};
 
 use crate::objects::{document, documents, same, with_ending};
 
-fn run(folder: &str, ending: &str, case: impl Fn(&Path, &str) -> Result<(), String>) {
-    let Some(dir) = family_dir("k8s-controllers").map(|dir| dir.join(folder)) else { return };
+fn run(directory: &str, ending: &str, case: impl Fn(&Path, &str) -> Result<(), String>) {
+    let Some(dir) = family_dir("k8s-controllers").map(|dir| dir.join(directory)) else { return };
     let mut tally = Tally::default();
     for (name, _) in with_ending(&dir, ending) {
         tally.record(&name, case(&dir, &name));
     }
-    tally.finish(Path::new("k8s-controllers").join(folder).to_string_lossy().trim_end_matches('/'));
+    tally.finish(Path::new("k8s-controllers").join(directory).to_string_lossy().trim_end_matches('/'));
 }
 
 fn all<T: DeserializeOwned>(documents: &[Value]) -> Vec<T> {

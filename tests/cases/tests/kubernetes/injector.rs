@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use cases::{Tally, family_dir};
-use kubernetes_convert::injector::{ContainerPatchSpec, Injection, InjectionFacts, InjectorSettings, ProxyDefaults, inject};
+use kubernetes_convert::injector::{
+    ContainerPatchSpec, Injection, InjectionFacts, InjectorSettings, ProxyDefaults, inject,
+};
 use serde_json::{Value, json};
 
 use crate::objects::{document, same, with_ending};

@@ -30,7 +30,7 @@ pub(crate) fn document(path: &Path) -> Value {
     documents.remove(0)
 }
 
-/// The files of a folder that end so, with what stands before, in order.
+/// The files of a directory that end so, with what stands before, in order.
 pub(crate) fn with_ending(dir: &Path, ending: &str) -> Vec<(String, PathBuf)> {
     let files = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let stem = |file: PathBuf| Some((file.file_name()?.to_str()?.strip_suffix(ending)?.to_owned(), file));

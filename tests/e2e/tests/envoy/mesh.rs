@@ -4,11 +4,11 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 use actors::{Authentication, ControlPlane, Propagation};
 use anyhow::{Context, Result, bail};
 use api::{ApiState, Connection, Settings};
 use axum::body::Body;
+use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 use http::Request;
 use http_body_util::BodyExt;
 use model::labels::Site;

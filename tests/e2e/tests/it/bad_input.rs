@@ -139,7 +139,7 @@ fn a_control_plane_that_cannot_say_why_it_ends_ends_with_its_code() {
 }
 
 #[tokio::test]
-async fn long_messages_of_strangers_are_counted() -> Result<()> {
+async fn long_messages_of_anonymous_clients_are_counted() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let variables = vec![("KUMA_CLIENT_LIMITS_MESSAGE_BYTES", "20000".to_owned())];
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;

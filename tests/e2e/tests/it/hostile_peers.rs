@@ -79,7 +79,7 @@ async fn only_permitted_clients_are_connected_to_a_tcp_workload() -> Result<()> 
         mesh.apply("MeshTrafficPermission", "deny", json!({"rules": [{"default": {"deny": [{"spiffeID": id}]}}]})).await
     };
     deny("client").await?;
-    // A stranger at the inbound, and a denied client. Both are silent until they are disconnected.
+    // An anonymous client at the inbound, and a denied client. Both are silent until they are disconnected.
     for port in [mesh.proxies[1].inbound_port(), mesh.port(1)?] {
         let mut silent = connect(port).await?;
         tokio::select! {

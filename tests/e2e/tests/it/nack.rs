@@ -106,7 +106,7 @@ async fn what_envoy_refuses_is_told_disturbs_no_request_and_can_be_repaired() ->
 async fn a_proxy_that_restarts_runs_without_the_policy_that_it_refuses() -> Result<()> {
     let mut world = World::permitted("24h").await?;
     let dir = world.sandbox.dir().join("logs");
-    // Only the machine of the proxy knows that there is no such folder.
+    // Only the machine of the proxy knows that there is no such directory.
     let backend = json!({"type": "File", "file": {"path": dir.join("access.log")}});
     let log = json!({
         "type": "MeshAccessLog", "mesh": "default", "name": "log",

@@ -14,7 +14,7 @@ pub(crate) const ADMIN_TOKEN: &str = "admin";
 const SERVICE_ADDRESS: &str = "10.96.0.1";
 
 /// Writes the files that the API server is started with, and returns the certificate of their authority.
-pub(crate) fn write(folder: &Path, address: Ipv4Addr) -> Result<String> {
+pub(crate) fn write(directory: &Path, address: Ipv4Addr) -> Result<String> {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "test cluster");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -34,7 +34,7 @@ pub(crate) fn write(folder: &Path, address: Ipv4Addr) -> Result<String> {
         ("accounts.key", of_accounts.serialize_pem()),
         ("tokens.csv", format!("{ADMIN_TOKEN},admin,admin,\"system:masters\"\n")),
     ] {
-        std::fs::write(folder.join(name), text).with_context(|| format!("could not write {name}"))?;
+        std::fs::write(directory.join(name), text).with_context(|| format!("could not write {name}"))?;
     }
     Ok(authority.pem())
 }

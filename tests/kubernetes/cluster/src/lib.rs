@@ -25,7 +25,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A running API server. It is killed when it is dropped.
 pub struct TestCluster {
-    folder: TempDir,
+    directory: TempDir,
     programs: PathBuf,
     etcd_url: String,
     address: SocketAddrV4,
@@ -60,12 +60,13 @@ impl TestCluster {
     pub async fn start_at(programs: PathBuf, address: Ipv4Addr) -> Result<Self> {
         // An error says that this process has chosen its TLS implementation before.
         rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-        let folder = tempfile::Builder::new().prefix("kuma-cluster-").tempdir().context("could not make a folder")?;
-        let authority = credentials::write(folder.path(), address)?;
+        let directory =
+            tempfile::Builder::new().prefix("kuma-cluster-").tempdir().context("could not make a directory")?;
+        let authority = credentials::write(directory.path(), address)?;
         let [client_port, peer_port, port] = sandbox::free_ports()?;
         let [etcd_url, peer_url] = [client_port, peer_port].map(|port| format!("http://127.0.0.1:{port}"));
         let arguments = [
-            format!("--data-dir={}", folder.path().join("etcd").display()),
+            format!("--data-dir={}", directory.path().join("etcd").display()),
             format!("--listen-client-urls={etcd_url}"),
             format!("--advertise-client-urls={etcd_url}"),
             format!("--listen-peer-urls={peer_url}"),
@@ -73,17 +74,17 @@ impl TestCluster {
             format!("--initial-cluster=default={peer_url}"),
             "--unsafe-no-fsync".to_owned(),
         ];
-        let etcd = process(&programs, "etcd", folder.path(), &arguments)?;
+        let etcd = process(&programs, "etcd", directory.path(), &arguments)?;
         let address = SocketAddrV4::new(address, port);
-        let api_server = start_api_server(&programs, folder.path(), &etcd_url, address)?;
-        let mut cluster = Self { folder, programs, etcd_url, address, authority, api_server, _etcd: etcd };
+        let api_server = start_api_server(&programs, directory.path(), &etcd_url, address)?;
+        let mut cluster = Self { directory, programs, etcd_url, address, authority, api_server, _etcd: etcd };
         cluster.wait_until_ready().await?;
         Ok(cluster)
     }
 
-    /// The folder with the keys of the cluster and the logs of its servers.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    /// The directory with the keys of the cluster and the logs of its servers.
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// A client of the administrator, for the runtime of the caller: it ends with that.
@@ -115,7 +116,7 @@ impl TestCluster {
     /// # Errors
     /// When it cannot be written.
     pub fn kubeconfig(&self) -> Result<PathBuf> {
-        let path = self.folder.path().join("kubeconfig.json");
+        let path = self.directory.path().join("kubeconfig.json");
         let document = kubeconfig(self.address, &self.authority, json!({})).to_string();
         std::fs::write(&path, document).context("could not write a kubeconfig")?;
         Ok(path)
@@ -183,7 +184,7 @@ impl TestCluster {
     /// # Errors
     /// When it does not start; with the end of its log.
     pub async fn restart_api_server(&mut self) -> Result<()> {
-        self.api_server = start_api_server(&self.programs, self.folder.path(), &self.etcd_url, self.address)?;
+        self.api_server = start_api_server(&self.programs, self.directory.path(), &self.etcd_url, self.address)?;
         self.wait_until_ready().await
     }
 
@@ -212,12 +213,12 @@ pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Res
     Ok(())
 }
 
-fn process(programs: &Path, name: &str, folder: &Path, arguments: &[String]) -> Result<Process> {
-    Process::start(name, &programs.join(name), arguments, &[], folder.join(format!("{name}.log")))
+fn process(programs: &Path, name: &str, directory: &Path, arguments: &[String]) -> Result<Process> {
+    Process::start(name, &programs.join(name), arguments, &[], directory.join(format!("{name}.log")))
 }
 
-fn start_api_server(programs: &Path, folder: &Path, etcd_url: &str, address: SocketAddrV4) -> Result<Process> {
-    let file = |name: &str| folder.join(name).display().to_string();
+fn start_api_server(programs: &Path, directory: &Path, etcd_url: &str, address: SocketAddrV4) -> Result<Process> {
+    let file = |name: &str| directory.join(name).display().to_string();
     let mut arguments = vec![
         format!("--etcd-servers={etcd_url}"),
         format!("--bind-address={}", address.ip()),
@@ -237,7 +238,7 @@ fn start_api_server(programs: &Path, folder: &Path, etcd_url: &str, address: Soc
         // No Pod could use it.
         arguments.push("--endpoint-reconciler-type=none".to_owned());
     }
-    process(programs, "kube-apiserver", folder, &arguments)
+    process(programs, "kube-apiserver", directory, &arguments)
 }
 
 fn kubeconfig(address: SocketAddrV4, authority: &str, other_user: Value) -> Value {

@@ -28,28 +28,28 @@ pub(crate) async fn run(keep: bool) -> Result<()> {
     let missing: Vec<_> =
         PACKAGES.iter().filter(|(_, file)| !Path::new(file).exists()).map(|(name, _)| *name).collect();
     ensure!(missing.is_empty(), "a node of a cluster needs more programs: apt-get install {}", missing.join(" "));
-    let folder = tempfile::Builder::new().prefix("kuma-nodes-").tempdir().context("could not make a folder")?;
-    std::os::unix::fs::symlink(test_cluster::programs().await?, folder.path().join("bin"))
+    let directory = tempfile::Builder::new().prefix("kuma-nodes-").tempdir().context("could not make a directory")?;
+    std::os::unix::fs::symlink(test_cluster::programs().await?, directory.path().join("bin"))
         .context("could not link the programs")?;
-    write_images(folder.path()).await?;
-    for group in cgroups(folder.path()) {
+    write_images(directory.path()).await?;
+    for group in cgroups(directory.path()) {
         fs::create_dir(&group).with_context(|| format!("could not make {}", group.display()))?;
     }
-    let ended = run_inside(folder.path(), keep).await;
-    remove_cgroups(folder.path()).await;
+    let ended = run_inside(directory.path(), keep).await;
+    remove_cgroups(directory.path()).await;
     ended
 }
 
 /// Whatever ends first takes the rest with it: this process, or the first one inside.
-async fn run_inside(folder: &Path, keep: bool) -> Result<()> {
+async fn run_inside(directory: &Path, keep: bool) -> Result<()> {
     let me = std::env::current_exe().context("could not find my own executable")?;
     let mut child = Command::new("setpriv")
         .args(["--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--fork", "--kill-child"])
         .arg(me)
         .arg("inside")
         .args(keep.then_some("--keep"))
-        .arg(folder)
-        .env("TMPDIR", folder)
+        .arg(directory)
+        .env("TMPDIR", directory)
         .kill_on_drop(true)
         .spawn()
         .context("could not run setpriv and unshare: apt-get install util-linux")?;
@@ -66,16 +66,16 @@ async fn run_inside(folder: &Path, keep: bool) -> Result<()> {
 }
 
 /// Writes the images of the project, and those of the tests.
-async fn write_images(folder: &Path) -> Result<()> {
+async fn write_images(directory: &Path) -> Result<()> {
     let me = std::env::current_exe().context("could not find my own executable")?;
-    let bin_dir = me.parent().context("my own executable has no folder")?.to_owned();
+    let bin_dir = me.parent().context("my own executable has no directory")?.to_owned();
     let envoy = sandbox::envoy::find_or_fetch(&bin_dir).await?;
-    let folder = folder.to_owned();
+    let directory = directory.to_owned();
     let write = move || {
         let catalog = Catalog::new(&bin_dir, &envoy)?;
         let of_project =
             IMAGES.map(|name| anyhow::Ok((format!("{name}:{}", env!("CARGO_PKG_VERSION")), catalog.image(name)?)));
-        let kubectl = folder.join("bin/kubectl");
+        let kubectl = directory.join("bin/kubectl");
         let sleep = find_program("sleep", "coreutils")?;
         let of_tests = [
             ("registry.k8s.io/pause:3.10", image(&sleep, &["/usr/bin/sleep", "infinity"])),
@@ -85,7 +85,7 @@ async fn write_images(folder: &Path) -> Result<()> {
         let of_tests = of_tests.map(|(name, image)| Ok((name.to_owned(), image?)));
         for (i, image) in of_project.into_iter().chain(of_tests).enumerate() {
             let (name, image) = image?;
-            images::write(&image, &name, &folder.join(format!("images/{i}.tar")))?;
+            images::write(&image, &name, &directory.join(format!("images/{i}.tar")))?;
         }
         Ok(())
     };
@@ -96,16 +96,16 @@ async fn write_images(folder: &Path) -> Result<()> {
 fn image(program: &Path, command: &[&str]) -> Result<Image> {
     let mut files = Files::default();
     files.add_program(program, command.first().copied().unwrap_or_default())?;
-    files.add_shared_folder("/tmp");
+    files.add_shared_directory("/tmp");
     // An HTTP client wants to see authorities, also if it needs none.
     files.add_own("/etc/ssl/certs/ca-certificates.crt", "ca-certificates")?;
     Ok(Image { files, command: command.iter().map(|part| (*part).to_owned()).collect(), user: "1000:1000".to_owned() })
 }
 
 /// The control group of a cluster, in each hierarchy of the kernel. Version 2 has only one.
-fn cgroups(folder: &Path) -> Vec<PathBuf> {
+fn cgroups(directory: &Path) -> Vec<PathBuf> {
     let root = Path::new(CGROUPS);
-    let name = folder.file_name().unwrap_or_default();
+    let name = directory.file_name().unwrap_or_default();
     if root.join("cgroup.controllers").exists() {
         return vec![root.join(name)];
     }
@@ -114,8 +114,8 @@ fn cgroups(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Removes the control groups, which outlive their processes.
-async fn remove_cgroups(folder: &Path) {
-    let groups = cgroups(folder);
+async fn remove_cgroups(directory: &Path) {
+    let groups = cgroups(directory);
     // The processes inside end a moment later than the first one.
     for _ in 0..100 {
         groups.iter().for_each(|group| remove_group(group));
@@ -124,10 +124,10 @@ async fn remove_cgroups(folder: &Path) {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    eprintln!("control groups are left: {}/*/{}", CGROUPS, folder.file_name().unwrap_or_default().display());
+    eprintln!("control groups are left: {}/*/{}", CGROUPS, directory.file_name().unwrap_or_default().display());
 }
 
-/// Removes a group and those in it. The files in their folders are not files.
+/// Removes a group and those in it. The files in their directories are not files.
 fn remove_group(group: &Path) {
     for entry in fs::read_dir(group).into_iter().flatten().flatten() {
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

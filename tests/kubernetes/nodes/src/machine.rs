@@ -11,8 +11,8 @@ use crate::tools::run;
 /// The address of the node.
 pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 10, 0, 2);
 
-/// Folders that programs of a node write to, wherever they are told to keep their files.
-const OWN_FOLDERS: [&str; 3] = ["/run", "/var/lib", "/var/log"];
+/// Directories that programs of a node write to, wherever they are told to keep their files.
+const OWN_DIRECTORIES: [&str; 3] = ["/run", "/var/lib", "/var/log"];
 
 /// Settings of the kernel that the kubelet sets, and the values that it wants. They are those of all machines here, so
 /// it is shown files instead.
@@ -26,15 +26,15 @@ const KERNEL_SETTINGS: [(&str, &str); 6] = [
 ];
 
 /// Sets up the namespaces in which this process is. `/proc` is still that of the machine around it.
-pub(crate) async fn set_up(folder: &Path) -> Result<()> {
-    write_entrance(folder)?;
+pub(crate) async fn set_up(directory: &Path) -> Result<()> {
+    write_entrance(directory)?;
     run("mount -t proc proc /proc").await?;
-    for own in OWN_FOLDERS {
+    for own in OWN_DIRECTORIES {
         run(&format!("mount -t tmpfs tmpfs {own}")).await?;
     }
     for (name, value) in KERNEL_SETTINGS {
-        let file = folder.join("settings").join(name);
-        fs::create_dir_all(file.parent().unwrap_or(folder)).context("could not make a folder for settings")?;
+        let file = directory.join("settings").join(name);
+        fs::create_dir_all(file.parent().unwrap_or(directory)).context("could not make a directory for settings")?;
         fs::write(&file, value).context("could not write a setting")?;
         run(&format!("mount --bind {} /proc/sys/{name}", file.display())).await?;
     }
@@ -52,14 +52,14 @@ pub(crate) async fn set_up(folder: &Path) -> Result<()> {
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("could not turn forwarding on")
 }
 
-/// Writes the script by which users get in from outside: `FOLDER/enter COMMAND`.
-fn write_entrance(folder: &Path) -> Result<()> {
+/// Writes the script by which users get in from outside: `DIRECTORY/enter COMMAND`.
+fn write_entrance(directory: &Path) -> Result<()> {
     use std::os::unix::fs::PermissionsExt;
     let me = fs::read_link("/proc/self").context("could not find my own process")?;
-    let path = folder.join("enter");
-    let (me, folder) = (me.display(), folder.display());
+    let path = directory.join("enter");
+    let (me, directory) = (me.display(), directory.display());
     let script = format!(
-        "#!/bin/sh\nexport KUBECONFIG={folder}/kubeconfig PATH={folder}/bin:$PATH\n\
+        "#!/bin/sh\nexport KUBECONFIG={directory}/kubeconfig PATH={directory}/bin:$PATH\n\
          exec nsenter --target {me} --mount --net --pid -- \"$@\"\n"
     );
     fs::write(&path, script).context("could not write a script")?;

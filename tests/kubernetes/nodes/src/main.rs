@@ -34,7 +34,7 @@ enum Part {
     /// The first process inside the namespaces
     #[command(hide = true)]
     Inside {
-        folder: PathBuf,
+        directory: PathBuf,
         #[arg(long)]
         keep: bool,
     },
@@ -54,7 +54,7 @@ async fn main() -> ExitCode {
     let Cli { part, keep } = Cli::parse();
     let done = match part {
         None => Box::pin(host::run(keep)).await,
-        Some(Part::Inside { folder, keep }) => Box::pin(inside(folder, keep)).await,
+        Some(Part::Inside { directory, keep }) => Box::pin(inside(directory, keep)).await,
         Some(Part::Serve { port }) => workload::serve(port).await,
         Some(Part::Call { url, port }) => workload::call(url, port).await,
         Some(Part::Fetch { url }) => workload::fetch(&url).await,
@@ -68,18 +68,18 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn inside(folder: PathBuf, keep: bool) -> Result<()> {
+async fn inside(directory: PathBuf, keep: bool) -> Result<()> {
     let story = Story::new();
-    machine::set_up(&folder).await?;
-    let node = Node::start(&folder).await?;
+    machine::set_up(&directory).await?;
+    let node = Node::start(&directory).await?;
     story.say("a cluster with one node is ready");
     let shown = steps::all(&node, &story).await;
     if keep {
         if let Err(error) = &shown {
             eprintln!("\nError: {error:#}");
         }
-        println!("\nThe cluster runs until Ctrl-C. {}/enter gets you in:", folder.display());
-        println!("  {}/enter kubectl get pods --all-namespaces", folder.display());
+        println!("\nThe cluster runs until Ctrl-C. {}/enter gets you in:", directory.display());
+        println!("  {}/enter kubectl get pods --all-namespaces", directory.display());
         std::future::pending::<()>().await;
     }
     shown

@@ -29,22 +29,22 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub(crate) struct Node {
     /// Its API server.
     pub(crate) api: TestCluster,
-    folder: PathBuf,
+    directory: PathBuf,
     _processes: Vec<Process>,
 }
 
 impl Node {
-    /// Starts it, with programs and images from `folder`.
+    /// Starts it, with programs and images from `directory`.
     ///
     /// # Errors
     /// When a part does not start; with the end of its log.
-    pub(crate) async fn start(folder: &Path) -> Result<Self> {
-        let api = TestCluster::start_at(folder.join("bin"), ADDRESS).await?;
-        let kubeconfig = folder.join("kubeconfig");
+    pub(crate) async fn start(directory: &Path) -> Result<Self> {
+        let api = TestCluster::start_at(directory.join("bin"), ADDRESS).await?;
+        let kubeconfig = directory.join("kubeconfig");
         fs::copy(api.kubeconfig()?, &kubeconfig).context("could not write the kubeconfig")?;
-        let mut node = Self { api, folder: folder.to_owned(), _processes: Vec::new() };
+        let mut node = Self { api, directory: directory.to_owned(), _processes: Vec::new() };
         node.start_runtime().await?;
-        let keys = node.api.folder().display().to_string();
+        let keys = node.api.directory().display().to_string();
         let config = format!("--kubeconfig={}", kubeconfig.display());
         node.run(
             "kube-controller-manager",
@@ -65,7 +65,7 @@ impl Node {
                 &format!("--config={settings}"),
                 &name,
                 &format!("--node-ip={ADDRESS}"),
-                &format!("--root-dir={}/kubelet", folder.display()),
+                &format!("--root-dir={}/kubelet", directory.display()),
             ],
         )?;
         node.run(
@@ -93,7 +93,7 @@ impl Node {
 
     /// Starts containerd and gives it the images.
     async fn start_runtime(&mut self) -> Result<()> {
-        let folder = self.folder.display().to_string();
+        let directory = self.directory.display().to_string();
         let network = json!({
             "cniVersion": "0.4.0",
             "name": "pods",
@@ -105,18 +105,18 @@ impl Node {
                 "ipam": {"type": "host-local", "ranges": [[{"subnet": PODS}]]},
             }],
         });
-        fs::create_dir(self.folder.join("cni")).context("could not make a folder")?;
+        fs::create_dir(self.directory.join("cni")).context("could not make a directory")?;
         self.write("cni/pods.conflist", &network.to_string())?;
         let settings = format!(
             r#"version = 2
-root = "{folder}/containerd"
+root = "{directory}/containerd"
 [plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = "registry.k8s.io/pause:3.10"
 # A machine may forbid to lower the score of a process.
 restrict_oom_score_adj = true
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = "/usr/lib/cni"
-conf_dir = "{folder}/cni"
+conf_dir = "{directory}/cni"
 "#
         );
         let settings = self.write("containerd.toml", &settings)?;
@@ -124,7 +124,7 @@ conf_dir = "{folder}/cni"
         let answers = async || run(&format!("ctr --address {CONTAINERD} version")).await.is_ok();
         containerd.wait_until("it answers", LIMIT, answers).await?;
         self._processes.push(containerd);
-        for image in fs::read_dir(self.folder.join("images")).context("could not list images")? {
+        for image in fs::read_dir(self.directory.join("images")).context("could not list images")? {
             let image = image.context("could not list images")?.path();
             run(&format!("ctr --address {CONTAINERD} --namespace k8s.io images import {}", image.display())).await?;
         }
@@ -132,21 +132,21 @@ conf_dir = "{folder}/cni"
     }
 
     fn kubelet_settings(&self) -> Value {
-        let folder = self.folder.display();
+        let directory = self.directory.display();
         json!({
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
             "kind": "KubeletConfiguration",
             "failCgroupV1": false,
             "failSwapOn": false,
             "cgroupDriver": "cgroupfs",
-            "cgroupRoot": format!("/{}", self.folder.file_name().unwrap_or_default().display()),
+            "cgroupRoot": format!("/{}", self.directory.file_name().unwrap_or_default().display()),
             "containerRuntimeEndpoint": format!("unix://{CONTAINERD}"),
             "authentication": {"anonymous": {"enabled": true}, "webhook": {"enabled": false}},
             "authorization": {"mode": "AlwaysAllow"},
             "clusterDNS": [ADDRESS],
             "clusterDomain": "cluster.local",
             "resolvConf": "",
-            "volumePluginDir": format!("{folder}/volume-plugins"),
+            "volumePluginDir": format!("{directory}/volume-plugins"),
             // The disk is that of the machine, however full it is.
             "evictionHard": {"nodefs.available": "0%", "imagefs.available": "0%", "nodefs.inodesFree": "0%"},
             "imageGCHighThresholdPercent": 100,
@@ -154,18 +154,18 @@ conf_dir = "{folder}/cni"
     }
 
     fn run(&mut self, name: &str, arguments: &[&str]) -> Result<()> {
-        let process = self.process(name, &self.folder.join("bin").join(name), arguments)?;
+        let process = self.process(name, &self.directory.join("bin").join(name), arguments)?;
         self._processes.push(process);
         Ok(())
     }
 
     fn process(&self, name: &str, program: &Path, arguments: &[&str]) -> Result<Process> {
-        Process::start(name, program, arguments, &[], self.folder.join(format!("{name}.log")))
+        Process::start(name, program, arguments, &[], self.directory.join(format!("{name}.log")))
     }
 
     /// Writes a file and gives its path.
     fn write(&self, name: &str, text: &str) -> Result<String> {
-        let path = self.folder.join(name);
+        let path = self.directory.join(name);
         fs::write(&path, text).with_context(|| format!("could not write {name}"))?;
         Ok(path.display().to_string())
     }
@@ -175,9 +175,9 @@ conf_dir = "{folder}/cni"
     /// # Errors
     /// When it fails; with what it says.
     pub(crate) async fn kubectl(&self, arguments: &[&str], input: &str) -> Result<String> {
-        let config = format!("--kubeconfig={}/kubeconfig", self.folder.display());
+        let config = format!("--kubeconfig={}/kubeconfig", self.directory.display());
         let arguments: Vec<_> = [config.as_str()].iter().chain(arguments).copied().collect();
-        run_with(&self.folder.join("bin/kubectl"), &arguments, input).await
+        run_with(&self.directory.join("bin/kubectl"), &arguments, input).await
     }
 
     /// Runs `helm` as the administrator.
@@ -185,9 +185,9 @@ conf_dir = "{folder}/cni"
     /// # Errors
     /// When it fails; with what it says.
     pub(crate) async fn helm(&self, arguments: &[&str]) -> Result<String> {
-        let config = format!("--kubeconfig={}/kubeconfig", self.folder.display());
+        let config = format!("--kubeconfig={}/kubeconfig", self.directory.display());
         let arguments: Vec<_> = [config.as_str()].iter().chain(arguments).copied().collect();
-        run_with(&self.folder.join("bin/helm"), &arguments, "").await
+        run_with(&self.directory.join("bin/helm"), &arguments, "").await
     }
 
     /// Waits until an object of the API server is as wanted, and gives it.

@@ -27,7 +27,7 @@ fn is_lower(name: &str) -> bool {
 #[test]
 fn files_that_documents_name_exist() {
     let tops = ["src/", "raft/", "actors/", "zones/", "deploy/", "tests/", "docs/"];
-    let docs = std::fs::read_dir(root().join("docs")).expect("a folder of the project");
+    let docs = std::fs::read_dir(root().join("docs")).expect("a directory of the project");
     let mut documents: Vec<_> = docs.map(|entry| entry.expect("an entry").path()).collect();
     documents.extend(["README.md", "ARCHITECTURE.md"].map(|name| root().join(name)));
     let (mut named, mut missing) = (0, Vec::new());

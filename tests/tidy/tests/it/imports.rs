@@ -1,4 +1,4 @@
-//! Files of different folders of a crate that import each other in a circle.
+//! Files of different directories of a crate that import each other in a circle.
 //!
 //! What a file takes from the root of its crate (`crate::Name`) is not counted: the root offers it to all.
 
@@ -21,9 +21,9 @@ pub(crate) fn circles() -> BTreeMap<String, usize> {
     crates.values().flat_map(circles_of).collect()
 }
 
-/// The folder `src` of a file's crate, and the module that the file is.
+/// The directory `src` of a file's crate, and the module that the file is.
 fn module_of(file: &Path) -> Option<(PathBuf, Module)> {
-    let root = file.ancestors().find(|folder| folder.ends_with("src"))?.to_owned();
+    let root = file.ancestors().find(|directory| directory.ends_with("src"))?.to_owned();
     let inside = file.strip_prefix(&root).ok()?.with_extension("");
     let mut module: Module = inside.iter().map(|part| part.to_string_lossy().into_owned()).collect();
     module.pop_if(|last| ["mod", "lib", "main"].contains(&last.as_str()));

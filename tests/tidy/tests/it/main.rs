@@ -1,11 +1,11 @@
-//! The tree is as `ARCHITECTURE.md` says: floors, what is absent from a crate, heads of files,
+//! The tree is as `ARCHITECTURE.md` says: levels, what is absent from a crate, heads of files,
 //! no orphans, and no exceptions beyond those that the ratchet knows.
 
+mod directories;
 mod docs;
-mod floors;
-mod folders;
 mod imports;
 mod length;
+mod levels;
 mod ratchet;
 mod references;
 mod sources;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::sources::{read, root};
-use crate::{folders, imports, length, types};
+use crate::{directories, imports, length, types};
 
 /// The variable that rewrites the list.
 const UPDATE: &str = "UPDATE_RATCHET";
@@ -12,8 +12,8 @@ const UPDATE: &str = "UPDATE_RATCHET";
 /// What breaks a rule now, and by how much.
 fn exceptions() -> BTreeMap<String, usize> {
     let mut all = length::too_long();
-    all.extend(folders::too_full());
-    all.extend(folders::logic_in_mod_files());
+    all.extend(directories::too_full());
+    all.extend(directories::logic_in_mod_files());
     all.extend(types::named_twice());
     all.extend(imports::circles());
     all
@@ -40,8 +40,8 @@ fn exceptions_only_become_fewer() {
         .collect();
     assert!(
         grown.is_empty(),
-        "a file has at most 500 lines, a function 70, a folder 15 files; `mod.rs` holds no logic, a public type has a \
-         name of its own, and files of different folders do not import each other in a circle: {grown:#?}"
+        "a file has at most 500 lines, a function 70, a directory 15 files; `mod.rs` holds no logic, a public type has a \
+         name of its own, and files of different directories do not import each other in a circle: {grown:#?}"
     );
     let gone: Vec<_> = known.keys().filter(|what| !found.contains_key(*what)).collect();
     assert!(gone.is_empty(), "these hold now, take them off the list with {UPDATE}=1: {gone:#?}");

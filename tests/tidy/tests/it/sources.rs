@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 /// The root of the project.
 pub(crate) fn root() -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate lies two folders deep");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate lies two directories deep");
     root.to_owned()
 }
 
@@ -20,7 +20,7 @@ pub(crate) fn rust_files() -> Vec<PathBuf> {
 }
 
 fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(dir).expect("a folder of the project") {
+    for entry in std::fs::read_dir(dir).expect("a directory of the project") {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             if path.file_name().is_some_and(|name| name != "target") {
@@ -56,7 +56,7 @@ fn every_file_is_named_by_a_mod_or_is_a_root() {
         let stem = file.file_stem().and_then(|s| s.to_str()).unwrap_or_default();
         let is_root = matches!(stem, "lib" | "main" | "build")
             || file.parent().is_some_and(|p| {
-                ["bin", "examples", "benches", "fuzz_targets"].iter().any(|folder| p.ends_with(folder))
+                ["bin", "examples", "benches", "fuzz_targets"].iter().any(|directory| p.ends_with(directory))
             });
         if is_root || is_declared(file, stem) {
             continue;
@@ -70,8 +70,8 @@ fn every_file_is_named_by_a_mod_or_is_a_root() {
 fn is_declared(file: &Path, stem: &str) -> bool {
     let (Some(dir), name) = (file.parent(), stem) else { return false };
     let (dir, name) = if name == "mod" {
-        let folder = dir.file_name().and_then(|n| n.to_str()).unwrap_or_default();
-        (dir.parent().unwrap_or(dir), folder)
+        let directory = dir.file_name().and_then(|n| n.to_str()).unwrap_or_default();
+        (dir.parent().unwrap_or(dir), directory)
     } else {
         (dir, name)
     };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use identity::token::TokenError;
 use jiff::Timestamp;
-use server::limits::OpenCalls;
 use model::names;
+use server::limits::OpenCalls;
 use store::State;
 use tonic::Status;
 use tonic::metadata::MetadataMap;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::Stream;
 use identity::token::{self, KeyRing, PublicKeyEntry, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
-use server::limits::{AuthenticatedStream, OpenCall};
 use model::registry::GLOBAL_SECRET;
+use server::limits::{AuthenticatedStream, OpenCall};
 use store::{KindFilter, State, Store};
 use tonic::Status;
 
@@ -112,8 +112,8 @@ mod tests {
     use identity::RsaPrivateKey;
     use identity::token::{SigningKey, issue, secret_spec};
     use jiff::SignedDuration;
-    use server::limits::OpenCalls;
     use model::{Labels, Spec};
+    use server::limits::OpenCalls;
     use store::{CommitError, Committed, Leadership, MemoryStore, ReadError, Revision, Snapshot, Txn, Watch};
     use tonic::Code;
 

@@ -8,7 +8,7 @@ use server::limits::LogLimit;
 
 use super::authentication::ZoneRefused;
 
-/// So many reasons are remembered, because anybody can cause them. Further ones are logged each time, within [`LINES`].
+/// At most this many reasons are remembered, because anybody can cause them. Further ones are logged each time, within [`LINES`].
 const REASONS_MAX: usize = 256;
 /// After this time a reason is logged again.
 const REMINDER: Duration = Duration::from_secs(3600);

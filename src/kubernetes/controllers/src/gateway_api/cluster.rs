@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kubernetes_client::WatchEvent;
 use kubernetes_convert::controllers::gateway_api::{
     GatewayRouteKind, HttpRouteView, ReferenceGrantView, RouteTarget, owner_label,
 };
 use kubernetes_convert::objects::{MetadataView, ServiceView};
-use kubernetes_client::WatchEvent;
-use server::limits::{FairQueue, Priority, QueueItem};
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use model::{Change, Resource};
+use server::limits::{FairQueue, Priority, QueueItem};
 use store::Event;
 
 use super::discovery::ServedKinds;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubernetes_convert::controllers::gateway_api::GatewayRouteKind;
 use kubernetes_client::{ApiError, Backoff, KubernetesApi};
+use kubernetes_convert::controllers::gateway_api::GatewayRouteKind;
 use serde_json::Value;
 
 /// The API versions, from the least to the most preferred.

@@ -169,9 +169,9 @@ async fn resources_with_the_addresses_of_a_former_pod_are_deleted_whenever_they_
     ] {
         let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "mesh": "default",
             "metadata": {"name": name, "labels": labels}, "spec": spec, "status": {"vips": [{"ip": "fd00::1"}]}});
-        let folder = format!("{KUMA}/{}s", kind.to_lowercase());
-        request(&cluster, Method::POST, &folder, object).await;
-        until(&cluster, &format!("{folder}/{name}"), "/metadata", Value::Null).await;
+        let directory = format!("{KUMA}/{}s", kind.to_lowercase());
+        request(&cluster, Method::POST, &directory, object).await;
+        until(&cluster, &format!("{directory}/{name}"), "/metadata", Value::Null).await;
     }
     store.close().await;
 }

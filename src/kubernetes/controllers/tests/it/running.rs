@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use http::Method;
-use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_controllers::{KubernetesControllerSettings, SidecarAway, Sidecars};
+use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_store::{ElectionSettings, KubernetesStore};
 use model::Resource;
 use model::labels::Site;

@@ -44,7 +44,7 @@ pub struct DataplaneFacts<'a> {
 
 /// Why a Pod has no Dataplane.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DataplaneFault {
+pub enum DataplaneError {
     /// An annotation cannot be used.
     #[error(transparent)]
     Annotation(#[from] AnnotationError),
@@ -102,7 +102,7 @@ pub fn dataplane(
     pod: &PodView,
     facts: &DataplaneFacts<'_>,
     settings: &DataplaneSettings,
-) -> Result<Derived, DataplaneFault> {
+) -> Result<Derived, DataplaneError> {
     // First, because the owner of a Pod can change its annotations.
     if pod.status.has_ended() {
         return Ok(Derived::NONE);
@@ -116,14 +116,14 @@ pub fn dataplane(
     }
     let mesh = annotations::mesh_of(&pod.metadata.labels, &facts.namespace.labels);
     if !facts.meshes.contains(mesh) {
-        return Err(DataplaneFault::MeshNotFound(mesh.to_owned()));
+        return Err(DataplaneError::MeshNotFound(mesh.to_owned()));
     }
     let services = services_of(pod, facts.services, facts.endpoint_slices, &settings.ignored_selector_labels);
     let system = &settings.system_namespace;
     let appoints = |service: &&&ServiceView| service.metadata.labels.contains_key(annotations::ZONE_PROXY_TYPE);
     if let Some(service) = services.iter().find(appoints).filter(|_| pod.metadata.namespace != *system) {
         let service = format!("{}/{}", service.metadata.namespace, service.metadata.name);
-        return Err(DataplaneFault::ZoneProxyNamespace { service, system: system.clone() });
+        return Err(DataplaneError::ZoneProxyNamespace { service, system: system.clone() });
     }
     Ok(Derived::Exactly(vec![dataplane_object(pod, mesh, &services, facts, settings)?]))
 }
@@ -138,8 +138,8 @@ pub fn dataplane_object(
     services: &[&ServiceView],
     facts: &DataplaneFacts<'_>,
     settings: &DataplaneSettings,
-) -> Result<DerivedObject, DataplaneFault> {
-    let written = |error: serde_json::Error| DataplaneFault::Spec(error.to_string());
+) -> Result<DerivedObject, DataplaneError> {
+    let written = |error: serde_json::Error| DataplaneError::Spec(error.to_string());
     let dataplane = Dataplane { networking: Some(networking(pod, services)?) };
     let spec = Spec::of(dataplane).map_err(written)?;
     let reference =
@@ -184,7 +184,7 @@ fn services_of<'a>(
 }
 
 /// What the proxy of a Pod listens on and calls.
-fn networking(pod: &PodView, services: &[&ServiceView]) -> Result<Networking, DataplaneFault> {
+fn networking(pod: &PodView, services: &[&ServiceView]) -> Result<Networking, DataplaneError> {
     let annotations = Annotations(&pod.metadata.annotations);
     annotations.check_size()?;
     let mut transparent_proxying = outbound_settings(annotations)?;
@@ -205,14 +205,14 @@ fn networking(pod: &PodView, services: &[&ServiceView]) -> Result<Networking, Da
 }
 
 /// Which destinations the Pod may reach, when it says so.
-fn outbound_settings(annotations: Annotations<'_>) -> Result<Option<TransparentProxying>, DataplaneFault> {
+fn outbound_settings(annotations: Annotations<'_>) -> Result<Option<TransparentProxying>, DataplaneError> {
     let direct_access_services = annotations.list("kuma.io/direct-access-services");
     let backends = |text: &str| {
         let document = model::yaml::read(text).ok()?;
         if document.is_null() { Some(ReachableBackendRefs::default()) } else { serde_json::from_value(document).ok() }
     };
     let reachable_backends = match annotations.text("kuma.io/reachable-backends") {
-        Some(text) => Some(backends(text).ok_or(DataplaneFault::ReachableBackends)?),
+        Some(text) => Some(backends(text).ok_or(DataplaneError::ReachableBackends)?),
         None => None,
     };
     let is_set = !direct_access_services.is_empty() || reachable_backends.is_some();
@@ -225,10 +225,10 @@ fn labels_of(
     spec: &Spec,
     facts: &DataplaneFacts<'_>,
     settings: &DataplaneSettings,
-) -> Result<Labels, DataplaneFault> {
+) -> Result<Labels, DataplaneError> {
     let mut given = without_computed(&pod.metadata.labels);
     if !pod.spec.node_name.is_empty() && !settings.node_labels_to_copy.is_empty() {
-        let of_node = facts.node_labels.ok_or_else(|| DataplaneFault::NodeNotFound(pod.spec.node_name.clone()))?;
+        let of_node = facts.node_labels.ok_or_else(|| DataplaneError::NodeNotFound(pod.spec.node_name.clone()))?;
         let copied = settings.node_labels_to_copy.iter().filter_map(|key| of_node.get_key_value(key));
         given.extend(copied.map(|(key, value)| (key.clone(), value.clone())));
     }

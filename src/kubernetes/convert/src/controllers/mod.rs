@@ -15,7 +15,7 @@ mod tests;
 mod workload;
 mod zone_proxies;
 
-pub use dataplane::{DataplaneFacts, DataplaneFault, DataplaneSettings, dataplane, dataplane_object};
+pub use dataplane::{DataplaneError, DataplaneFacts, DataplaneSettings, dataplane, dataplane_object};
 pub use derived::{Derived, DerivedObject};
 pub use finished_pod::is_only_sidecar_left;
 pub use mesh_service::{MeshServiceFacts, MeshServices, mesh_services};

@@ -34,7 +34,7 @@ fn services(objects: Value) -> Vec<ServiceView> {
     read(&objects).unwrap()
 }
 
-fn derived(pod: &Value, services: &[ServiceView], slices: &[EndpointSliceView]) -> Result<Derived, DataplaneFault> {
+fn derived(pod: &Value, services: &[ServiceView], slices: &[EndpointSliceView]) -> Result<Derived, DataplaneError> {
     let facts = DataplaneFacts {
         namespace: &ObjectMeta { name: "shop".to_owned(), ..ObjectMeta::default() },
         meshes: &BTreeSet::from(["default".to_owned()]),
@@ -89,7 +89,7 @@ fn a_dataplane_lives_as_long_as_its_pod_has_an_address_and_work() {
         assert_eq!(derived(&pod(change), &[], &[]), Ok(expected));
     }
     let elsewhere = pod(json!({"metadata": {"labels": {"kuma.io/mesh": "later"}}}));
-    assert_eq!(derived(&elsewhere, &[], &[]), Err(DataplaneFault::MeshNotFound("later".to_owned())));
+    assert_eq!(derived(&elsewhere, &[], &[]), Err(DataplaneError::MeshNotFound("later".to_owned())));
 }
 
 #[test]

@@ -3,13 +3,13 @@
 use model::kinds::dataplane::{Listener, ListenerState, ListenerType};
 use model::kinds::destination_ports::PORTS_MAX;
 
-use super::dataplane::DataplaneFault;
+use super::dataplane::DataplaneError;
 use super::inbounds::PodPorts;
 use crate::annotations::ZONE_PROXY_TYPE;
 use crate::objects::{PodView, ServiceView};
 
 /// The listeners of a Pod. Of several Services on a port the first counts, if they agree on its type.
-pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<Listener>, DataplaneFault> {
+pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<Listener>, DataplaneError> {
     let mut found: Vec<(&str, Listener)> = Vec::new();
     let ports = PodPorts::of(pod);
     for service in services {
@@ -23,7 +23,7 @@ pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<
             let number = u32::from(target.number);
             if let Some((first, listener)) = found.iter().find(|(_, listener)| listener.port == number) {
                 if listener.kind != kind {
-                    return Err(DataplaneFault::ConflictingListeners {
+                    return Err(DataplaneError::ConflictingListeners {
                         port: number,
                         services: [(*first).to_owned(), service.metadata.name.clone()],
                     });
@@ -39,11 +39,11 @@ pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<
     Ok(found.into_iter().map(|(_, listener)| listener).collect())
 }
 
-fn listener_type(service: &ServiceView) -> Result<ListenerType, DataplaneFault> {
+fn listener_type(service: &ServiceView) -> Result<ListenerType, DataplaneError> {
     match service.metadata.labels.get(ZONE_PROXY_TYPE).map(String::as_str) {
         Some("ingress") => Ok(ListenerType::ZoneIngress),
         Some("egress") => Ok(ListenerType::ZoneEgress),
-        other => Err(DataplaneFault::ZoneProxyType {
+        other => Err(DataplaneError::ZoneProxyType {
             service: format!("{}/{}", service.metadata.namespace, service.metadata.name),
             value: other.unwrap_or_default().to_owned(),
         }),

@@ -64,7 +64,7 @@ pub(super) fn config_files(options: &PodOptions, flag: &str) -> Vec<String> {
     [Some(BASE_DIR), custom].into_iter().flatten().map(|dir| format!("{flag}={dir}/config.yaml")).collect()
 }
 
-/// A folder to write in, and those with the settings of transparent proxying.
+/// A directory to write in, and those with the settings of transparent proxying.
 pub(super) fn volume_mounts(tmp: &str, options: &PodOptions) -> Vec<Value> {
     let mut mounts = vec![
         json!({"name": tmp, "mountPath": "/tmp"}),

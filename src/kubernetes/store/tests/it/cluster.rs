@@ -34,11 +34,11 @@ impl Fixture {
             let all = self.get(path).await;
             for object in all["items"].as_array().unwrap() {
                 let (name, namespace) = (&object["metadata"]["name"], &object["metadata"]["namespace"]);
-                let folder = match namespace.as_str().filter(|_| path.starts_with("/apis")) {
+                let directory = match namespace.as_str().filter(|_| path.starts_with("/apis")) {
                     Some(namespace) => path.replace("/v1alpha1/", &format!("/v1alpha1/namespaces/{namespace}/")),
                     None => path.clone(),
                 };
-                self.request(Method::DELETE, &format!("{folder}/{}", name.as_str().unwrap()), Value::Null).await;
+                self.request(Method::DELETE, &format!("{directory}/{}", name.as_str().unwrap()), Value::Null).await;
             }
         }
     }

@@ -36,7 +36,7 @@ pub struct CertificateSettings {
     pub hosts: Vec<String>,
     /// Names of the webhook configurations that the API server reaches by this certificate.
     pub webhooks: Vec<String>,
-    /// Folder for the files `tls.crt`, `tls.key` and `ca.crt`.
+    /// Directory for the files `tls.crt`, `tls.key` and `ca.crt`.
     pub dir: PathBuf,
 }
 
@@ -52,7 +52,7 @@ pub enum KeeperError {
     /// Its files cannot be written.
     #[error("could not write the certificate to {}: {source}", dir.display())]
     Files {
-        /// Their folder.
+        /// Their directory.
         dir: PathBuf,
         /// The reason.
         source: io::Error,

@@ -1,4 +1,4 @@
-//! What strangers send.
+//! What anonymous clients send.
 
 use serde_json::{Value, json};
 use webhooks::Webhook;

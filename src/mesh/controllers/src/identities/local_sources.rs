@@ -1,7 +1,7 @@
 //! Files and environment variables of this machine that resources may name: `File` and `EnvVar` sources.
 //!
 //! The API checks who may write such a resource. Here the author does not matter: only regular files below one
-//! configured folder are read, and errors do not reveal which other files exist. Files are read on separate threads,
+//! configured directory are read, and errors do not reveal which other files exist. Files are read on separate threads,
 //! because a file on a network share may never answer.
 
 use std::collections::BTreeMap;
@@ -26,8 +26,8 @@ const OWN_VARIABLES: &str = "KUMA_";
 /// Reads files and variables that resources name. Clones share what was read.
 #[derive(Clone, Debug, Default)]
 pub struct LocalSources {
-    /// `general.dataSourceFolder`; without it no file is read.
-    folder: Option<Arc<Path>>,
+    /// `general.dataSourceDirectory`; without it no file is read.
+    directory: Option<Arc<Path>>,
     files: Arc<Files>,
 }
 
@@ -47,19 +47,19 @@ enum File {
 }
 
 impl LocalSources {
-    /// Reads files below `folder` only.
-    pub fn below(folder: impl Into<PathBuf>) -> Self {
-        Self { folder: Some(folder.into().into()), files: Arc::default() }
+    /// Reads files below `directory` only.
+    pub fn below(directory: impl Into<PathBuf>) -> Self {
+        Self { directory: Some(directory.into().into()), files: Arc::default() }
     }
 
     /// Whether files are read at all.
     pub fn reads_files(&self) -> bool {
-        self.folder.is_some()
+        self.directory.is_some()
     }
 
     /// The content of a file; `None` when it may not or cannot be read. Waits half a second at most.
     pub fn file(&self, path: &str) -> Option<Arc<[u8]>> {
-        let folder = self.folder.clone()?;
+        let directory = self.directory.clone()?;
         let path = PathBuf::from(path);
         let mut known = self.files.lock();
         let now = Instant::now();
@@ -79,7 +79,10 @@ impl LocalSources {
             }
             known.insert(path.clone(), File::Reading(now));
             let (files, path) = (Arc::clone(&self.files), path.clone());
-            std::thread::Builder::new().name("data-source".to_owned()).spawn(move || files.read(&folder, path)).ok()?;
+            std::thread::Builder::new()
+                .name("data-source".to_owned())
+                .spawn(move || files.read(&directory, path))
+                .ok()?;
         }
         self.files.wait(known, &path)
     }
@@ -95,8 +98,8 @@ impl Files {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn read(&self, folder: &Path, path: PathBuf) {
-        let content = read(folder, &path);
+    fn read(&self, directory: &Path, path: PathBuf) {
+        let content = read(directory, &path);
         if let Err(error) = &content {
             warn!(path = %path.display(), %error, "a file that a resource names cannot be used");
         }
@@ -117,12 +120,15 @@ impl Files {
     }
 }
 
-/// Reads a regular file below a folder. Links may lead elsewhere in the folder, as those of mounted
+/// Reads a regular file below a directory. Links may lead elsewhere in the directory, as those of mounted
 /// Kubernetes secrets do, but not out of it.
-fn read(folder: &Path, path: &Path) -> io::Result<Vec<u8>> {
+fn read(directory: &Path, path: &Path) -> io::Result<Vec<u8>> {
     let real = path.canonicalize()?;
-    if !real.starts_with(folder.canonicalize()?) {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, format!("it is not below {}", folder.display())));
+    if !real.starts_with(directory.canonicalize()?) {
+        return Err(io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            format!("it is not below {}", directory.display()),
+        ));
     }
     private_files::read_regular(&real, FILE_LEN_MAX)
 }
@@ -137,19 +143,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_regular_files_of_the_folder_are_read() {
+    fn only_regular_files_of_the_directory_are_read() {
         let root = tempfile::tempdir().unwrap();
-        let folder = root.path().join("sources");
-        std::fs::create_dir(&folder).unwrap();
-        let at = |name: &str| folder.join(name).display().to_string();
+        let directory = root.path().join("sources");
+        std::fs::create_dir(&directory).unwrap();
+        let at = |name: &str| directory.join(name).display().to_string();
         std::fs::write(at("ca.pem"), "certificate").unwrap();
         std::fs::write(at("long"), vec![b'x'; FILE_LEN_MAX + 1]).unwrap();
         std::fs::write(root.path().join("outside"), "secret").unwrap();
-        mkfifo(folder.join("fifo").as_path(), Mode::S_IRWXU).unwrap();
+        mkfifo(directory.join("fifo").as_path(), Mode::S_IRWXU).unwrap();
         symlink("ca.pem", at("link")).unwrap();
         symlink("../outside", at("escape")).unwrap();
         symlink("/dev/zero", at("zero")).unwrap();
-        let sources = LocalSources::below(&folder);
+        let sources = LocalSources::below(&directory);
         for (path, expected) in [
             (at("ca.pem"), Some("certificate")),
             (at("link"), Some("certificate")),

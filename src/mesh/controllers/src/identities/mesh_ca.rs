@@ -123,12 +123,12 @@ fn read_source(state: &State, mesh: &str, field: &SourceField<'_>, local: &Local
                 .ok_or_else(|| format!("secret {name} not found, or it does not hold {holds}"));
         }
         DataSourceType::File if !local.reads_files() => {
-            (None, "files are not read, because general.dataSourceFolder names no folder".to_owned())
+            (None, "files are not read, because general.dataSourceDirectory names no directory".to_owned())
         }
         DataSourceType::File => {
             let path = source.file.as_ref().map_or("", |f| f.path.as_str());
             let must = format!(
-                "the file must be a regular one below general.dataSourceFolder, have at most {FILE_LEN_MAX} bytes, \
+                "the file must be a regular one below general.dataSourceDirectory, have at most {FILE_LEN_MAX} bytes, \
                  and hold {holds}"
             );
             (local.file(path).map(|content| content.to_vec()), must)

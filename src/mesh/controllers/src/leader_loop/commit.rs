@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use server::limits::FairQueue;
 use model::labels::{NAMESPACE, ZONE};
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Timestamp};
+use server::limits::FairQueue;
 use store::{Atomicity, CommitError, GuardFailure, Op, State, Txn};
 
 /// How many resources are written concurrently when they cannot share a transaction.

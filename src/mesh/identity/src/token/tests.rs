@@ -92,8 +92,8 @@ fn a_zone_takes_tokens_of_its_own_key_and_of_the_key_of_global_with_the_same_id(
     secrets.insert(ring.secret("1"), own.to_pem().unwrap().into_bytes());
     let of_zone = issue(&claims, SignedDuration::from_hours(1), &SigningKey { id: "1".to_owned(), key: own }, now());
     assert!(accepts(&secrets, &of_global) && accepts(&secrets, &of_zone.unwrap()));
-    let stranger = SigningKey { id: "1".to_owned(), key: RsaPrivateKey::generate().unwrap() };
-    assert!(!accepts(&secrets, &issue(&claims, SignedDuration::from_hours(1), &stranger, now()).unwrap()));
+    let untrusted = SigningKey { id: "1".to_owned(), key: RsaPrivateKey::generate().unwrap() };
+    assert!(!accepts(&secrets, &issue(&claims, SignedDuration::from_hours(1), &untrusted, now()).unwrap()));
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn of_other_signature(token: &str) -> String {
 }
 
 #[test]
-fn users_of_the_global_control_plane_are_strangers_to_a_zone() {
+fn users_of_the_global_control_plane_are_unknown_to_a_zone() {
     let key = signing_key("1");
     let public = key.key.public_key().to_pem().into_bytes();
     let secrets = BTreeMap::from([(Key::global(GLOBAL_SECRET, "user-token-signing-public-key-1"), public)]);

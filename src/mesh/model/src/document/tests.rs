@@ -80,14 +80,14 @@ fn what_is_rendered_is_read_back() {
 }
 
 #[test]
-fn faults_of_metadata_are_told() {
-    let faults = |kind, document| match Submission::read(kind, document) {
+fn violations_of_metadata_are_told() {
+    let violations = |kind, document| match Submission::read(kind, document) {
         Err(DecodeError::Invalid(violations)) => violations.to_string(),
         other => format!("{other:?}"),
     };
     let policy = registry::MESH_TIMEOUT;
     assert_eq!(
-        faults(policy, json!({"type": "Other", "labels": {"a": 1}, "spec": {}})),
+        violations(policy, json!({"type": "Other", "labels": {"a": 1}, "spec": {}})),
         r#": .name in body is required; : labels.a in body must be of type string: "number"; : type in body should be one of [MeshTimeout]"#
     );
     let submission = Submission::read(policy, json!({"type": "MeshTimeout", "name": "n", "spec": {}}));

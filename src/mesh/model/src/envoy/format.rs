@@ -35,7 +35,7 @@ pub enum FormatError {
 /// send that unchecked, and the rest would be read as further headers or as another message.
 ///
 /// # Errors
-/// The first fault.
+/// The first violation.
 pub fn check(text: &str) -> Result<(), FormatError> {
     substitute(text, |_| None)?;
     let decodes = |(name, parameter): &(&str, &str)| match *name {
@@ -67,7 +67,7 @@ fn operators_in(text: &str) -> impl Iterator<Item = (&str, &str)> {
 /// operators are replaced, by literal text, so that no value becomes a part of an operator.
 ///
 /// # Errors
-/// The first fault.
+/// The first violation.
 pub fn substitute<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Result<String, FormatError> {
     static AT_START: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(&format!("^{OPERATOR}")).ok());
     let Some(operator) = AT_START.as_ref() else { return Ok(literal(text)) };
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_name_what_is_wrong() {
+    fn violations_name_what_is_wrong() {
         for (text, expected) in [
             ("100% sure", "'%' begins no command operator at \"% sure\"; write '%%' for a percent sign"),
             ("%REQ(x)%%", "'%' begins no command operator at \"%\"; write '%%' for a percent sign"),

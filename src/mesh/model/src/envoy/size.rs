@@ -18,9 +18,9 @@ const INSTRUCTION_LEN: usize = 8;
 const COUNTED: &str = "a rule counts for each of its matches, a header for each of its values, and a regular expression as it is compiled";
 
 /// Checks the size of `spec.to`.
-pub(crate) fn check(faults: &mut Violations, to: &impl Serialize) {
+pub(crate) fn check(violations: &mut Violations, to: &impl Serialize) {
     if is_larger_than(to, LEN_MAX) {
-        faults.add("spec.to", format!("must not be larger than {LEN_MAX} bytes in Envoy: {COUNTED}"));
+        violations.add("spec.to", format!("must not be larger than {LEN_MAX} bytes in Envoy: {COUNTED}"));
     }
 }
 
@@ -76,9 +76,9 @@ mod tests {
             (json!({"name": "accept", "value": "a,b,c"}), true),
             (json!({"name": "accept", "value": ",".repeat(16_000)}), false),
         ] {
-            let mut faults = Violations::new();
-            check(&mut faults, &json!([{"default": {"headers": [part]}}]));
-            assert_eq!(faults.is_empty(), is_taken, "{part}");
+            let mut violations = Violations::new();
+            check(&mut violations, &json!([{"default": {"headers": [part]}}]));
+            assert_eq!(violations.is_empty(), is_taken, "{part}");
         }
     }
 

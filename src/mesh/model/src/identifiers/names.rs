@@ -40,7 +40,7 @@ fn too_long(len_max: usize) -> String {
     format!("must be no more than {len_max} characters")
 }
 
-fn faults(text: &str, len_max: usize, well_formed: bool, rule: &str) -> Vec<String> {
+fn violations(text: &str, len_max: usize, well_formed: bool, rule: &str) -> Vec<String> {
     let mut messages = Vec::new();
     if text.len() > len_max {
         messages.push(too_long(len_max));
@@ -54,18 +54,18 @@ fn faults(text: &str, len_max: usize, well_formed: bool, rule: &str) -> Vec<Stri
 /// What is wrong with a DNS-1035 label.
 pub fn dns_1035_label(text: &str) -> Vec<String> {
     let starts_well = text.as_bytes().first().is_some_and(u8::is_ascii_lowercase);
-    faults(text, DNS_LABEL_LEN_MAX, starts_well && is_label(text), DNS_1035_LABEL)
+    violations(text, DNS_LABEL_LEN_MAX, starts_well && is_label(text), DNS_1035_LABEL)
 }
 
 /// What is wrong with an RFC 1123 label.
 pub fn dns_1123_label(text: &str) -> Vec<String> {
     let rule = if is_subdomain(text) { "must not contain dots" } else { DNS_1123_LABEL };
-    faults(text, DNS_LABEL_LEN_MAX, is_label(text), rule)
+    violations(text, DNS_LABEL_LEN_MAX, is_label(text), rule)
 }
 
 /// What is wrong with an RFC 1123 subdomain.
 pub fn dns_1123_subdomain(text: &str) -> Vec<String> {
-    faults(text, DNS_NAME_LEN_MAX, is_subdomain(text), DNS_1123_SUBDOMAIN)
+    violations(text, DNS_NAME_LEN_MAX, is_subdomain(text), DNS_1123_SUBDOMAIN)
 }
 
 /// Whether the text is an IPv4 or IPv6 address.
@@ -99,12 +99,12 @@ pub fn is_host(text: &str) -> bool {
     is_ip(text) || is_dns_name(text)
 }
 
-/// The faults of a resource's name, field `name`.
+/// The violations of a resource's name, field `name`.
 pub fn check_name(name: &str) -> Violations {
     check_identifier("name", name, is_subdomain, RESOURCE_NAME)
 }
 
-/// The faults of the mesh that a resource says it is in, field `mesh`.
+/// The violations of the mesh that a resource says it is in, field `mesh`.
 pub fn check_mesh(mesh: &str) -> Violations {
     let well_formed = |text: &str| text.bytes().all(|b| is_lower_alnum(b) || matches!(b, b'-' | b'_' | b'.'));
     check_identifier("mesh", mesh, well_formed, MESH_FIELD)
@@ -122,7 +122,7 @@ fn check_identifier(field: &str, text: &str, well_formed: impl Fn(&str) -> bool,
     violations
 }
 
-/// The faults of a display name by the rules of its kind, field `name`: meshes, zones and
+/// The violations of a display name by the rules of its kind, field `name`: meshes, zones and
 /// destinations become DNS labels, workloads must fit a DNS name.
 pub fn check_display_name(kind: Kind, display_name: &str) -> Violations {
     let mut violations = Violations::new();
@@ -137,7 +137,7 @@ pub fn check_display_name(kind: Kind, display_name: &str) -> Violations {
     violations
 }
 
-/// The faults of the name of a mesh that is about to be created, field `name`.
+/// The violations of the name of a mesh that is about to be created, field `name`.
 pub fn check_new_mesh_name(name: &str) -> Violations {
     let mut violations = Violations::new();
     if name.len() > DNS_LABEL_LEN_MAX {

@@ -60,7 +60,7 @@ impl SpiffeId {
     /// Checks and keeps an ID.
     ///
     /// # Errors
-    /// The first fault.
+    /// The first violation.
     pub fn parse(text: &str) -> Result<Self, SpiffeIdError> {
         if text.is_empty() {
             return Err(SpiffeIdError::Empty);
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn ids_are_checked_as_by_the_reference_library() {
-        for (text, fault) in [
+        for (text, violation) in [
             ("spiffe://td", None),
             ("spiffe://td.x-y_z/a/B.c", None),
             ("", Some("cannot be empty")),
@@ -231,7 +231,7 @@ mod tests {
             ),
         ] {
             let result = SpiffeId::parse(text).map_err(|e| e.to_string());
-            assert_eq!(result.err().as_deref(), fault, "{text}");
+            assert_eq!(result.err().as_deref(), violation, "{text}");
         }
         let id = SpiffeId::parse("spiffe://td/a/b").unwrap();
         assert_eq!((id.trust_domain(), id.path()), ("td", "/a/b"));

@@ -81,9 +81,9 @@ pub struct InlineSource {
 }
 
 impl SecureDataSource {
-    /// The faults of the source.
-    pub(crate) fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations of the source.
+    pub(crate) fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let leaf = |path: &'static str, leaf: &'static str, value: Option<&str>| match value {
             None => Some(path),
             Some("") => Some(leaf),
@@ -97,26 +97,26 @@ impl SecureDataSource {
             DataSourceType::File => leaf("file", "file.path", self.file.as_ref().map(|file| file.path.as_str())),
             DataSourceType::Secret => {
                 if let Some(SecretRefKind::Unknown(kind)) = self.secret_ref.as_ref().map(|secret| &secret.kind) {
-                    faults.add("secretRef.kind", format!("{kind} must be one of: Secret"));
+                    violations.add("secretRef.kind", format!("{kind} must be one of: Secret"));
                 }
                 leaf("secretRef", "secretRef.name", self.secret_ref.as_ref().map(|secret| secret.name.as_str()))
             }
             DataSourceType::Unknown(kind) => {
-                faults.add("type", format!("{kind} must be one of: EnvVar, InsecureInline, File, Secret"));
+                violations.add("type", format!("{kind} must be one of: EnvVar, InsecureInline, File, Secret"));
                 None
             }
         };
         if let Some(path) = missing {
-            faults.add(path, MUST_BE_DEFINED);
+            violations.add(path, MUST_BE_DEFINED);
         } else if let (DataSourceType::File, Some(file)) = (&self.kind, &self.file) {
             let path = &file.path;
             if path.contains("..") {
-                faults.add("file.path", format!("file path contains directory traversal sequence: {path}"));
+                violations.add("file.path", format!("file path contains directory traversal sequence: {path}"));
             } else if !path.starts_with('/') {
-                faults.add("file.path", format!("file path must be absolute: {path}"));
+                violations.add("file.path", format!("file path must be absolute: {path}"));
             }
         }
-        faults
+        violations
     }
 }
 
@@ -140,7 +140,7 @@ mod tests {
             (json!({"type": "Odd"}), "type: Odd must be one of: EnvVar, InsecureInline, File, Secret"),
         ] {
             let source: SecureDataSource = serde_json::from_value(raw.clone()).expect("a source");
-            assert_eq!(source.faults().to_string(), expected, "{raw}");
+            assert_eq!(source.violations().to_string(), expected, "{raw}");
         }
     }
 }

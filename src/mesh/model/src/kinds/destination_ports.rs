@@ -18,16 +18,16 @@ pub const PORTS_MAX: usize = 256;
 pub const PORT_NAME_LEN_MAX: usize = 253;
 
 /// Checks the number and the names of the ports in the list at `path`.
-pub(crate) fn check<'a>(faults: &mut Violations, path: &str, names: impl ExactSizeIterator<Item = &'a str>) {
+pub(crate) fn check<'a>(violations: &mut Violations, path: &str, names: impl ExactSizeIterator<Item = &'a str>) {
     if names.len() > PORTS_MAX {
-        faults.add(path, format!("must have at most {PORTS_MAX} items"));
+        violations.add(path, format!("must have at most {PORTS_MAX} items"));
     }
     for (i, name) in names.enumerate() {
         if name.len() > PORT_NAME_LEN_MAX {
-            faults.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
+            violations.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
         } else if !name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
             // Envoy quotes the name in its messages, which say what it has rejected.
-            faults.add(format!("{path}[{i}].name"), "must contain only letters, digits, '.', '_' and '-'");
+            violations.add(format!("{path}[{i}].name"), "must contain only letters, digits, '.', '_' and '-'");
         }
     }
 }
@@ -113,9 +113,9 @@ mod tests {
         for (name, is_valid) in
             [("", true), ("My_port.v-1", true), ("a: cannot bind", false), ("a:", false), ("a\n", false)]
         {
-            let mut faults = Violations::new();
-            check(&mut faults, "ports", [name].into_iter());
-            assert_eq!(faults.is_empty(), is_valid, "{name:?}");
+            let mut violations = Violations::new();
+            check(&mut violations, "ports", [name].into_iter());
+            assert_eq!(violations.is_empty(), is_valid, "{name:?}");
         }
     }
 }

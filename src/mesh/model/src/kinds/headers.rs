@@ -48,13 +48,13 @@ impl HeaderMatch {
         self.kind.as_ref().unwrap_or(&HeaderMatchType::Exact)
     }
 
-    /// The faults that make Envoy refuse the match.
-    pub(crate) fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations that make Envoy refuse the match.
+    pub(crate) fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if *self.match_type() == HeaderMatchType::RegularExpression {
-            rules::expression(&mut faults, "value", &self.value);
+            rules::expression(&mut violations, "value", &self.value);
         }
-        faults
+        violations
     }
 }
 
@@ -83,11 +83,11 @@ impl HeaderKeyValue {
 pub struct HeaderAdditions {
     /// Headers that replace what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = CHANGES_MAX))]
     pub set: Option<Vec<HeaderKeyValue>>,
     /// Headers beside what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = CHANGES_MAX))]
     pub add: Option<Vec<HeaderKeyValue>>,
 }
 
@@ -103,44 +103,44 @@ pub(crate) enum HeaderChange {
 }
 
 impl HeaderChange {
-    /// The faults of a name. Envoy lets no modifier touch pseudo-headers, and `host` is one to it.
-    pub(crate) fn check_name(self, faults: &mut Violations, path: &str, name: &str) {
+    /// The violations of a name. Envoy lets no modifier touch pseudo-headers, and `host` is one to it.
+    pub(crate) fn check_name(self, violations: &mut Violations, path: &str, name: &str) {
         let is_host = name.eq_ignore_ascii_case("host");
         if name.is_empty() {
-            faults.add(path, MUST_NOT_BE_EMPTY);
+            violations.add(path, MUST_NOT_BE_EMPTY);
         } else if name.starts_with(':') {
-            faults.add(path, "must not be a pseudo-header; to change host or path use a URLRewrite filter");
+            violations.add(path, "must not be a pseudo-header; to change host or path use a URLRewrite filter");
         } else if is_host && self == Self::InResponse {
-            faults.add(path, "must not be 'host', which responses do not have");
+            violations.add(path, "must not be 'host', which responses do not have");
         } else if is_host && self == Self::OtherInRequest {
-            faults.add(path, "'host' can only be set; a request has exactly one");
+            violations.add(path, "'host' can only be set; a request has exactly one");
         }
-        rules::one_line(faults, path, name);
+        rules::one_line(violations, path, name);
     }
 }
 
-/// The faults of a header's value, in which Envoy replaces command operators.
-pub(crate) fn check_value(faults: &mut Violations, path: &str, value: &str) {
+/// The violations of a header's value, in which Envoy replaces command operators.
+pub(crate) fn check_value(violations: &mut Violations, path: &str, value: &str) {
     /// Envoy's bound, in bytes.
     const VALUE_LEN_MAX: usize = 16_384;
     if value.len() > VALUE_LEN_MAX {
-        faults.add(path, format!("must be no more than {VALUE_LEN_MAX} bytes"));
+        violations.add(path, format!("must be no more than {VALUE_LEN_MAX} bytes"));
     }
-    rules::one_line(faults, path, value);
+    rules::one_line(violations, path, value);
     if let Err(why) = format::check(value) {
-        faults.add(path, why.to_string());
+        violations.add(path, why.to_string());
     }
 }
 
-/// The faults of headers that are set and added.
-pub(crate) fn check_changes(faults: &mut Violations, lists: [(&str, Option<&Vec<HeaderKeyValue>>, HeaderChange); 2]) {
+/// The violations of headers that are set and added.
+pub(crate) fn check_changes(violations: &mut Violations, lists: [(&str, Option<&Vec<HeaderKeyValue>>, HeaderChange); 2]) {
     for (list, headers, change) in lists {
         for (n, header) in headers.into_iter().flatten().enumerate() {
-            change.check_name(faults, &format!("{list}[{n}].name"), &header.name);
+            change.check_name(violations, &format!("{list}[{n}].name"), &header.name);
             let path = format!("{list}[{n}].value");
-            check_value(faults, &path, &header.value);
+            check_value(violations, &path, &header.value);
             if header.is_host() && header.value.contains('%') {
-                faults.add(path, "must be a host name; command operators are not replaced in it");
+                violations.add(path, "must be a host name; command operators are not replaced in it");
             }
         }
     }
@@ -150,4 +150,4 @@ pub(crate) fn check_changes(faults: &mut Violations, lists: [(&str, Option<&Vec<
 pub(crate) const ADDED_MAX: usize = 1000;
 
 /// Most headers that one list may change.
-const CHANGES_MAX: usize = 16;
+pub(crate) const CHANGES_MAX: usize = 16;

@@ -46,17 +46,17 @@ pub struct GeneratorSelector {
 impl SpecType for HostnameGenerator {
     derive_schema!(HostnameGenerator);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         let GeneratorSelector { mesh_service, mesh_external_service, mesh_multi_zone_service } = &self.selector;
         let defined = [mesh_service, mesh_external_service, mesh_multi_zone_service];
         if defined.iter().filter(|selector| selector.is_some()).count() != 1 {
-            faults.add("spec.selector", "exact one selector (meshService, meshExternalService) must be defined");
+            violations.add("spec.selector", "exact one selector (meshService, meshExternalService) must be defined");
         }
         if let Err(message) = check_template(&self.template) {
-            faults.add("spec.template", message);
+            violations.add("spec.template", message);
         }
         if self.extension.as_ref().is_some_and(|extension| extension.kind.is_empty()) {
-            faults.add("spec.extension.type", MUST_NOT_BE_EMPTY);
+            violations.add("spec.extension.type", MUST_NOT_BE_EMPTY);
         }
     }
 }

@@ -67,53 +67,53 @@ impl Match {
 }
 
 impl Match {
-    /// The faults of the match that all policies look for.
-    pub(crate) fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations of the match that all policies look for.
+    pub(crate) fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let parsed = self.spiffe_id.as_ref().map(|id| {
             // Only with a slash at its end does the prefix `/ns/prod` not match `/ns/prod-test`.
             let without_slash = id.value.strip_suffix('/').filter(|_| id.kind == SpiffeMatchType::Prefix);
             spiffe::SpiffeId::parse(without_slash.unwrap_or(&id.value))
         });
         if let Some(Err(why)) = parsed {
-            faults.add("spiffeID", format!("must be a valid Spiffe ID: {why}"));
+            violations.add("spiffeID", format!("must be a valid Spiffe ID: {why}"));
         }
         if let Some(sni) = &self.sni {
             match &sni.kind {
                 SniMatchType::Exact => {}
-                SniMatchType::Unknown(text) if text.is_empty() => faults.add("sni.type", MUST_BE_SET),
+                SniMatchType::Unknown(text) if text.is_empty() => violations.add("sni.type", MUST_BE_SET),
                 SniMatchType::Unknown(text) => {
-                    faults.add("sni.type", format!("unrecognized type {text:?}, supported values are: Exact"));
+                    violations.add("sni.type", format!("unrecognized type {text:?}, supported values are: Exact"));
                 }
             }
             if sni.value.is_empty() {
-                faults.add("sni.value", MUST_BE_SET);
+                violations.add("sni.value", MUST_BE_SET);
             } else {
                 for message in dns_1123_subdomain(&sni.value) {
-                    faults.add("sni.value", message);
+                    violations.add("sni.value", message);
                 }
             }
         }
-        faults
+        violations
     }
 
-    /// The faults of the match, for policies that refuse matches of nothing and SPIFFE types that
+    /// The violations of the match, for policies that refuse matches of nothing and SPIFFE types that
     /// are not known.
-    pub(crate) fn strict_faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    pub(crate) fn strict_violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.is_empty() {
-            faults.add("", "must specify at least one of 'spiffeID' or 'sni'");
-            return faults;
+            violations.add("", "must specify at least one of 'spiffeID' or 'sni'");
+            return violations;
         }
         if let Some(SpiffeMatchType::Unknown(text)) = self.spiffe_id.as_ref().map(|id| &id.kind) {
             if text.is_empty() {
-                faults.add("spiffeID.type", MUST_BE_SET);
+                violations.add("spiffeID.type", MUST_BE_SET);
             } else {
-                faults.add("spiffeID.type", format!("unrecognized type {text:?}, supported values are: Exact, Prefix"));
+                violations.add("spiffeID.type", format!("unrecognized type {text:?}, supported values are: Exact, Prefix"));
             }
         }
-        faults.append(self.faults());
-        faults
+        violations.append(self.violations());
+        violations
     }
 }
 
@@ -147,7 +147,7 @@ mod tests {
             ),
         ] {
             let given: Match = serde_json::from_value(raw.clone()).expect("a match");
-            assert_eq!(given.strict_faults().to_string(), expected, "{raw}");
+            assert_eq!(given.strict_violations().to_string(), expected, "{raw}");
         }
     }
 }

@@ -48,9 +48,9 @@ proto_enum! {
 impl SpecType for Mesh {
     derive_schema!(Mesh);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         if self.mesh_services.is_some_and(|services| services.mode != MeshServicesMode::Exclusive) {
-            faults.add("meshServices.mode", "must be Exclusive: Kuma 3 has no other mode");
+            violations.add("meshServices.mode", "must be Exclusive: Kuma 3 has no other mode");
         }
     }
 

@@ -88,7 +88,7 @@ pub struct OutlierDetection {
     /// Greatest share of endpoints that are left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_ejection_percent: Option<u32>,
-    /// Whether faults of the connection count apart from those of responses.
+    /// Whether violations of the connection count apart from those of responses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub split_external_and_local_errors: Option<bool>,
     /// What makes an endpoint an outlier.
@@ -162,24 +162,24 @@ pub struct FailurePercentage {
 impl SpecType for MeshCircuitBreaker {
     derive_schema!(MeshCircuitBreaker);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), !self.rules.is_empty());
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
         if self.to.is_empty() && self.rules.is_empty() {
-            faults.add("spec", TO_OR_RULES);
+            violations.add("spec", TO_OR_RULES);
         }
-        policy_parts::check_to(faults, &self.to, target_ref::MESH_AND_DESTINATIONS, |to| to.default.faults());
+        policy_parts::check_to(violations, &self.to, target_ref::MESH_AND_DESTINATIONS, |to| to.default.violations());
         for (i, rule) in self.rules.iter().enumerate() {
             // The reference still says `from` here.
-            faults.nest(&format!("spec.from[{i}].default"), rule.default.faults());
+            violations.nest(&format!("spec.from[{i}].default"), rule.default.violations());
         }
     }
 }
 
 impl CircuitBreakerConf {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.connection_limits.is_none() && self.outlier_detection.is_none() {
-            faults.add("", "at least one of: 'connectionLimits' or 'outlierDetection' should be configured");
+            violations.add("", "at least one of: 'connectionLimits' or 'outlierDetection' should be configured");
         }
         if let Some(limits) = &self.connection_limits {
             for (path, limit) in [
@@ -189,70 +189,70 @@ impl CircuitBreakerConf {
                 ("connectionLimits.maxRetries", limits.max_retries),
                 ("connectionLimits.maxRequests", limits.max_requests),
             ] {
-                above_zero(&mut faults, path, limit);
+                above_zero(&mut violations, path, limit);
             }
         }
         if let Some(detection) = &self.outlier_detection {
-            faults.nest("outlierDetection", detection.faults());
+            violations.nest("outlierDetection", detection.violations());
         }
-        faults
+        violations
     }
 }
 
-fn at_most_100(faults: &mut Violations, path: &str, share: Option<u32>) {
+fn at_most_100(violations: &mut Violations, path: &str, share: Option<u32>) {
     if share.is_some_and(|share| share > 100) {
-        faults.add(path, PERCENT);
+        violations.add(path, PERCENT);
     }
 }
 
 impl OutlierDetection {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
-        positive(&mut faults, "interval", self.interval);
-        positive(&mut faults, "baseEjectionTime", self.base_ejection_time);
-        at_most_100(&mut faults, "maxEjectionPercent", self.max_ejection_percent);
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
+        positive(&mut violations, "interval", self.interval);
+        positive(&mut violations, "baseEjectionTime", self.base_ejection_time);
+        at_most_100(&mut violations, "maxEjectionPercent", self.max_ejection_percent);
         if let Some(threshold) = &self.healthy_panic_threshold {
-            percentage(&mut faults, "healthyPanicThreshold", threshold);
+            percentage(&mut violations, "healthyPanicThreshold", threshold);
         }
         match &self.detectors {
-            None => faults.add("detectors", MUST_BE_DEFINED),
-            Some(detectors) => faults.nest("detectors", detectors.faults()),
+            None => violations.add("detectors", MUST_BE_DEFINED),
+            Some(detectors) => violations.nest("detectors", detectors.violations()),
         }
-        faults
+        violations
     }
 }
 
 impl Detectors {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if *self == Self::default() {
             let names = ["totalFailures", "gatewayFailures", "localOriginFailures", "successRate", "failurePercentage"];
-            faults.add("", at_least_one(&names));
+            violations.add("", at_least_one(&names));
         }
         for (path, failures) in [
             ("totalFailures.consecutive", &self.total_failures),
             ("gatewayFailures.consecutive", &self.gateway_failures),
             ("localOriginFailures.consecutive", &self.local_origin_failures),
         ] {
-            above_zero(&mut faults, path, failures.as_ref().and_then(|failures| failures.consecutive));
+            above_zero(&mut violations, path, failures.as_ref().and_then(|failures| failures.consecutive));
         }
         if let Some(rate) = &self.success_rate {
-            above_zero(&mut faults, "successRate.minimumHosts", rate.minimum_hosts);
-            above_zero(&mut faults, "successRate.requestVolume", rate.request_volume);
+            above_zero(&mut violations, "successRate.minimumHosts", rate.minimum_hosts);
+            above_zero(&mut violations, "successRate.requestVolume", rate.request_volume);
             match rate.standard_deviation_factor.as_ref().map(IntOrString::as_decimal) {
-                Some(None) => faults.add("successRate.standardDeviationFactor", "invalid number"),
+                Some(None) => violations.add("successRate.standardDeviationFactor", "invalid number"),
                 Some(Some(factor)) if factor <= 0.0 => {
-                    faults.add("successRate.standardDeviationFactor", GREATER_THAN_0);
+                    violations.add("successRate.standardDeviationFactor", GREATER_THAN_0);
                 }
                 None | Some(Some(_)) => {}
             }
         }
         if let Some(share) = &self.failure_percentage {
-            above_zero(&mut faults, "failurePercentage.minimumHosts", share.minimum_hosts);
-            above_zero(&mut faults, "failurePercentage.requestVolume", share.request_volume);
-            at_most_100(&mut faults, "failurePercentage.threshold", share.threshold);
+            above_zero(&mut violations, "failurePercentage.minimumHosts", share.minimum_hosts);
+            above_zero(&mut violations, "failurePercentage.requestVolume", share.request_volume);
+            at_most_100(&mut violations, "failurePercentage.threshold", share.threshold);
         }
-        faults
+        violations
     }
 }
 

@@ -216,32 +216,32 @@ pub struct MeshExternalServiceStatus {
 impl SpecType for MeshExternalService {
     derive_schema!(MeshExternalService);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         if let Some(ExternalMatchType::Unknown(kind)) = &self.matched.kind {
-            faults
+            violations
                 .add("spec.match.type", format!("unrecognized type '{kind}' - only 'HostnameGenerator' is supported"));
         }
-        rules::port(faults, "spec.match.port", self.matched.port.into());
+        rules::port(violations, "spec.match.port", self.matched.port.into());
         if !PROTOCOLS.contains(&self.matched.protocol.as_str()) {
-            faults.add("spec.match.protocol", one_of("protocol", PROTOCOLS));
+            violations.add("spec.match.protocol", one_of("protocol", PROTOCOLS));
         }
         // Each gets a copy of the labels in zone egresses.
         const ENDPOINTS_MAX: usize = 256;
         if self.endpoints().len() > ENDPOINTS_MAX {
-            faults.add("spec.endpoints", format!("must have at most {ENDPOINTS_MAX} items"));
+            violations.add("spec.endpoints", format!("must have at most {ENDPOINTS_MAX} items"));
         }
         if let Some(extension) = &self.extension {
             if extension.kind.is_empty() {
-                faults.add("spec.extension.type", MUST_NOT_BE_EMPTY);
+                violations.add("spec.extension.type", MUST_NOT_BE_EMPTY);
             }
         } else {
             for (i, endpoint) in self.endpoints().iter().enumerate() {
-                rules::host(faults, &format!("spec.endpoints[{i}].address"), &endpoint.address);
-                rules::port(faults, &format!("spec.endpoints[{i}].port"), endpoint.port.into());
+                rules::host(violations, &format!("spec.endpoints[{i}].address"), &endpoint.address);
+                rules::port(violations, &format!("spec.endpoints[{i}].port"), endpoint.port.into());
             }
         }
         if let Some(tls) = &self.tls {
-            faults.nest("spec.tls", tls.faults(self.extension.is_some()));
+            violations.nest("spec.tls", tls.violations(self.extension.is_some()));
         }
     }
 
@@ -253,63 +253,63 @@ impl SpecType for MeshExternalService {
 const PROTOCOLS: &[&str] = &["tcp", "grpc", "http", "http2"];
 
 impl ExternalServiceTls {
-    /// The faults; with an extension only those of data sources.
-    fn faults(&self, extended: bool) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations; with an extension only those of data sources.
+    fn violations(&self, extended: bool) -> Violations {
+        let mut violations = Violations::new();
         if let Some(version) = self.version.as_ref().filter(|_| !extended) {
-            faults.nest("version", version.faults());
+            violations.nest("version", version.violations());
         }
         if let Some(verification) = &self.verification {
             if !extended {
-                faults.nest("verification", verification.faults());
+                violations.nest("verification", verification.violations());
             }
-            faults.nest("verification", verification.source_faults());
+            violations.nest("verification", verification.source_violations());
         }
-        faults
+        violations
     }
 }
 
 impl Verification {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.server_name.as_ref().is_some_and(|name| !is_dns_name(name)) {
-            faults.add("serverName", "must be a valid DNS name");
+            violations.add("serverName", "must be a valid DNS name");
         }
         if matches!(&self.mode, Some(VerificationMode::Unknown(mode)) if !mode.is_empty()) {
-            faults.add("mode", one_of("mode", &["SkipSAN", "SkipCA", "SkipAll", "Secured"]));
+            violations.add("mode", one_of("mode", &["SkipSAN", "SkipCA", "SkipAll", "Secured"]));
         }
         for (i, san) in self.subject_alt_names.iter().flatten().enumerate() {
             if !san.kind.is_known() {
-                faults.add(format!("subjectAltNames[{i}].type"), one_of("type", &["Prefix", "Exact"]));
+                violations.add(format!("subjectAltNames[{i}].type"), one_of("type", &["Prefix", "Exact"]));
             }
             if san.kind == SanMatchType::Prefix && san.value.is_empty() {
-                faults.add(format!("subjectAltNames[{i}].value"), MUST_NOT_BE_EMPTY);
+                violations.add(format!("subjectAltNames[{i}].value"), MUST_NOT_BE_EMPTY);
             }
         }
         match (&self.client_cert, &self.client_key) {
-            (Some(_), None) => faults.add("clientKey", "must be defined when clientCert is defined"),
-            (None, Some(_)) => faults.add("clientCert", "must be defined when clientKey is defined"),
+            (Some(_), None) => violations.add("clientKey", "must be defined when clientCert is defined"),
+            (None, Some(_)) => violations.add("clientCert", "must be defined when clientKey is defined"),
             (None, None) | (Some(_), Some(_)) => {}
         }
-        faults
+        violations
     }
 
-    fn source_faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn source_violations(&self) -> Violations {
+        let mut violations = Violations::new();
         for (path, source) in
             [("caCert", &self.ca_cert), ("clientCert", &self.client_cert), ("clientKey", &self.client_key)]
         {
             let Some(source) = source else { continue };
             if matches!(source.kind, DataSourceType::File | DataSourceType::EnvVar) {
-                faults.add(
+                violations.add(
                     format!("{path}.type"),
                     format!("{} must be one of: Secret, InsecureInline", source.kind.as_str()),
                 );
             } else {
-                faults.nest(path, source.faults());
+                violations.nest(path, source.violations());
             }
         }
-        faults
+        violations
     }
 }
 
@@ -322,7 +322,7 @@ mod tests {
     #[test]
     fn an_empty_prefix_of_a_name_is_refused_as_by_envoy() {
         let names = serde_json::json!({"subjectAltNames": [{"type": "Prefix", "value": ""}]});
-        let faults = serde_json::from_value::<Verification>(names).unwrap().faults().to_string();
-        assert!(faults.contains("subjectAltNames[0].value"), "{faults}");
+        let violations = serde_json::from_value::<Verification>(names).unwrap().violations().to_string();
+        assert!(violations.contains("subjectAltNames[0].value"), "{violations}");
     }
 }

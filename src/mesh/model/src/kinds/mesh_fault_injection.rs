@@ -99,53 +99,53 @@ impl SpecType for MeshFaultInjection {
         policy_parts::ignored_to(&self.to).into_iter().collect()
     }
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         let top = self.target_ref.as_ref();
-        target_ref::check_top(faults, top, !self.rules.is_empty());
+        target_ref::check_top(violations, top, !self.rules.is_empty());
         for (i, rule) in self.rules.iter().enumerate() {
             for (j, one) in rule.matches.iter().enumerate() {
-                faults.nest(&format!("spec.rules[{i}].matches[{j}]"), one.faults());
+                violations.nest(&format!("spec.rules[{i}].matches[{j}]"), one.violations());
             }
-            faults.nest(&format!("spec.rules[{i}].default"), rule.default.faults());
+            violations.nest(&format!("spec.rules[{i}].default"), rule.default.violations());
         }
         if !self.to.is_empty() && !target_ref::is_mesh(top) {
-            faults.add("spec.to", MUST_NOT_BE_DEFINED);
+            violations.add("spec.to", MUST_NOT_BE_DEFINED);
         }
-        policy_parts::check_to(faults, &self.to, &[RefKind::Mesh], |to| to.default.faults());
+        policy_parts::check_to(violations, &self.to, &[RefKind::Mesh], |to| to.default.violations());
     }
 }
 
 impl FaultInjectionConf {
     // The index stands after the name of the fault, as in the reference.
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         for (j, fault) in self.http.iter().flatten().enumerate() {
             if let Some(abort) = &fault.abort {
                 if !(100..600).contains(&abort.http_status) {
-                    faults.add(format!("http.abort[{j}].httpStatus"), "must be in inclusive range [100, 599]");
+                    violations.add(format!("http.abort[{j}].httpStatus"), "must be in inclusive range [100, 599]");
                 } else if abort.http_status < 200 {
                     let message = "must be at least 200, because Envoy ends requests with a final status only";
-                    faults.add(format!("http.abort[{j}].httpStatus"), message);
+                    violations.add(format!("http.abort[{j}].httpStatus"), message);
                 }
-                percentage(&mut faults, &format!("http.abort[{j}].percentage"), &abort.percentage);
+                percentage(&mut violations, &format!("http.abort[{j}].percentage"), &abort.percentage);
             }
             if let Some(delay) = &fault.delay {
-                not_negative(&mut faults, &format!("http.delay[{j}].value"), Some(delay.value));
-                percentage(&mut faults, &format!("http.delay[{j}].percentage"), &delay.percentage);
+                not_negative(&mut violations, &format!("http.delay[{j}].value"), Some(delay.value));
+                percentage(&mut violations, &format!("http.delay[{j}].percentage"), &delay.percentage);
             }
             if let Some(bandwidth) = &fault.response_bandwidth {
                 if bandwidth.limit.is_empty() {
-                    faults.add(format!("http.responseBandwidth[{j}].limit"), MUST_BE_DEFINED);
+                    violations.add(format!("http.responseBandwidth[{j}].limit"), MUST_BE_DEFINED);
                 } else if !is_bandwidth(&bandwidth.limit) {
-                    faults.add(format!("http.responseBandwidth[{j}].limit"), "must be in kbps/Mbps/Gbps units");
+                    violations.add(format!("http.responseBandwidth[{j}].limit"), "must be in kbps/Mbps/Gbps units");
                 } else if bandwidth.kbps().is_none_or(|kbps| kbps == 0) {
                     let message = "must be a number above zero with one of the units kbps, Mbps and Gbps";
-                    faults.add(format!("http.responseBandwidth[{j}].limit"), message);
+                    violations.add(format!("http.responseBandwidth[{j}].limit"), message);
                 }
-                percentage(&mut faults, &format!("http.responseBandwidth[{j}].percentage"), &bandwidth.percentage);
+                percentage(&mut violations, &format!("http.responseBandwidth[{j}].percentage"), &bandwidth.percentage);
             }
         }
-        faults
+        violations
     }
 }
 

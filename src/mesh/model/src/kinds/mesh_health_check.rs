@@ -135,16 +135,16 @@ pub struct GrpcCheck {
 impl SpecType for MeshHealthCheck {
     derive_schema!(MeshHealthCheck);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
-        size::check(faults, &self.to);
-        policy_parts::check_to(faults, &self.to, target_ref::MESH_AND_DESTINATIONS, |to| to.default.faults());
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        size::check(violations, &self.to);
+        policy_parts::check_to(violations, &self.to, target_ref::MESH_AND_DESTINATIONS, |to| to.default.violations());
     }
 }
 
 impl HealthCheckConf {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         for (path, span) in [
             ("interval", self.interval),
             ("timeout", self.timeout),
@@ -152,11 +152,11 @@ impl HealthCheckConf {
             ("intervalJitter", self.interval_jitter),
             ("noTrafficInterval", self.no_traffic_interval),
         ] {
-            positive(&mut faults, path, span);
+            positive(&mut violations, path, span);
         }
         for (path, span) in [("timeout", self.timeout), ("initialJitter", self.initial_jitter)] {
             if span.is_some_and(|span| span.to_std() > FIRST_CHECK_MAX) {
-                faults
+                violations
                     .add(path, "must be at most 1m: a proxy uses a new or changed cluster only after its first check");
             }
         }
@@ -164,26 +164,26 @@ impl HealthCheckConf {
             [("unhealthyThreshold", self.unhealthy_threshold), ("healthyThreshold", self.healthy_threshold)]
         {
             if count.is_some_and(|count| count <= 0) {
-                faults.add(path, POSITIVE_WHEN_DEFINED);
+                violations.add(path, POSITIVE_WHEN_DEFINED);
             }
         }
         if self.interval_jitter_percent.is_some_and(|share| !(0..=100).contains(&share)) {
-            faults.add("intervalJitterPercent", PERCENT);
+            violations.add("intervalJitterPercent", PERCENT);
         }
         if self.event_log_path.as_ref().is_some_and(|path| !is_file_path(path)) {
-            faults.add("eventLogPath", "must be a valid path when defined");
+            violations.add("eventLogPath", "must be a valid path when defined");
         }
         if self.http.is_none() && self.tcp.is_none() && self.grpc.is_none() {
-            faults.add("", at_least_one(&["http", "tcp", "grpc"]));
+            violations.add("", at_least_one(&["http", "tcp", "grpc"]));
         }
         if let Some(authority) = self.grpc.as_ref().and_then(|grpc| grpc.authority.as_ref()) {
-            one_line(&mut faults, "grpc.authority", authority);
+            one_line(&mut violations, "grpc.authority", authority);
         }
         if let Some(http) = &self.http {
             if http.path.as_deref() == Some("") {
-                faults.add("http.path", MUST_BE_DEFINED);
+                violations.add("http.path", MUST_BE_DEFINED);
             }
-            one_line(&mut faults, "http.path", http.path.as_deref().unwrap_or_default());
+            one_line(&mut violations, "http.path", http.path.as_deref().unwrap_or_default());
             if let Some(HeaderAdditions { set, add }) = &http.request_headers_to_add {
                 let mut inner = Violations::new();
                 let lists =
@@ -196,15 +196,15 @@ impl HealthCheckConf {
                         inner.add(name, format!("must not have more than {most} values, which commas separate"));
                     }
                 }
-                faults.nest("http.requestHeadersToAdd", inner);
+                violations.nest("http.requestHeadersToAdd", inner);
             }
             for (n, status) in http.expected_statuses.iter().flatten().enumerate() {
                 if !(100..600).contains(status) {
-                    faults.add(format!("http.expectedStatuses[{n}]"), "must be in inclusive range [100, 599]");
+                    violations.add(format!("http.expectedStatuses[{n}]"), "must be in inclusive range [100, 599]");
                 }
             }
         }
-        faults
+        violations
     }
 }
 

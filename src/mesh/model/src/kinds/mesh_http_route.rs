@@ -177,15 +177,15 @@ pub struct Filter {
 pub struct HeaderModifier {
     /// Headers that replace what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub set: Option<Vec<HeaderKeyValue>>,
     /// Headers beside what is there.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub add: Option<Vec<HeaderKeyValue>>,
     /// Names of headers to remove.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub remove: Option<Vec<String>>,
 }
 

@@ -232,35 +232,35 @@ impl SpecType for MeshMetric {
     derive_schema!(MeshMetric);
 
     // The paths have a segment in singular beside the one in plural, as those of the reference.
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
         for (i, application) in self.default.applications.iter().flatten().enumerate() {
             let path = format!("spec.default.applications.application[{i}]");
-            rules::port(faults, &path, application.port.into());
+            rules::port(violations, &path, application.port.into());
         }
         for (i, backend) in self.default.backends.iter().flatten().enumerate() {
-            faults.nest(&format!("spec.default.backends.backend[{i}]"), backend.faults());
+            violations.nest(&format!("spec.default.backends.backend[{i}]"), backend.violations());
         }
-        check_listeners(faults, self.default.backends.as_deref().unwrap_or_default());
+        check_listeners(violations, self.default.backends.as_deref().unwrap_or_default());
         if let Some(profiles) = self.default.sidecar.as_ref().and_then(|sidecar| sidecar.profiles.as_ref()) {
-            faults.nest("spec.default.sidecar.profiles", profiles.faults());
+            violations.nest("spec.default.sidecar.profiles", profiles.violations());
         }
     }
 }
 
 /// Each Prometheus has a listener of its own at every proxy, which needs a port and a name of its own.
-fn check_listeners(faults: &mut Violations, backends: &[MetricBackend]) {
+fn check_listeners(violations: &mut Violations, backends: &[MetricBackend]) {
     let (mut by_port, mut by_client) = (BTreeMap::new(), BTreeMap::new());
     for (i, prometheus) in backends.iter().enumerate().filter_map(|(i, backend)| Some((i, backend.prometheus()?))) {
         let path = format!("spec.default.backends.backend[{i}]");
         let first = *by_port.entry(prometheus.port).or_insert(i);
         if first != i {
             let message = format!("must differ from the port of backend[{first}], which is {}", prometheus.port);
-            faults.add(format!("{path}.port"), message);
+            violations.add(format!("{path}.port"), message);
         }
         let first = *by_client.entry(prometheus.client()).or_insert(i);
         if first != i {
-            faults.add(format!("{path}.clientId"), format!("must differ from the clientId of backend[{first}]"));
+            violations.add(format!("{path}.clientId"), format!("must differ from the clientId of backend[{first}]"));
         }
     }
 }
@@ -276,30 +276,30 @@ impl MetricBackend {
         self.open_telemetry.as_ref().filter(|_| self.kind == MetricBackendType::OpenTelemetry)
     }
 
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         match &self.kind {
             MetricBackendType::Prometheus => match &self.prometheus {
-                None => faults.add("prometheus", MUST_BE_DEFINED),
+                None => violations.add("prometheus", MUST_BE_DEFINED),
                 Some(prometheus) => {
-                    rules::port(&mut faults, "port", prometheus.port.into());
+                    rules::port(&mut violations, "port", prometheus.port.into());
                     let texts = [("path", &*prometheus.path), ("clientId", prometheus.client().unwrap_or_default())];
                     for (field, _) in texts.into_iter().filter(|(_, text)| text.len() > PROMETHEUS_TEXT_LEN_MAX) {
-                        faults.add(field, format!("must have at most {PROMETHEUS_TEXT_LEN_MAX} bytes"));
+                        violations.add(field, format!("must have at most {PROMETHEUS_TEXT_LEN_MAX} bytes"));
                     }
                 }
             },
             MetricBackendType::OpenTelemetry => match &self.open_telemetry {
-                None => faults.add("openTelemetry", MUST_BE_DEFINED),
+                None => violations.add("openTelemetry", MUST_BE_DEFINED),
                 Some(backend) => {
                     let mut inner = Violations::new();
                     otel_backend_ref::check(&mut inner, backend.backend_ref.as_ref());
-                    faults.nest("openTelemetry", inner);
+                    violations.nest("openTelemetry", inner);
                 }
             },
-            MetricBackendType::Unknown(_) => faults.add("", "unrecognized type"),
+            MetricBackendType::Unknown(_) => violations.add("", "unrecognized type"),
         }
-        faults
+        violations
     }
 }
 
@@ -312,33 +312,33 @@ const SELECTORS_LEN_MAX: usize = 500;
 const SELECTORS_TEXT_LEN_MAX: usize = 64 << 10;
 
 impl Profiles {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         for (name, selectors) in [("exclude", &self.exclude), ("include", &self.include)] {
             if selectors.as_ref().is_some_and(|selectors| selectors.len() > SELECTORS_LEN_MAX) {
-                faults.add(name, format!("must have at most {SELECTORS_LEN_MAX} items"));
+                violations.add(name, format!("must have at most {SELECTORS_LEN_MAX} items"));
                 continue;
             }
             if selectors.iter().flatten().map(|selector| selector.matched.len()).sum::<usize>() > SELECTORS_TEXT_LEN_MAX
             {
-                faults.add(name, format!("must match by at most {SELECTORS_TEXT_LEN_MAX} bytes of text together"));
+                violations.add(name, format!("must match by at most {SELECTORS_TEXT_LEN_MAX} bytes of text together"));
                 continue;
             }
             let expressions = selectors.iter().flatten().filter(|selector| selector.kind == SelectorType::Regex);
             if expressions.map(|selector| written_out_len(&selector.matched)).sum::<usize>() > SELECTORS_TEXT_LEN_MAX {
                 let limit =
                     format!("at most {SELECTORS_TEXT_LEN_MAX} bytes together, with their repetitions written out");
-                faults.add(name, format!("must have regular expressions of {limit}"));
+                violations.add(name, format!("must have regular expressions of {limit}"));
                 continue;
             }
             for (i, selector) in selectors.iter().flatten().enumerate() {
                 match &selector.kind {
                     SelectorType::Regex => {
                         if let Err(why) = metric_name_pattern(&selector.matched) {
-                            faults.add(format!("{name}[{i}].match"), why.to_string());
+                            violations.add(format!("{name}[{i}].match"), why.to_string());
                         }
                     }
-                    SelectorType::Unknown(kind) => faults.add(
+                    SelectorType::Unknown(kind) => violations.add(
                         format!("{name}[{i}].type"),
                         format!("unrecognized type '{kind}' - 'Regex', 'Prefix', 'Exact' are supported"),
                     ),
@@ -348,13 +348,13 @@ impl Profiles {
         }
         for (i, profile) in self.append_profiles.iter().flatten().enumerate() {
             if let ProfileName::Unknown(name) = &profile.name {
-                faults.add(
+                violations.add(
                     format!("appendProfiles[{i}].name"),
                     format!("unrecognized profile name '{name}' - 'All', 'None', 'Basic' are supported"),
                 );
             }
         }
-        faults
+        violations
     }
 }
 

@@ -121,21 +121,21 @@ pub struct MatchedMeshService {
 impl SpecType for MeshMultiZoneService {
     derive_schema!(MeshMultiZoneService);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         if self.selector.mesh_service.is_empty() {
-            faults.add("spec.selector.meshService.matchLabels", "cannot be empty");
+            violations.add("spec.selector.meshService.matchLabels", "cannot be empty");
         }
         if self.ports.is_empty() {
-            faults.add("spec.ports", "cannot be empty");
+            violations.add("spec.ports", "cannot be empty");
         }
         let names = self.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());
-        destination_ports::check(faults, "spec.ports", names);
+        destination_ports::check(violations, "spec.ports", names);
         for (i, port) in self.ports.iter().enumerate() {
             if port.name.as_deref() == Some("") {
-                faults.add(format!("spec.ports[{i}].name"), MUST_NOT_BE_EMPTY);
+                violations.add(format!("spec.ports[{i}].name"), MUST_NOT_BE_EMPTY);
             }
             if !["grpc", "http", "http2", "tcp"].contains(&port.app_protocol.as_str()) {
-                faults.add(format!("spec.ports[{i}].appProtocol"), APP_PROTOCOL);
+                violations.add(format!("spec.ports[{i}].appProtocol"), APP_PROTOCOL);
             }
         }
     }

@@ -93,48 +93,48 @@ pub struct Env {
 impl SpecType for MeshOpenTelemetryBackend {
     derive_schema!(MeshOpenTelemetryBackend);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         if let Some(endpoint) = &self.endpoint {
             match endpoint.address.as_deref() {
-                Some("") => faults.add("spec.endpoint.address", MUST_NOT_BE_EMPTY),
-                Some(address) => rules::host(faults, "spec.endpoint.address", address),
+                Some("") => violations.add("spec.endpoint.address", MUST_NOT_BE_EMPTY),
+                Some(address) => rules::host(violations, "spec.endpoint.address", address),
                 None => {}
             }
             if let Some(port) = endpoint.port {
-                rules::port(faults, "spec.endpoint.port", port.into());
+                rules::port(violations, "spec.endpoint.port", port.into());
             }
             let speaks_http = self.protocol == Some(OtelProtocol::Http);
             if let Some(path) = endpoint.path.as_deref().filter(|path| !path.is_empty()) {
-                faults.nest("spec.endpoint.path", path_faults(path, speaks_http));
+                violations.nest("spec.endpoint.path", path_violations(path, speaks_http));
             }
         }
         if self.protocol.as_ref().is_some_and(|protocol| !protocol.is_known()) {
-            faults.add("spec.protocol", one_of("protocol", OtelProtocol::TEXTS));
+            violations.add("spec.protocol", one_of("protocol", OtelProtocol::TEXTS));
         }
         if let Some(Env { mode, precedence, .. }) = &self.env {
             if mode.as_ref().is_some_and(|mode| !mode.is_known()) {
-                faults.add("spec.env.mode", one_of("mode", EnvMode::TEXTS));
+                violations.add("spec.env.mode", one_of("mode", EnvMode::TEXTS));
             }
             if precedence.as_ref().is_some_and(|precedence| !precedence.is_known()) {
-                faults.add("spec.env.precedence", one_of("precedence", EnvPrecedence::TEXTS));
+                violations.add("spec.env.precedence", one_of("precedence", EnvPrecedence::TEXTS));
             }
         }
     }
 }
 
-fn path_faults(path: &str, speaks_http: bool) -> Violations {
-    let mut faults = Violations::new();
+fn path_violations(path: &str, speaks_http: bool) -> Violations {
+    let mut violations = Violations::new();
     if !speaks_http {
-        faults.add("", "must not be set when protocol is grpc");
-        return faults;
+        violations.add("", "must not be set when protocol is grpc");
+        return violations;
     }
     if !path.starts_with('/') {
-        faults.add("", "must start with /");
+        violations.add("", "must start with /");
     }
     if path.contains(['?', '#']) {
-        faults.add("", "must not contain query or fragment");
+        violations.add("", "must not contain query or fragment");
     }
-    faults
+    violations
 }
 
 pub(crate) const CODEC: Codec = with_status::<MeshOpenTelemetryBackend, ConditionsStatus>();

@@ -106,27 +106,27 @@ fn tcp() -> PassthroughProtocol {
 impl SpecType for MeshPassthrough {
     derive_schema!(MeshPassthrough);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
-        check_size(faults, self.default.append_match.as_deref().unwrap_or_default());
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        check_size(violations, self.default.append_match.as_deref().unwrap_or_default());
         let mut earlier = EarlierMatches::default();
         for (i, item) in self.default.append_match.iter().flatten().enumerate() {
             let path = format!("spec.default.appendMatch[{i}]");
-            faults.nest(&path, item.port_faults());
-            faults.nest(&path, earlier.conflicts(i, item));
-            faults.nest(&path, item.faults());
+            violations.nest(&path, item.port_violations());
+            violations.nest(&path, earlier.conflicts(i, item));
+            violations.nest(&path, item.violations());
         }
     }
 }
 
 /// Each match becomes a cluster, and one without a port is repeated for each port of the others.
-fn check_size(faults: &mut Violations, items: &[PassthroughMatch]) {
+fn check_size(violations: &mut Violations, items: &[PassthroughMatch]) {
     const MATCHES_MAX: usize = 10_000;
     let ports: BTreeSet<_> = items.iter().filter_map(|item| item.port).collect();
     if items.len() + ports.len() * items.iter().filter(|item| item.port.is_none()).count() > MATCHES_MAX {
         let message =
             format!("must have at most {MATCHES_MAX} matches; one without a port counts for each port of the others");
-        faults.add("spec.default.appendMatch", message);
+        violations.add("spec.default.appendMatch", message);
     }
 }
 
@@ -151,23 +151,23 @@ struct EarlierMatches<'a> {
 impl<'a> EarlierMatches<'a> {
     /// Adds a match. A filter chain has one protocol, and each value once.
     fn conflicts(&mut self, index: usize, item: &'a PassthroughMatch) -> Violations {
-        let mut faults = Violations::new();
+        let mut violations = Violations::new();
         let chain = item.chain(item.port);
         let protocol = *self.protocols.entry(chain.clone()).or_insert(&item.protocol);
         let first = *self.values.entry((chain, item.canonical_value())).or_insert(index);
         if protocol.is_routed() && *protocol != item.protocol {
-            faults.add(
+            violations.add(
                 "port",
                 "using the same port in multiple matches requires the same protocol for the following protocols: [grpc http http2]",
             );
         } else if first != index {
             let value = &item.value;
-            faults.add(
+            violations.add(
                 "value",
                 format!("value {value} is already defined for this port and protocol by appendMatch[{first}]"),
             );
         }
-        faults
+        violations
     }
 }
 
@@ -201,57 +201,57 @@ impl PassthroughMatch {
         range.map_or_else(|_| self.value.to_ascii_lowercase(), |range| range.trunc().to_string())
     }
 
-    fn port_faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn port_violations(&self) -> Violations {
+        let mut violations = Violations::new();
         match self.port {
             None if self.protocol == PassthroughProtocol::Mysql => {
-                faults.add("port", "port must be defined for Mysql protocol")
+                violations.add("port", "port must be defined for Mysql protocol")
             }
-            Some(port) if !is_port(port.into()) => faults.add("port", "port must be a valid (1-65535)"),
+            Some(port) if !is_port(port.into()) => violations.add("port", "port must be a valid (1-65535)"),
             None | Some(_) => {}
         }
-        faults
+        violations
     }
 
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if !self.protocol.is_known() {
-            faults.add("protocol", one_of("protocol", PassthroughProtocol::TEXTS));
+            violations.add("protocol", one_of("protocol", PassthroughProtocol::TEXTS));
         }
         match &self.kind {
             PassthroughMatchType::Cidr if self.value.parse::<IpNet>().is_err() => {
-                faults.add("value", "provided CIDR has incorrect value");
+                violations.add("value", "provided CIDR has incorrect value");
             }
-            PassthroughMatchType::Ip if !is_ip(&self.value) => faults.add("value", "provided IP has incorrect value"),
-            PassthroughMatchType::Domain => faults.append(self.domain_faults()),
-            PassthroughMatchType::Unknown(kind) => faults
+            PassthroughMatchType::Ip if !is_ip(&self.value) => violations.add("value", "provided IP has incorrect value"),
+            PassthroughMatchType::Domain => violations.append(self.domain_violations()),
+            PassthroughMatchType::Unknown(kind) => violations
                 .add("type", format!("provided type {kind} is not supported, one of Domain, IP, or CIDR is supported")),
             PassthroughMatchType::Cidr | PassthroughMatchType::Ip => {}
         }
-        faults
+        violations
     }
 
-    fn domain_faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn domain_violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let protocol = &self.protocol;
         if matches!(protocol, PassthroughProtocol::Tcp | PassthroughProtocol::Mysql) {
-            faults.add("protocol", format!("protocol {protocol} is not supported for a domain"));
+            violations.add("protocol", format!("protocol {protocol} is not supported for a domain"));
         }
         let is_wildcard = self.value.starts_with('*');
         if is_wildcard && !self.value.starts_with("*.") {
-            faults.add("value", "provided DNS has incorrect value, partial wildcard is currently not supported");
+            violations.add("value", "provided DNS has incorrect value, partial wildcard is currently not supported");
         }
         if is_wildcard && self.port.is_none() && protocol.is_routed() {
-            faults.add("port", "wildcard domains doesn't work for all ports and layer 7 protocol");
+            violations.add("port", "wildcard domains doesn't work for all ports and layer 7 protocol");
         }
         if self.is_resolved() && self.port.is_none() {
-            faults.add("port", "port must be defined for a domain without a wildcard, because the proxy resolves it");
+            violations.add("port", "port must be defined for a domain without a wildcard, because the proxy resolves it");
         }
         let name = self.value.strip_prefix("*.").unwrap_or(&self.value);
         if !is_dns_name(name) {
-            faults.add("value", "provided DNS has incorrect value");
+            violations.add("value", "provided DNS has incorrect value");
         }
-        faults
+        violations
     }
 }
 
@@ -295,10 +295,10 @@ mod tests {
                 json!({"type": words[0], "value": words[1], "protocol": words[2], "port": port})
             });
             let spec: MeshPassthrough = serde_json::from_value(json!({"default": {"appendMatch": items}})).unwrap();
-            let mut faults = Violations::new();
-            spec.check(&mut faults);
-            let faults = faults.to_string().replace("spec.default.appendMatch[1].", "");
-            assert_eq!(faults.split(':').next(), Some(refused), "{matches:?}: {faults}");
+            let mut violations = Violations::new();
+            spec.check(&mut violations);
+            let violations = violations.to_string().replace("spec.default.appendMatch[1].", "");
+            assert_eq!(violations.split(':').next(), Some(refused), "{matches:?}: {violations}");
         }
     }
 }

@@ -103,31 +103,31 @@ pub struct OnRateLimit {
 impl SpecType for MeshRateLimit {
     derive_schema!(MeshRateLimit);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         let top = self.target_ref.as_ref();
-        target_ref::check_top(faults, top, !self.rules.is_empty());
+        target_ref::check_top(violations, top, !self.rules.is_empty());
         match (self.to.is_empty(), self.rules.is_empty()) {
-            (false, false) => faults.add("spec", "field 'to' must be empty when 'rules' is defined"),
-            (true, true) => faults.add("spec", TO_OR_RULES),
+            (false, false) => violations.add("spec", "field 'to' must be empty when 'rules' is defined"),
+            (true, true) => violations.add("spec", TO_OR_RULES),
             (true, false) | (false, true) => {}
         }
         if !self.rules.is_empty() && target_ref::is_mesh(top) {
-            faults.add("spec.rules", MUST_NOT_BE_DEFINED);
+            violations.add("spec.rules", MUST_NOT_BE_DEFINED);
         }
         for (i, rule) in self.rules.iter().enumerate() {
             for (j, one) in rule.matches.iter().enumerate() {
-                faults.nest(&format!("spec.rules[{i}].matches[{j}]"), one.strict_faults());
+                violations.nest(&format!("spec.rules[{i}].matches[{j}]"), one.strict_violations());
             }
             let by_caller = rule.matches.iter().any(|one| one.spiffe_id.is_some());
             if by_caller && rule.default.local.as_ref().is_some_and(|local| local.tcp.is_some()) {
-                faults.add(format!("spec.rules[{i}].default.local.tcp"), NOT_PER_CALLER);
+                violations.add(format!("spec.rules[{i}].default.local.tcp"), NOT_PER_CALLER);
             }
-            faults.nest(&format!("spec.rules[{i}].default"), rule.default.faults());
+            violations.nest(&format!("spec.rules[{i}].default"), rule.default.violations());
         }
         if !self.to.is_empty() && !target_ref::is_mesh(top) {
-            faults.add("spec.to", MUST_NOT_BE_DEFINED);
+            violations.add("spec.to", MUST_NOT_BE_DEFINED);
         }
-        policy_parts::check_to(faults, &self.to, &[RefKind::Mesh], |to| to.default.faults());
+        policy_parts::check_to(violations, &self.to, &[RefKind::Mesh], |to| to.default.violations());
     }
 
     fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
@@ -150,55 +150,55 @@ impl RateLimitConf {
         self.local.as_ref()?.http.as_ref()?.on_rate_limit.as_ref()?.status
     }
 
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let Some(local) = &self.local else {
-            faults.add("local", MUST_BE_DEFINED);
-            return faults;
+            violations.add("local", MUST_BE_DEFINED);
+            return violations;
         };
         if local.http.is_none() && local.tcp.is_none() {
-            faults.add("local", at_least_one(&["tcp", "http"]));
+            violations.add("local", at_least_one(&["tcp", "http"]));
         }
         if let Some(http) = &local.http {
             if *http == LocalHttp::default() {
-                faults.add("local.http", at_least_one(&["disabled", "requestRate", "onRateLimit"]));
+                violations.add("local.http", at_least_one(&["disabled", "requestRate", "onRateLimit"]));
             }
-            check_rate(&mut faults, "local.http.requestRate", http.request_rate);
+            check_rate(&mut violations, "local.http.requestRate", http.request_rate);
             let status = http.on_rate_limit.as_ref().and_then(|answer| answer.status);
-            above_zero(&mut faults, "local.http.onRateLimit.status", status);
+            above_zero(&mut violations, "local.http.onRateLimit.status", status);
             if let Some(answer) = &http.on_rate_limit {
-                faults.nest("local.http.onRateLimit", answer.faults());
+                violations.nest("local.http.onRateLimit", answer.violations());
             }
         }
         if let Some(tcp) = &local.tcp {
             if *tcp == LocalTcp::default() {
-                faults.add("local.tcp", at_least_one(&["disabled", "connectionRate"]));
+                violations.add("local.tcp", at_least_one(&["disabled", "connectionRate"]));
             }
-            check_rate(&mut faults, "local.tcp.connectionRate", tcp.connection_rate);
+            check_rate(&mut violations, "local.tcp.connectionRate", tcp.connection_rate);
         }
-        faults
+        violations
     }
 }
 
 impl OnRateLimit {
-    fn faults(&self) -> Violations {
+    fn violations(&self) -> Violations {
         /// How many headers Envoy adds to the answer.
         const HEADERS_MAX: usize = 10;
-        let mut faults = Violations::new();
+        let mut violations = Violations::new();
         if self.status.is_some_and(|status| status != 0 && !is_envoy_status(status)) {
-            faults.add("status", "must be a registered HTTP status code, for example 429");
+            violations.add("status", "must be a registered HTTP status code, for example 429");
         }
         if let Some(HeaderAdditions { set, add }) = &self.headers {
             if set.iter().chain(add).flatten().count() > HEADERS_MAX {
-                faults.add("headers", format!("must have at most {HEADERS_MAX} headers"));
+                violations.add("headers", format!("must have at most {HEADERS_MAX} headers"));
             }
             let lists =
                 [("set", set), ("add", add)].map(|(name, list)| (name, list.as_ref(), HeaderChange::InResponse));
             let mut inner = Violations::new();
             headers::check_changes(&mut inner, lists);
-            faults.nest("headers", inner);
+            violations.nest("headers", inner);
         }
-        faults
+        violations
     }
 }
 
@@ -210,13 +210,13 @@ fn is_envoy_status(status: u32) -> bool {
     )
 }
 
-fn check_rate(faults: &mut Violations, path: &str, rate: Option<Rate>) {
+fn check_rate(violations: &mut Violations, path: &str, rate: Option<Rate>) {
     /// Envoy refills its buckets no faster.
     const INTERVAL_MIN: GoDuration = GoDuration::from_millis(50);
     if let Some(rate) = rate {
-        above_zero(faults, &format!("{path}.num"), Some(rate.num));
+        above_zero(violations, &format!("{path}.num"), Some(rate.num));
         if rate.interval <= INTERVAL_MIN {
-            faults.add(format!("{path}.interval"), "must be greater than: 50ms");
+            violations.add(format!("{path}.interval"), "must be greater than: 50ms");
         }
     }
 }

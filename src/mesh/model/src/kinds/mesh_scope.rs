@@ -74,23 +74,23 @@ pub struct ScopeRef {
 impl SpecType for MeshScope {
     derive_schema!(MeshScope);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
         match (&self.default.mode, &self.default.refs) {
             (None | Some(ScopeMode::Unknown(_)), _) => {
-                faults.add("spec.default.mode", "must be All, Matched or Permitted");
+                violations.add("spec.default.mode", "must be All, Matched or Permitted");
             }
             (Some(ScopeMode::All), Some(_)) => {
-                faults.add("spec.default.refs", "has no effect with mode All: remove it, or use mode Matched");
+                violations.add("spec.default.refs", "has no effect with mode All: remove it, or use mode Matched");
             }
             (Some(ScopeMode::Matched), None) => {
-                faults.add("spec.default.refs", "must be set with mode Matched: use [] to select no service");
+                violations.add("spec.default.refs", "must be set with mode Matched: use [] to select no service");
             }
             (Some(ScopeMode::All | ScopeMode::Matched | ScopeMode::Permitted), _) => {}
         }
         for (i, reference) in self.default.refs.iter().flatten().enumerate() {
             if reference.port.is_some_and(|port| !(1..=65_535).contains(&port)) {
-                faults.add(format!("spec.default.refs[{i}].port"), "must be in the range [1, 65535]");
+                violations.add(format!("spec.default.refs[{i}].port"), "must be in the range [1, 65535]");
             }
         }
     }
@@ -115,9 +115,9 @@ mod tests {
             (json!({"mode": "All", "refs": []}), "spec.default.refs"),
             (json!({"mode": "Matched", "refs": port_zero}), "spec.default.refs[0].port"),
         ] {
-            let mut faults = Violations::new();
-            serde_json::from_value::<MeshScope>(json!({"default": conf})).unwrap().check(&mut faults);
-            assert_eq!(faults.to_string().split(':').next(), Some(field), "{conf}");
+            let mut violations = Violations::new();
+            serde_json::from_value::<MeshScope>(json!({"default": conf})).unwrap().check(&mut violations);
+            assert_eq!(violations.to_string().split(':').next(), Some(field), "{conf}");
         }
     }
 }

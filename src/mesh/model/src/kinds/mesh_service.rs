@@ -207,16 +207,16 @@ pub struct DataplaneProxies {
 impl SpecType for MeshService {
     derive_schema!(MeshService);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         let names = self.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());
-        destination_ports::check(faults, "spec.ports", names);
+        destination_ports::check(violations, "spec.ports", names);
         for (i, port) in self.ports.iter().enumerate() {
             if !port.app_protocol.is_empty() && port.protocol() != port.protocol().of_service() {
-                faults.add(format!("spec.ports[{i}].appProtocol"), APP_PROTOCOL);
+                violations.add(format!("spec.ports[{i}].appProtocol"), APP_PROTOCOL);
             }
         }
         if self.selector.dataplane_ref.is_some() && self.selector.dataplane_labels.is_some() {
-            faults.add("spec.selector", "must specify only one of: dataplaneRef or dataplaneLabels");
+            violations.add("spec.selector", "must specify only one of: dataplaneRef or dataplaneLabels");
         }
     }
 

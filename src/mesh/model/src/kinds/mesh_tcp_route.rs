@@ -58,20 +58,20 @@ pub struct TcpRouteRuleConf {
 impl SpecType for MeshTcpRoute {
     derive_schema!(MeshTcpRoute);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
         for (i, to) in self.to.iter().enumerate() {
-            faults.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.faults(target_ref::DESTINATIONS, false));
+            violations.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
             for (j, rule) in to.rules.iter().enumerate() {
                 let path = format!("spec.to[{i}].rules[{j}].default.backendRefs");
                 let backends = rule.default.backend_refs.as_deref().unwrap_or_default();
                 if backends.is_empty() {
-                    faults.add(path.as_str(), MUST_BE_DEFINED);
+                    violations.add(path.as_str(), MUST_BE_DEFINED);
                 }
                 for (b, backend) in backends.iter().enumerate() {
-                    faults.nest(&format!("{path}[{b}]"), backend.faults());
+                    violations.nest(&format!("{path}[{b}]"), backend.violations());
                 }
-                rules::weights(faults, &path, backends.iter().map(|backend| backend.weight));
+                rules::weights(violations, &path, backends.iter().map(|backend| backend.weight));
             }
         }
     }

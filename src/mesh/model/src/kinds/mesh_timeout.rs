@@ -55,7 +55,7 @@ pub struct TimeoutRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TimeoutConf {
-    /// Until a connection stands.
+    /// TCP connect timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_timeout: Option<GoDuration>,
     /// Until an unused connection is closed.
@@ -90,47 +90,47 @@ pub struct HttpTimeouts {
 impl SpecType for MeshTimeout {
     derive_schema!(MeshTimeout);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), !self.rules.is_empty());
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
         match (self.to.is_empty(), self.rules.is_empty()) {
-            (false, false) => faults.add("spec", "fields 'to' must be empty when 'rules' is defined"),
-            (true, true) => faults.add("spec", TO_OR_RULES),
+            (false, false) => violations.add("spec", "fields 'to' must be empty when 'rules' is defined"),
+            (true, true) => violations.add("spec", TO_OR_RULES),
             (true, false) | (false, true) => {}
         }
         for (i, to) in self.to.iter().enumerate() {
-            faults.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.faults(target_ref::ALL_TO, false));
-            faults.nest(&format!("spec.to[{i}].default"), to.default.faults());
+            violations.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::ALL_TO, false));
+            violations.nest(&format!("spec.to[{i}].default"), to.default.violations());
         }
         for (i, rule) in self.rules.iter().enumerate() {
             for (k, one) in rule.matches.iter().enumerate() {
-                faults.nest(&format!("spec.rules[{i}].matches[{k}]"), one.strict_faults());
+                violations.nest(&format!("spec.rules[{i}].matches[{k}]"), one.strict_violations());
             }
             let path = format!("spec.rules[{i}].default");
-            faults.nest(&path, rule.default.faults());
+            violations.nest(&path, rule.default.violations());
             if rule.matches.iter().any(|one| one.spiffe_id.is_some()) {
-                faults.nest(&path, rule.default.per_caller_faults());
+                violations.nest(&path, rule.default.per_caller_violations());
             }
         }
     }
 }
 
 impl TimeoutConf {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.connection_timeout.is_none() && self.idle_timeout.is_none() && self.http.is_none() {
-            faults.add("", "at least one timeout should be configured");
+            violations.add("", "at least one timeout should be configured");
         }
-        positive(&mut faults, "connectionTimeout", self.connection_timeout);
-        not_negative(&mut faults, "idleTimeout", self.idle_timeout);
+        positive(&mut violations, "connectionTimeout", self.connection_timeout);
+        not_negative(&mut violations, "idleTimeout", self.idle_timeout);
         if let Some(http) = &self.http {
-            faults.nest("http", http.faults());
+            violations.nest("http", http.violations());
         }
-        faults
+        violations
     }
 
     /// Timeouts that hold for a connection cannot depend on who calls.
-    fn per_caller_faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn per_caller_violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let http = self.http.as_ref();
         for (path, span) in [
             ("connectionTimeout", self.connection_timeout),
@@ -140,21 +140,21 @@ impl TimeoutConf {
             ("http.maxConnectionDuration", http.and_then(|http| http.max_connection_duration)),
         ] {
             if span.is_some() {
-                faults.add(path, NOT_PER_CALLER);
+                violations.add(path, NOT_PER_CALLER);
             }
         }
-        faults
+        violations
     }
 }
 
 impl HttpTimeouts {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         // The reference does not count requestHeadersTimeout.
         let counted =
             [self.request_timeout, self.stream_idle_timeout, self.max_stream_duration, self.max_connection_duration];
         if counted.iter().all(Option::is_none) {
-            faults.add("", "at least one timeout in this section should be configured");
+            violations.add("", "at least one timeout in this section should be configured");
         }
         for (path, span) in [
             ("requestTimeout", self.request_timeout),
@@ -163,9 +163,9 @@ impl HttpTimeouts {
             ("maxConnectionDuration", self.max_connection_duration),
             ("requestHeadersTimeout", self.request_headers_timeout),
         ] {
-            not_negative(&mut faults, path, span);
+            not_negative(&mut violations, path, span);
         }
-        faults
+        violations
     }
 }
 

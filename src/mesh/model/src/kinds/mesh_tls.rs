@@ -89,38 +89,38 @@ impl SpecType for MeshTls {
         self.rules.iter().any(|rule| ignores_ciphers(&rule.default)).then(|| warning.to_owned()).into_iter().collect()
     }
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         let top = self.target_ref.as_ref();
-        target_ref::check_top(faults, top, !self.rules.is_empty());
+        target_ref::check_top(violations, top, !self.rules.is_empty());
         for (i, rule) in self.rules.iter().enumerate() {
-            faults.nest(&format!("spec.rules[{i}].default"), rule.default.faults(target_ref::is_mesh(top)));
+            violations.nest(&format!("spec.rules[{i}].default"), rule.default.violations(target_ref::is_mesh(top)));
         }
     }
 }
 
 impl TlsConf {
     /// `mesh_wide`: the policy is for the whole mesh, where alone versions and ciphers may stand.
-    fn faults(&self, mesh_wide: bool) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self, mesh_wide: bool) -> Violations {
+        let mut violations = Violations::new();
         if self.mode.as_ref().is_some_and(|mode| !mode.is_known()) {
-            faults.add("mode", one_of("mode", &["Strict", "Permissive"]));
+            violations.add("mode", one_of("mode", &["Strict", "Permissive"]));
         }
         let only_mesh_wide = |field: &str| format!("{field} can only be defined with top level targetRef kind: Mesh");
         if let Some(ciphers) = &self.tls_ciphers {
             if !mesh_wide {
-                faults.add("tlsCiphers", only_mesh_wide("tlsCiphers"));
+                violations.add("tlsCiphers", only_mesh_wide("tlsCiphers"));
             }
             for _ in ciphers.iter().filter(|cipher| !cipher.is_known()) {
-                faults.add("tlsCiphers", one_of("tlsCiphers", TlsCipher::TEXTS));
+                violations.add("tlsCiphers", one_of("tlsCiphers", TlsCipher::TEXTS));
             }
         }
         if let Some(version) = &self.tls_version {
             if !mesh_wide {
-                faults.add("tlsVersion", only_mesh_wide("tlsVersion"));
+                violations.add("tlsVersion", only_mesh_wide("tlsVersion"));
             }
-            faults.nest("tlsVersion", version.faults());
+            violations.nest("tlsVersion", version.violations());
         }
-        faults
+        violations
     }
 }
 

@@ -61,23 +61,23 @@ impl SpecType for MeshTrafficPermission {
         unreliable.map(|_| warning.to_owned()).into_iter().collect()
     }
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), !self.rules.is_empty());
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
         if self.rules.is_empty() {
-            faults.add("spec", "policy must define rules");
+            violations.add("spec", "policy must define rules");
         }
         for (i, rule) in self.rules.iter().enumerate() {
             let TrafficPermissionConf { deny, allow_with_shadow_deny, allow } = &rule.default;
             let lists = [("allow", allow), ("allowWithShadowDeny", allow_with_shadow_deny), ("deny", deny)];
             if lists.iter().all(|(_, list)| list.as_ref().is_none_or(Vec::is_empty)) {
-                faults.add(
+                violations.add(
                     format!("spec.rules[{i}]"),
                     "at least one of 'allow', 'allowWithShadowDeny', 'deny' has to be defined",
                 );
             }
             for (name, list) in lists {
                 for (j, one) in list.iter().flatten().enumerate() {
-                    faults.nest(&format!("spec.rules[{i}].{name}[{j}]"), one.strict_faults());
+                    violations.nest(&format!("spec.rules[{i}].{name}[{j}]"), one.strict_violations());
                 }
             }
         }

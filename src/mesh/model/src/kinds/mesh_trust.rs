@@ -83,31 +83,31 @@ pub struct TrustOrigin {
 impl SpecType for MeshTrust {
     derive_schema!(MeshTrust);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         if self.ca_bundles.is_empty() {
-            faults.add("spec.caBundles", MUST_NOT_BE_EMPTY);
+            violations.add("spec.caBundles", MUST_NOT_BE_EMPTY);
         }
         for (i, bundle) in self.ca_bundles.iter().enumerate() {
             match (&bundle.kind, &bundle.pem) {
                 // The reference leaves the index out here.
                 (CaBundleType::Unknown(kind), _) => {
-                    faults.add("spec.caBundles.type", format!("{kind} must be one of: Pem"));
+                    violations.add("spec.caBundles.type", format!("{kind} must be one of: Pem"));
                 }
-                (CaBundleType::Pem, None) => faults.add(format!("spec.caBundles[{i}].pem"), MUST_BE_DEFINED),
+                (CaBundleType::Pem, None) => violations.add(format!("spec.caBundles[{i}].pem"), MUST_BE_DEFINED),
                 (CaBundleType::Pem, Some(pem)) if !is_public_pem(&pem.value) => {
-                    faults.add(format!("spec.caBundles[{i}].pem.value"), "provided certificate has incorrect format");
+                    violations.add(format!("spec.caBundles[{i}].pem.value"), "provided certificate has incorrect format");
                 }
                 (CaBundleType::Pem, Some(pem)) if has_private_key(&pem.value) => {
                     let why = "must not contain a private key: everybody may read a MeshTrust";
-                    faults.add(format!("spec.caBundles[{i}].pem.value"), why);
+                    violations.add(format!("spec.caBundles[{i}].pem.value"), why);
                 }
                 (CaBundleType::Pem, Some(_)) => {}
             }
         }
         if self.trust_domain.is_empty() {
-            faults.add("spec.trustDomain", "trustDomain needs to be defined");
+            violations.add("spec.trustDomain", "trustDomain needs to be defined");
         } else if self.trust_domain.len() > DNS_NAME_LEN_MAX {
-            faults.add("spec.trustDomain", "must not be longer than 253 characters");
+            violations.add("spec.trustDomain", "must not be longer than 253 characters");
         }
     }
 }

@@ -26,15 +26,15 @@ pub struct MeshZoneAddress {
 impl SpecType for MeshZoneAddress {
     derive_schema!(MeshZoneAddress);
 
-    fn check(&self, faults: &mut Violations) {
+    fn check(&self, violations: &mut Violations) {
         if self.address.is_empty() {
-            faults.add("spec.address", MUST_NOT_BE_EMPTY);
+            violations.add("spec.address", MUST_NOT_BE_EMPTY);
         } else if is_unspecified(&self.address) {
-            faults.add("spec.address", "must not be 0.0.0.0 or ::");
+            violations.add("spec.address", "must not be 0.0.0.0 or ::");
         } else if !is_host(&self.address) {
-            faults.add("spec.address", "must be a valid IP address or domain name");
+            violations.add("spec.address", "must be a valid IP address or domain name");
         }
-        rules::port(faults, "spec.port", self.port.into());
+        rules::port(violations, "spec.port", self.port.into());
     }
 }
 

@@ -41,16 +41,16 @@ impl OtelBackendRef {
     }
 }
 
-/// The faults of a reference at `backendRef`, which must be there.
-pub(crate) fn check(faults: &mut Violations, backend: Option<&OtelBackendRef>) {
+/// The violations of a reference at `backendRef`, which must be there.
+pub(crate) fn check(violations: &mut Violations, backend: Option<&OtelBackendRef>) {
     let Some(backend) = backend else {
-        faults.add("backendRef", MUST_BE_DEFINED);
+        violations.add("backendRef", MUST_BE_DEFINED);
         return;
     };
     if backend.labels.as_ref().is_none_or(BTreeMap::is_empty) {
-        faults.add("backendRef", "backendRef must have exactly one defined: labels");
+        violations.add("backendRef", "backendRef must have exactly one defined: labels");
     }
     if !backend.kind.is_known() {
-        faults.add("backendRef.kind", one_of("kind", OtelBackendKind::TEXTS));
+        violations.add("backendRef.kind", one_of("kind", OtelBackendKind::TEXTS));
     }
 }

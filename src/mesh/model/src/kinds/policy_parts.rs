@@ -40,17 +40,17 @@ pub(crate) fn require_default(list: &mut schemars::Schema) {
 
 /// Checks the references of `to` and, with `check`, the confs.
 pub(crate) fn check_to<C>(
-    faults: &mut Violations,
+    violations: &mut Violations,
     to: &[To<C>],
     allowed: &[RefKind],
     check: impl Fn(&To<C>) -> Violations,
 ) {
     for (i, item) in to.iter().enumerate() {
-        if faults.is_full() {
+        if violations.is_full() {
             return;
         }
-        faults.nest(&format!("spec.to[{i}].targetRef"), item.target_ref.faults(allowed, false));
-        faults.nest(&format!("spec.to[{i}].default"), check(item));
+        violations.nest(&format!("spec.to[{i}].targetRef"), item.target_ref.violations(allowed, false));
+        violations.nest(&format!("spec.to[{i}].default"), check(item));
     }
 }
 

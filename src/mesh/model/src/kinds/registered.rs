@@ -16,8 +16,8 @@ pub(crate) trait SpecType: DeserializeOwned + Serialize + Send + Sync + 'static 
         None
     }
 
-    /// Adds all faults, with the paths and words of the reference.
-    fn check(&self, _faults: &mut Violations) {}
+    /// Adds all violations, with the paths and words of the reference.
+    fn check(&self, _violations: &mut Violations) {}
 
     /// Deprecation warnings of a resource with this spec.
     fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
@@ -40,11 +40,11 @@ pub(crate) const fn plain<T: SpecType>() -> Codec {
         restore: restore::<T>,
         restore_status: no_stored_status,
         validate: |document| {
-            let mut faults = Violations::new();
+            let mut violations = Violations::new();
             if let Some(spec) = document.spec.get::<T>() {
-                spec.check(&mut faults);
+                spec.check(&mut violations);
             }
-            faults
+            violations
         },
         warn: |document| document.spec.get::<T>().map(|spec| spec.warnings(document)).unwrap_or_default(),
     }

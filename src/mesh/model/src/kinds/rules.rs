@@ -36,55 +36,55 @@ pub(crate) fn at_least_one(fields: &[&str]) -> String {
 }
 
 /// A duration that must be above zero.
-pub(crate) fn positive(faults: &mut Violations, path: &str, span: Option<GoDuration>) {
+pub(crate) fn positive(violations: &mut Violations, path: &str, span: Option<GoDuration>) {
     if span.is_some_and(|span| span.nanos <= 0) {
-        faults.add(path, POSITIVE_WHEN_DEFINED);
+        violations.add(path, POSITIVE_WHEN_DEFINED);
     }
 }
 
 /// A duration that must not be below zero.
-pub(crate) fn not_negative(faults: &mut Violations, path: &str, span: Option<GoDuration>) {
+pub(crate) fn not_negative(violations: &mut Violations, path: &str, span: Option<GoDuration>) {
     if span.is_some_and(GoDuration::is_negative) {
-        faults.add(path, NOT_NEGATIVE_WHEN_DEFINED);
+        violations.add(path, NOT_NEGATIVE_WHEN_DEFINED);
     }
 }
 
 /// A number that must be above zero.
-pub(crate) fn above_zero(faults: &mut Violations, path: &str, number: Option<u32>) {
+pub(crate) fn above_zero(violations: &mut Violations, path: &str, number: Option<u32>) {
     if number == Some(0) {
-        faults.add(path, GREATER_THAN_0);
+        violations.add(path, GREATER_THAN_0);
     }
 }
 
 /// A decimal percentage.
-pub(crate) fn percentage(faults: &mut Violations, path: &str, share: &IntOrString) {
+pub(crate) fn percentage(violations: &mut Violations, path: &str, share: &IntOrString) {
     match share.as_decimal() {
-        None => faults.add(path, STRING_IS_NO_NUMBER),
-        Some(share) if !(0.0..=100.0).contains(&share) => faults.add(path, DECIMAL_PERCENT),
+        None => violations.add(path, STRING_IS_NO_NUMBER),
+        Some(share) if !(0.0..=100.0).contains(&share) => violations.add(path, DECIMAL_PERCENT),
         Some(_) => {}
     }
 }
 
 /// A regular expression that proxies evaluate.
-pub(crate) fn expression(faults: &mut Violations, path: &str, text: &str) {
+pub(crate) fn expression(violations: &mut Violations, path: &str, text: &str) {
     if text.is_empty() {
-        faults.add(path, MUST_NOT_BE_EMPTY);
+        violations.add(path, MUST_NOT_BE_EMPTY);
     } else if let Err(why) = re2::check(text) {
-        faults.add(path, format!("must be a regular expression of RE2, which Envoy uses: {why}"));
+        violations.add(path, format!("must be a regular expression of RE2, which Envoy uses: {why}"));
     }
 }
 
 /// A text that becomes part of a message's head.
-pub(crate) fn one_line(faults: &mut Violations, path: &str, text: &str) {
+pub(crate) fn one_line(violations: &mut Violations, path: &str, text: &str) {
     if text.contains(['\0', '\r', '\n']) {
-        faults.add(path, "must not contain line breaks or null characters");
+        violations.add(path, "must not contain line breaks or null characters");
     }
 }
 
 /// Shares of one whole: Envoy adds them up in 32 bits.
-pub(crate) fn weights(faults: &mut Violations, path: &str, weights: impl Iterator<Item = u32>) {
+pub(crate) fn weights(violations: &mut Violations, path: &str, weights: impl Iterator<Item = u32>) {
     if weights.map(u64::from).sum::<u64>() > u64::from(u32::MAX) {
-        faults.add(path, format!("the sum of weights must not exceed {}", u32::MAX));
+        violations.add(path, format!("the sum of weights must not exceed {}", u32::MAX));
     }
 }
 
@@ -94,16 +94,16 @@ pub(crate) fn is_port(number: i64) -> bool {
 }
 
 /// A port.
-pub(crate) fn port(faults: &mut Violations, path: &str, number: i64) {
+pub(crate) fn port(violations: &mut Violations, path: &str, number: i64) {
     if !is_port(number) {
-        faults.add(path, PORT);
+        violations.add(path, PORT);
     }
 }
 
 /// An IP address or a hostname.
-pub(crate) fn host(faults: &mut Violations, path: &str, text: &str) {
+pub(crate) fn host(violations: &mut Violations, path: &str, text: &str) {
     if !is_host(text) {
-        faults.add(path, HOST);
+        violations.add(path, HOST);
     }
 }
 

@@ -117,11 +117,11 @@ pub(crate) fn to_kinds(reference: &mut schemars::Schema) {
     reference.ensure_object()["properties"]["kind"]["enum"] = ALL_TO.iter().map(RefKind::as_str).collect();
 }
 
-/// The faults of a policy's own reference, at `spec.targetRef`. `has_rules`: it has inbound rules,
+/// The violations of a policy's own reference, at `spec.targetRef`. `has_rules`: it has inbound rules,
 /// so a section may be selected.
-pub(crate) fn check_top(faults: &mut Violations, target: Option<&TargetRef>, has_rules: bool) {
+pub(crate) fn check_top(violations: &mut Violations, target: Option<&TargetRef>, has_rules: bool) {
     if let Some(target) = target {
-        faults.nest("spec.targetRef", target.faults(TOP, has_rules));
+        violations.nest("spec.targetRef", target.violations(TOP, has_rules));
     }
 }
 
@@ -131,46 +131,46 @@ pub(crate) fn is_mesh(target: Option<&TargetRef>) -> bool {
 }
 
 impl TargetRef {
-    /// The faults of the reference where only `allowed` kinds may stand.
-    pub(crate) fn faults(&self, allowed: &[RefKind], has_rules: bool) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations of the reference where only `allowed` kinds may stand.
+    pub(crate) fn violations(&self, allowed: &[RefKind], has_rules: bool) -> Violations {
+        let mut violations = Violations::new();
         let kind = &self.kind;
         if kind.as_str().is_empty() {
-            faults.add("kind", MUST_BE_DEFINED);
-            return faults;
+            violations.add("kind", MUST_BE_DEFINED);
+            return violations;
         }
         if !allowed.contains(kind) {
-            faults.add("kind", format!("value '{kind}' is not supported"));
-            return faults;
+            violations.add("kind", format!("value '{kind}' is not supported"));
+            return violations;
         }
         let has_labels = self.labels.as_ref().is_some_and(|labels| !labels.is_empty());
         let has_section = self.section().is_some();
         let without_section = matches!(kind, RefKind::Mesh | RefKind::MeshExternalService | RefKind::MeshHttpRoute);
         let with_labels = !matches!(kind, RefKind::Mesh | RefKind::Dataplane);
         if *kind == RefKind::Mesh && has_labels {
-            faults.add("labels", "must not be set with kind Mesh");
+            violations.add("labels", "must not be set with kind Mesh");
         }
         if without_section && has_section {
-            faults.add("sectionName", format!("must not be set with kind {kind}"));
+            violations.add("sectionName", format!("must not be set with kind {kind}"));
         }
         if *kind == RefKind::Dataplane && has_section && !has_rules {
-            faults.add("sectionName", "can only be used with inbound policies");
+            violations.add("sectionName", "can only be used with inbound policies");
         }
         if with_labels && !has_labels {
-            faults.add("labels", format!("must be set when kind is {kind}"));
+            violations.add("labels", format!("must be set when kind is {kind}"));
         }
-        faults
+        violations
     }
 }
 
 impl BackendRef {
-    /// The faults of the reference.
-    pub(crate) fn faults(&self) -> Violations {
-        let mut faults = self.target.faults(DESTINATIONS, false);
+    /// The violations of the reference.
+    pub(crate) fn violations(&self) -> Violations {
+        let mut violations = self.target.violations(DESTINATIONS, false);
         if self.target.kind == RefKind::MeshMultiZoneService && self.port.is_none() {
-            faults.add("port", "must be defined with kind MeshMultiZoneService");
+            violations.add("port", "must be defined with kind MeshMultiZoneService");
         }
-        faults
+        violations
     }
 }
 
@@ -210,7 +210,7 @@ mod tests {
             ),
         ] {
             let target: TargetRef = serde_json::from_value(raw.clone()).expect("a reference");
-            assert_eq!(target.faults(allowed, has_rules).to_string(), expected, "{raw}");
+            assert_eq!(target.violations(allowed, has_rules).to_string(), expected, "{raw}");
         }
     }
 
@@ -218,6 +218,6 @@ mod tests {
     fn backends_of_several_zones_need_a_port() {
         let raw = json!({"kind": "MeshMultiZoneService", "labels": {"a": "b"}});
         let backend: BackendRef = serde_json::from_value(raw).expect("a reference");
-        assert_eq!(backend.faults().to_string(), "port: must be defined with kind MeshMultiZoneService");
+        assert_eq!(backend.violations().to_string(), "port: must be defined with kind MeshMultiZoneService");
     }
 }

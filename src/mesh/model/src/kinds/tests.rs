@@ -1,6 +1,6 @@
-//! Tests of all kinds: canonical forms and faults.
+//! Tests of all kinds: canonical forms and violations.
 
 mod canonical;
-mod envoy_faults;
-mod faults;
-mod policy_faults;
+mod envoy_violations;
+mod violations;
+mod policy_violations;

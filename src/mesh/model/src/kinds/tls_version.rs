@@ -38,12 +38,12 @@ pub struct TlsVersionRange {
 }
 
 impl TlsVersionRange {
-    /// The faults of the range.
-    pub(crate) fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations of the range.
+    pub(crate) fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         for (field, version) in [("min", &self.min), ("max", &self.max)] {
             if version.as_ref().is_some_and(|version| !version.is_known()) {
-                faults.add(field, one_of(field, TlsVersion::TEXTS));
+                violations.add(field, one_of(field, TlsVersion::TEXTS));
             }
         }
         if let (Some(min), Some(max)) = (&self.min, &self.max)
@@ -53,8 +53,8 @@ impl TlsVersionRange {
             && max.is_known()
             && min > max
         {
-            faults.add("min", "min version must be lower than max");
+            violations.add("min", "min version must be lower than max");
         }
-        faults
+        violations
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{JsonType, Schema, SchemaFaults};
+use super::{JsonType, Schema, SchemaViolations};
 
 /// The type of a value in the words of the validation; numbers have one type.
 fn type_name(value: &Value) -> &'static str {
@@ -50,27 +50,27 @@ fn list(choices: &[Value]) -> String {
 }
 
 impl Schema {
-    /// Adds the faults of `value`, which stands at `path`.
-    pub fn check(&self, path: &str, value: &Value, faults: &mut SchemaFaults) {
-        self.check_type(path, value, faults);
+    /// Adds the violations of `value`, which stands at `path`.
+    pub fn check(&self, path: &str, value: &Value, violations: &mut SchemaViolations) {
+        self.check_type(path, value, violations);
         match value {
             Value::Null | Value::Bool(_) => {}
-            Value::String(text) => self.check_text(path, text, faults),
-            Value::Number(number) => self.check_number(path, number.as_f64().unwrap_or(f64::NAN), faults),
-            Value::Array(items) => self.check_items(path, items, faults),
-            Value::Object(fields) => self.check_fields(path, fields, faults),
+            Value::String(text) => self.check_text(path, text, violations),
+            Value::Number(number) => self.check_number(path, number.as_f64().unwrap_or(f64::NAN), violations),
+            Value::Array(items) => self.check_items(path, items, violations),
+            Value::Object(fields) => self.check_fields(path, fields, violations),
         }
         if !self.choices.is_empty() && !self.choices.iter().any(|choice| same(choice, value)) {
-            faults.add(format!("{path} in body should be one of {}", list(&self.choices)));
+            violations.add(format!("{path} in body should be one of {}", list(&self.choices)));
         }
     }
 
-    fn check_type(&self, path: &str, value: &Value, faults: &mut SchemaFaults) {
+    fn check_type(&self, path: &str, value: &Value, violations: &mut SchemaViolations) {
         if self.int_or_string {
             let fits = value.is_string() || value.is_null() || is_whole(value);
             if !fits {
-                faults.add(format!("{path:?} must validate at least one schema (anyOf)"));
-                faults.add(format!("{path} in body must be of type integer: {:?}", type_name(value)));
+                violations.add(format!("{path:?} must validate at least one schema (anyOf)"));
+                violations.add(format!("{path} in body must be of type integer: {:?}", type_name(value)));
             }
             return;
         }
@@ -91,67 +91,67 @@ impl Schema {
             (Some(format), Value::Bool(_) | Value::Object(_)) => (format, ""),
             _ => (kind.name(), type_name(value)),
         };
-        faults.add(format!("{path} in body must be of type {expected}: {found:?}"));
+        violations.add(format!("{path} in body must be of type {expected}: {found:?}"));
     }
 
-    fn check_text(&self, path: &str, text: &str, faults: &mut SchemaFaults) {
+    fn check_text(&self, path: &str, text: &str, violations: &mut SchemaViolations) {
         let len = text.chars().count();
         if let Some(max) = self.len_max.filter(|max| len > *max) {
-            faults.add(format!("{path} in body should be at most {max} chars long"));
+            violations.add(format!("{path} in body should be at most {max} chars long"));
         }
         if let Some(min) = self.len_min.filter(|min| len < *min) {
-            faults.add(format!("{path} in body should be at least {min} chars long"));
+            violations.add(format!("{path} in body should be at least {min} chars long"));
         }
         if let Some(pattern) = self.pattern.as_ref().filter(|pattern| !pattern.is_match(text)) {
-            faults.add(format!("{path} in body should match '{pattern}'"));
+            violations.add(format!("{path} in body should match '{pattern}'"));
         }
     }
 
-    fn check_number(&self, path: &str, number: f64, faults: &mut SchemaFaults) {
+    fn check_number(&self, path: &str, number: f64, violations: &mut SchemaViolations) {
         if let Some(max) = self.maximum.filter(|max| number > *max) {
-            faults.add(format!("{path} in body should be less than or equal to {}", go_number(max)));
+            violations.add(format!("{path} in body should be less than or equal to {}", go_number(max)));
         }
         if let Some(min) = self.minimum.filter(|min| number < *min) {
-            faults.add(format!("{path} in body should be greater than or equal to {}", go_number(min)));
+            violations.add(format!("{path} in body should be greater than or equal to {}", go_number(min)));
         }
     }
 
-    fn check_items(&self, path: &str, items: &[Value], faults: &mut SchemaFaults) {
+    fn check_items(&self, path: &str, items: &[Value], violations: &mut SchemaViolations) {
         if let Some(schema) = &self.items {
             for (i, item) in items.iter().enumerate() {
-                if faults.is_full() {
+                if violations.is_full() {
                     return;
                 }
-                schema.check(&format!("{path}[{i}]"), item, faults);
+                schema.check(&format!("{path}[{i}]"), item, violations);
             }
         }
         if let Some(min) = self.items_min.filter(|min| items.len() < *min) {
-            faults.add(format!("{path} in body should have at least {min} items"));
+            violations.add(format!("{path} in body should have at least {min} items"));
         }
         if let Some(max) = self.items_max.filter(|max| items.len() > *max) {
-            faults.add(format!("{path} in body should have at most {max} items"));
+            violations.add(format!("{path} in body should have at most {max} items"));
         }
     }
 
-    fn check_fields(&self, path: &str, fields: &serde_json::Map<String, Value>, faults: &mut SchemaFaults) {
+    fn check_fields(&self, path: &str, fields: &serde_json::Map<String, Value>, violations: &mut SchemaViolations) {
         let below = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
         if let Some(schema) = &self.values {
             for (name, field) in fields {
-                if faults.is_full() {
+                if violations.is_full() {
                     return;
                 }
-                schema.check(&format!("{path}.{name}"), field, faults);
+                schema.check(&format!("{path}.{name}"), field, violations);
             }
         }
         for (name, schema) in &self.properties {
             if let Some(field) = fields.get(name) {
-                schema.check(&below(name), field, faults);
+                schema.check(&below(name), field, violations);
             }
         }
         for name in &self.required {
             if !fields.contains_key(name) {
                 // The dot stands also at the root, where the path is empty.
-                faults.add(format!("{path}.{name} in body is required"));
+                violations.add(format!("{path}.{name} in body is required"));
             }
         }
     }

@@ -36,7 +36,7 @@ fn sample() -> Schema {
 }
 
 #[test]
-fn faults_are_told_in_the_words_of_openapi() {
+fn violations_are_told_in_the_words_of_openapi() {
     for (spec, expected) in [
         (json!({"kind": "Mesh", "weight": 4_294_967_295_u32, "share": "5", "port": 1.0}), vec![]),
         (json!({"kind": "Odd"}), vec!["spec.kind in body should be one of [Mesh Dataplane]"]),
@@ -85,9 +85,9 @@ fn faults_are_told_in_the_words_of_openapi() {
             ],
         ),
     ] {
-        let mut faults = SchemaFaults::default();
-        sample().check("spec", &spec, &mut faults);
-        let found: Vec<&str> = faults.0.iter().map(String::as_str).collect();
+        let mut violations = SchemaViolations::default();
+        sample().check("spec", &spec, &mut violations);
+        let found: Vec<&str> = violations.0.iter().map(String::as_str).collect();
         assert_eq!(found, expected, "{spec}");
     }
 }

@@ -179,7 +179,7 @@ impl GoTemplate {
     /// Parses a template.
     ///
     /// # Errors
-    /// Go's words for the first fault.
+    /// Go's words for the first violation.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         if text.len() > SOURCE_LEN_MAX {
             return Err(ParseError { line: 1, reason: format!("must not be longer than {SOURCE_LEN_MAX} bytes") });
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_told_in_words_of_go() {
+    fn violations_are_told_in_words_of_go() {
         for (template, message) in [
             ("{{ .Mesh", "template: :1: unclosed action"),
             ("{{ }}", "template: :1: missing value for command"),

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("template line {line}: {reason}")]
 pub struct TemplateError {
-    /// Line of the tag at fault, from 1.
+    /// Line of the tag at violation, from 1.
     pub line: usize,
     /// What is wrong with it.
     pub reason: String,
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_name_the_line() {
+    fn violations_name_the_line() {
         let none = BTreeMap::new();
         let error = |t: &str| render(t, &none).unwrap_err().to_string();
         assert_eq!(error("a\n{{ b"), "template line 2: tag is not closed");

@@ -61,7 +61,7 @@ pub(crate) fn rules(policies: &[Arc<Resource>], destinations: &[Arc<Resource>], 
     mesh_rules(policies, destinations).rules(subject, Shadow::Excluded)
 }
 
-/// The book of these policies, which are all of the first one's kind.
+/// The rules of these policies, which are all of the first one's kind.
 pub(crate) fn mesh_rules(policies: &[Arc<Resource>], destinations: &[Arc<Resource>]) -> MeshRules {
     let set = PolicySet::new(policies[0].key.kind, policies);
     MeshRules::new(Arc::new(set), Arc::new(PolicyTargets::new(destinations.iter().chain([&mesh()]))))

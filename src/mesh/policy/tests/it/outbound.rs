@@ -199,11 +199,12 @@ fn dataplanes_share_equal_rules_and_unused_ones_do_not_pile_up() {
     let other = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "other"}});
     for (target, are_shared) in [(other, true), (backend(), false)] {
         let policies: Vec<_> = (0..10).map(|n| selecting(n, &target)).chain([Arc::clone(&large)]).collect();
-        let book = crate::fixtures::mesh_rules(&policies, &[service("backend", &[]), service("other", &[])]);
-        let used: Vec<_> = (0..10).map(|n| book.rules(&web(&[&format!("n={n}")]), policy::Shadow::Excluded)).collect();
-        assert!(!book.keeps_much_in_vain());
+        let kind_rules = crate::fixtures::mesh_rules(&policies, &[service("backend", &[]), service("other", &[])]);
+        let used: Vec<_> =
+            (0..10).map(|n| kind_rules.rules(&web(&[&format!("n={n}")]), policy::Shadow::Excluded)).collect();
+        assert!(!kind_rules.should_evict());
         drop(used);
-        assert_eq!(book.keeps_much_in_vain(), !are_shared);
+        assert_eq!(kind_rules.should_evict(), !are_shared);
     }
 }
 

@@ -16,10 +16,10 @@ use crate::{ProxyCache, ProxyInputs, generate};
 /// Maximum number of rounds in which policies are added to the set.
 const STEPS_MAX: usize = 8;
 
-/// So many trust domains are left out in turn. The proxy has to reject each try, and remembers few rejections.
+/// At most this many trust domains are left out in turn. The proxy has to reject each try, and remembers few rejections.
 const TRUST_DOMAINS_MAX: usize = 32;
 
-/// So many policies, or producers, are put back in turn. Each try generates a whole configuration.
+/// At most this many policies, or producers, are put back in turn. Each try generates a whole configuration.
 const PUT_BACK_MAX: usize = 32;
 
 /// A resource of the proxy.

@@ -169,7 +169,7 @@ pub(crate) fn keep_sockets_private(set: &mut ResourceSet) {
     }
 }
 
-/// Envoy would connect to a TCP workload for every stranger, and wait for his TLS handshake without end.
+/// Envoy would connect to a TCP workload for every anonymous client, and wait for his TLS handshake without end.
 pub(crate) fn wait_for_handshakes(set: &mut ResourceSet) {
     let listeners =
         set.listeners.values_mut().filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress));
@@ -220,7 +220,7 @@ pub(crate) fn keep_no_session_tickets(set: &mut ResourceSet) {
 }
 
 /// A zone ingress cannot authenticate. So it passes on only TLS that even a permissive inbound terminates, and has no low
-/// limit that strangers could use up.
+/// limit that anonymous clients could use up.
 pub(crate) fn protect_ingress(set: &mut ResourceSet) {
     let listeners = set.listeners.values_mut().filter(|listener| listener.origin == Origin::Ingress);
     let matches =

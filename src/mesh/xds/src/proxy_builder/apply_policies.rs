@@ -50,7 +50,7 @@ impl ProxyContext<'_> {
         }
     }
 
-    /// Protects the listeners that strangers reach. Policies add some of them, and replace filter chains.
+    /// Protects the listeners that anonymous clients reach. Policies add some of them, and replace filter chains.
     fn protect(&self, set: &mut ResourceSet) {
         admin::limit_open_listeners(set);
         if self.has(Feature::ConnectionLimit) {

@@ -75,11 +75,11 @@ impl ProxyCache {
             if last.policies.has_same_book(policies, kind) {
                 Some(former.clone())
             } else {
-                Some(policies.book(kind)?.renewed(former))
+                Some(policies.rules_for(kind)?.renewed(former))
             }
         };
         let rules = |kind| {
-            let rules = known(kind).or_else(|| Some(policies.book(kind)?.rules(&entry.subject, inputs.shadow)))?;
+            let rules = known(kind).or_else(|| Some(policies.rules_for(kind)?.rules(&entry.subject, inputs.shadow)))?;
             Some((kind, rules))
         };
         Arc::new(policies.kinds().filter_map(rules).collect())

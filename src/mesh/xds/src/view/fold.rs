@@ -210,7 +210,7 @@ impl<'a> Fold<'a> {
             self.touched = Touched::All;
         }
         let policies = &self.view.policies;
-        if policies.keep_much_in_vain() {
+        if policies.should_evict() {
             self.view.policies = Arc::new(policies.with_destinations(PolicyTargets::clone(policies.destinations())));
         }
         changed

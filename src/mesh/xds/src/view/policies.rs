@@ -39,7 +39,7 @@ pub struct Policies {
     destinations: Arc<PolicyTargets>,
     /// Made when first asked for; shared by views in which neither a kind's policies nor what they can
     /// refer to differ.
-    books: BTreeMap<Kind, Arc<OnceLock<MeshRules>>>,
+    rules_by_kind: BTreeMap<Kind, Arc<OnceLock<MeshRules>>>,
     digests: Digests,
     /// Routes, by the labels of their backends.
     routes: SelectorIndex<Key>,
@@ -51,7 +51,7 @@ impl Policies {
         Self {
             sets: self.sets.clone(),
             destinations: Arc::new(destinations),
-            books: self.sets.keys().map(|kind| (*kind, Arc::default())).collect(),
+            rules_by_kind: self.sets.keys().map(|kind| (*kind, Arc::default())).collect(),
             digests: Digests::default(),
             routes: self.routes.clone(),
         }
@@ -79,9 +79,9 @@ impl Policies {
         } else {
             sets.insert(kind, Arc::new(set));
         }
-        let kept = |other: &Kind| self.books.get(other).filter(|_| *other != kind).cloned().unwrap_or_default();
+        let kept = |other: &Kind| self.rules_by_kind.get(other).filter(|_| *other != kind).cloned().unwrap_or_default();
         let policies = Self {
-            books: sets.keys().map(|kind| (*kind, kept(kind))).collect(),
+            rules_by_kind: sets.keys().map(|kind| (*kind, kept(kind))).collect(),
             sets,
             destinations: Arc::clone(&self.destinations),
             digests: Digests::default(),
@@ -90,9 +90,9 @@ impl Policies {
         (policies, [before, after].concat())
     }
 
-    /// See [`MeshRules::keeps_much_in_vain`].
-    pub(super) fn keep_much_in_vain(&self) -> bool {
-        self.books.values().filter_map(|book| book.get()).any(MeshRules::keeps_much_in_vain)
+    /// See [`MeshRules::should_evict`].
+    pub(super) fn should_evict(&self) -> bool {
+        self.rules_by_kind.values().filter_map(|kind_rules| kind_rules.get()).any(MeshRules::should_evict)
     }
 
     /// Whether both share the same destinations.
@@ -102,8 +102,8 @@ impl Policies {
 
     /// Whether unchanged dataplanes have the same rules of this kind in both.
     pub(crate) fn has_same_book(&self, other: &Self, kind: Kind) -> bool {
-        match (self.books.get(&kind), other.books.get(&kind)) {
-            (Some(book), Some(other)) => Arc::ptr_eq(book, other),
+        match (self.rules_by_kind.get(&kind), other.rules_by_kind.get(&kind)) {
+            (Some(kind_rules), Some(other)) => Arc::ptr_eq(kind_rules, other),
             (None, None) => true,
             (Some(_), None) | (None, Some(_)) => false,
         }
@@ -125,10 +125,10 @@ impl Policies {
     }
 
     /// The rules of a kind, for all dataplanes; `None` when there are no policies of that kind.
-    pub fn book(&self, kind: Kind) -> Option<&MeshRules> {
-        let book = self.books.get(&kind)?;
+    pub fn rules_for(&self, kind: Kind) -> Option<&MeshRules> {
+        let kind_rules = self.rules_by_kind.get(&kind)?;
         let set = self.sets.get(&kind)?;
-        Some(book.get_or_init(|| MeshRules::new(Arc::clone(set), Arc::clone(&self.destinations))))
+        Some(kind_rules.get_or_init(|| MeshRules::new(Arc::clone(set), Arc::clone(&self.destinations))))
     }
 
     /// The hash of each rule, by its target. Computed once per set of rules.

@@ -66,7 +66,8 @@ impl MeshView {
         if let Some(own) = &entry.own_backends {
             return own.clone();
         }
-        let rules = self.policies.book(registry::MESH_SCOPE).map(|book| book.rules(&entry.subject, shadow));
+        let rules =
+            self.policies.rules_for(registry::MESH_SCOPE).map(|kind_rules| kind_rules.rules(&entry.subject, shadow));
         let Some(conf) = rules.and_then(|rules| rules.proxy?.conf.typed::<ScopeConf>().ok()) else {
             return ReachableBackends { all: !self.settings.restricts_outbound, ..ReachableBackends::default() };
         };

@@ -120,7 +120,7 @@ impl MeshView {
     }
 
     /// The known addresses of a proxy's machine. Headless services have them too, also the second one of a dual-stack Pod.
-    /// An outbound there would take inbound connections of strangers, and give them the identity of the proxy.
+    /// An outbound there would take inbound connections of anonymous clients, and give them the identity of the proxy.
     pub(crate) fn own_addresses<'a>(&'a self, entry: &'a DataplaneEntry) -> BTreeSet<&'a str> {
         let Some(networking) = &entry.spec.networking else { return BTreeSet::new() };
         let of_inbounds = networking.inbound.iter().map(|inbound| networking.inbound_address(inbound));

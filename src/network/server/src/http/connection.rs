@@ -21,11 +21,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tower::ServiceExt;
 
-use crate::limits::{Client, LimitedStream};
 use crate::http::connection_drain::ConnectionDrain;
 use crate::http::handshake_log::HandshakeLog;
 use crate::http::settings::{Http2Settings, HttpServerSettings, HttpVersions};
 use crate::http::timed_stream::{Busy, TimedStream};
+use crate::limits::{Client, LimitedStream};
 
 /// Maximum size of the request line and headers in HTTP/1.1. A connection can keep two buffers of this size.
 const HEADERS_LEN_MAX: usize = 32 * 1024;

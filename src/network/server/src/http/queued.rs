@@ -6,8 +6,8 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::header::RETRY_AFTER;
 
-use crate::limits::{BlockingPool, Client, PoolError};
 use crate::http::body::count_response;
+use crate::limits::{BlockingPool, Client, PoolError};
 
 /// A layer that queues requests by client address, and counts their responses until they are sent.
 pub async fn run_in_pool(State(pool): State<BlockingPool>, request: Request, next: Next) -> Response {

@@ -11,11 +11,11 @@ use tokio::net::TcpSocket;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use crate::limits::{LimitedListener, ReceiveBuffers};
 use crate::http::connection::{self, Shared};
 use crate::http::handshake_log::HandshakeLog;
 use crate::http::settings::{HttpServerSettings, HttpVersions};
 use crate::http::sockets;
+use crate::limits::{LimitedListener, ReceiveBuffers};
 
 /// After this time without traffic, the kernel checks whether the client is still there (TCP keepalive).
 const KEEPALIVE: Duration = Duration::from_secs(15);
@@ -104,8 +104,8 @@ impl HttpServer {
 
 #[cfg(test)]
 mod tests {
-    use axum::routing::get;
     use crate::limits::{Gate, GateLimits};
+    use axum::routing::get;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;
     use tokio::sync::Notify;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use rustls::ServerConfig;
 
-use crate::limits::Gate;
 use crate::http::open_connections::OpenConnections;
 use crate::http::timed_stream::ClientTimeouts;
+use crate::limits::Gate;
 
 /// Settings of a server.
 #[derive(Clone, Debug)]

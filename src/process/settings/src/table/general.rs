@@ -16,7 +16,7 @@ pub(super) const KEYS: &[Entry] = &[
     flag("metrics.controlPlane.reportResourcesCount", "METRICS_CONTROL_PLANE_REPORT_RESOURCES_COUNT", true),
     flag("metrics.openTelemetry.enabled", "METRICS_OPENTELEMETRY_ENABLED", true),
     text("general.workDir", "GENERAL_WORK_DIR", ""),
-    text("general.dataSourceFolder", "GENERAL_DATA_SOURCE_FOLDER", ""),
+    text("general.dataSourceDirectory", "GENERAL_DATA_SOURCE_DIRECTORY", ""),
     text("general.tlsCertFile", "GENERAL_TLS_CERT_FILE", ""),
     text("general.tlsKeyFile", "GENERAL_TLS_KEY_FILE", ""),
     text("general.tlsMinVersion", "GENERAL_TLS_MIN_VERSION", "TLSv1_2"),

@@ -13,7 +13,7 @@ const PROGRAM_MODE: u32 = 0o755;
 /// Replaces a file, unless it is the same already.
 ///
 /// # Errors
-/// When its folder cannot be written.
+/// When its directory cannot be written.
 pub(super) fn write(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     if fs::read(path).is_ok_and(|current| current == content) {
         return Ok(());
@@ -28,7 +28,7 @@ pub(super) fn write(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
 /// Copies a program.
 ///
 /// # Errors
-/// When it cannot be read, or the other folder cannot be written.
+/// When it cannot be read, or the other directory cannot be written.
 pub(super) fn copy_program(from: &Path, to: &Path) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(to.parent().unwrap_or(Path::new("/")))?;
     io::copy(&mut File::open(from)?, &mut file)?;
@@ -40,7 +40,7 @@ pub(super) fn copy_program(from: &Path, to: &Path) -> io::Result<()> {
 /// Deletes a file; one that does not exist is no error.
 ///
 /// # Errors
-/// When its folder cannot be written.
+/// When its directory cannot be written.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

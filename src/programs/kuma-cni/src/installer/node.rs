@@ -27,7 +27,7 @@ impl CniNode<'_> {
     /// Copies the plugin.
     ///
     /// # Errors
-    /// If none of the folders can be written.
+    /// If none of the directories can be written.
     pub(super) fn install_plugin(&self) -> Result<()> {
         let mut faults = Vec::new();
         for place in self.plugin_places() {
@@ -40,7 +40,7 @@ impl CniNode<'_> {
     }
 
     fn plugin_places(&self) -> impl Iterator<Item = PathBuf> {
-        self.0.plugin_dirs.iter().map(|folder| folder.join("kuma-cni"))
+        self.0.plugin_dirs.iter().map(|directory| directory.join("kuma-cni"))
     }
 
     /// Shows the log of the plugin in the own one. Pods start without that, too.
@@ -62,7 +62,7 @@ impl CniNode<'_> {
     /// Writes the file by which the plugin reaches the API server, with the newest token.
     ///
     /// # Errors
-    /// If a file is missing, or the folder cannot be written.
+    /// If a file is missing, or the directory cannot be written.
     pub(super) fn write_kubeconfig(&self) -> Result<()> {
         let settings = self.0;
         if settings.api_host.is_empty() {

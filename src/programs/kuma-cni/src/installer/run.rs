@@ -73,7 +73,7 @@ async fn keep(node: &CniNode<'_>, settings: &InstallerSettings) -> Result<()> {
                     if is_ready {
                         tracing::info!("the plugin is in place");
                     } else {
-                        tracing::warn!(folder = %settings.net_dir_of_node.display(), "waiting for the network of the cluster");
+                        tracing::warn!(directory = %settings.net_dir_of_node.display(), "waiting for the network of the cluster");
                     }
                 }
                 if is_ready && !settings.stays {

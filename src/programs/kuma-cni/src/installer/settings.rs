@@ -28,10 +28,10 @@ pub(super) struct InstallerSettings {
     /// The configuration of the plugin, as JSON.
     #[arg(long, env = "CNI_NETWORK_CONFIG", default_value = "")]
     pub(super) network_config: String,
-    /// Folder of configurations on the node.
+    /// Directory of configurations on the node.
     #[arg(long, env = "CNI_NET_DIR", default_value = "/etc/cni/net.d")]
     pub(super) net_dir_of_node: PathBuf,
-    /// The same folder, as this program sees it.
+    /// The same directory, as this program sees it.
     #[arg(long, env = "MOUNTED_CNI_NET_DIR", default_value = "/host/etc/cni/net.d")]
     pub(super) net_dir: PathBuf,
     /// Name of the file by which the plugin reaches the API server.
@@ -65,7 +65,7 @@ pub(super) struct InstallerSettings {
     /// The plugin.
     #[arg(long, default_value = "/opt/cni/bin/kuma-cni")]
     pub(super) plugin: PathBuf,
-    /// Folders for the plugin on the node: the first one where it can be written.
+    /// Directories for the plugin on the node: the first one where it can be written.
     #[arg(long, value_delimiter = ',', default_value = "/host/opt/cni/bin,/host/secondary-bin-dir")]
     pub(super) plugin_dirs: Vec<PathBuf>,
     /// A file that is there while the plugin is in place.

@@ -7,14 +7,14 @@ use iptables::MachineRules;
 use nix::sched::{CloneFlags, setns};
 use transparent_proxy::TproxySettings;
 
-use super::protocol::CniFault;
+use super::protocol::CniError;
 
 /// Moves this thread into a network namespace, and puts the rules in place there. The programs are those of the node.
 ///
 /// # Errors
 /// When the namespace does not exist, a setting cannot be used, or iptables fails.
-pub(super) fn redirect(namespace: &Path, settings: &TproxySettings) -> Result<(), CniFault> {
-    let unusable = |source| CniFault::Namespace { path: namespace.to_owned(), source };
+pub(super) fn redirect(namespace: &Path, settings: &TproxySettings) -> Result<(), CniError> {
+    let unusable = |source| CniError::Namespace { path: namespace.to_owned(), source };
     let file = File::open(namespace).map_err(unusable)?;
     setns(file, CloneFlags::CLONE_NEWNET).map_err(|error| unusable(error.into()))?;
     let warn = |warning: &str| tracing::warn!("{warning}");

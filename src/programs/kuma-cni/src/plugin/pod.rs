@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use kube::Config;
 use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
-use kubernetes_convert::objects::PodView;
 use kubernetes_client::Backoff;
+use kubernetes_convert::objects::PodView;
 use tokio::time::Instant;
 
-use super::protocol::CniFault;
+use super::protocol::CniError;
 
 /// How long the API server may be away. After that the runtime tries again with a new network.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a kubeconfig, in bytes.
 const KUBECONFIG_LEN_MAX: usize = 1 << 20;
 
@@ -20,11 +20,11 @@ const KUBECONFIG_LEN_MAX: usize = 1 << 20;
 ///
 /// # Errors
 /// When the kubeconfig cannot be used, or the API server does not answer in time.
-pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Result<PodView, CniFault> {
+pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Result<PodView, CniError> {
     let config = Config::from_custom_kubeconfig(read_kubeconfig(kubeconfig)?, &KubeConfigOptions::default()).await?;
     let api = kubernetes_client::connect(Some(config)).await?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
-    let (deadline, mut backoff) = (Instant::now() + PATIENCE, Backoff::default());
+    let (deadline, mut backoff) = (Instant::now() + TIMEOUT, Backoff::default());
     loop {
         let error = match api.get(&path).await {
             Ok(pod) => return Ok(pod),
@@ -41,11 +41,11 @@ pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Resu
 
 /// The plugin runs as root, and with Multus the owner of a namespace may be able to name the kubeconfig, and read the error. So it may
 /// lead to no other file or program, and no error repeats its text.
-fn read_kubeconfig(path: &Path) -> Result<Kubeconfig, CniFault> {
-    let invalid = || CniFault::NoKubeconfig(path.to_owned());
+fn read_kubeconfig(path: &Path) -> Result<Kubeconfig, CniError> {
+    let invalid = || CniError::NoKubeconfig(path.to_owned());
     let unreadable = |source: std::io::Error| match source.kind() {
         std::io::ErrorKind::InvalidInput => invalid(),
-        _ => CniFault::KubeconfigFile { path: path.to_owned(), source },
+        _ => CniError::KubeconfigFile { path: path.to_owned(), source },
     };
     let read = path.canonicalize().and_then(|real| private_files::read_regular(&real, KUBECONFIG_LEN_MAX));
     let text = String::from_utf8(read.map_err(unreadable)?).map_err(|_| invalid())?;
@@ -57,7 +57,7 @@ fn read_kubeconfig(path: &Path) -> Result<Kubeconfig, CniFault> {
         files.iter().any(|file| file.is_some()) || user.exec.is_some() || user.auth_provider.is_some()
     };
     if clusters.any(|cluster| cluster.certificate_authority.is_some()) || users.any(is_foreign) {
-        return Err(CniFault::ForeignCredential);
+        return Err(CniError::ForeignCredential);
     }
     Ok(kubeconfig)
 }
@@ -81,7 +81,7 @@ mod tests {
             });
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, kubeconfig.to_string()).unwrap();
-            assert!(matches!(find(file.path(), "shop", "web").await, Err(CniFault::ForeignCredential)), "{user}");
+            assert!(matches!(find(file.path(), "shop", "web").await, Err(CniError::ForeignCredential)), "{user}");
         }
     }
 
@@ -90,7 +90,7 @@ mod tests {
         let cluster = json!({"server": "https://127.0.0.1:1", "certificate-authority": "/dev/zero"});
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, json!({"clusters": [{"name": "own", "cluster": cluster}]}).to_string()).unwrap();
-        assert!(matches!(read_kubeconfig(file.path()), Err(CniFault::ForeignCredential)));
+        assert!(matches!(read_kubeconfig(file.path()), Err(CniError::ForeignCredential)));
     }
 
     #[test]
@@ -99,7 +99,7 @@ mod tests {
         std::fs::write(&file, "root:hunter2").unwrap();
         for path in [file.path(), Path::new("/dev/zero")] {
             let error = read_kubeconfig(path).unwrap_err();
-            assert!(matches!(error, CniFault::NoKubeconfig(_)) && !error.to_string().contains("hunter2"), "{error}");
+            assert!(matches!(error, CniError::NoKubeconfig(_)) && !error.to_string().contains("hunter2"), "{error}");
         }
     }
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use iptables::{BadExclusion, ProgramsError};
-use kubernetes_convert::injector::BadPodNetwork;
 use kubernetes_client::{ApiError, ConnectError};
+use kubernetes_convert::injector::BadPodNetwork;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -58,7 +58,7 @@ pub(super) struct ClusterConfig {
 
 /// Why a network could not be set up. The runtime shows it in the events of the Pod.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CniFault {
+pub(super) enum CniError {
     #[error("incompatible CNI versions: config is {0:?}, plugin supports {VERSIONS:?}")]
     Version(String),
     #[error("required env variables [{0}] missing")]
@@ -93,7 +93,7 @@ pub(super) enum CniFault {
     Start(std::io::Error),
 }
 
-impl CniFault {
+impl CniError {
     /// The error code of the protocol. From 100 on they are the plugin's own.
     fn code(&self) -> u32 {
         match self {
@@ -123,10 +123,10 @@ impl NetworkConfig {
     /// Reads what stands on standard input.
     ///
     /// # Errors
-    /// [`CniFault::Config`] when it is no configuration, [`CniFault::Version`] when it is one of another time.
-    pub(super) fn read(input: &str) -> Result<Self, CniFault> {
+    /// [`CniError::Config`] when it is no configuration, [`CniError::Version`] when it is one of another time.
+    pub(super) fn read(input: &str) -> Result<Self, CniError> {
         let config: Self = serde_json::from_str(input)?;
-        if VERSIONS.contains(&config.version()) { Ok(config) } else { Err(CniFault::Version(config.version)) }
+        if VERSIONS.contains(&config.version()) { Ok(config) } else { Err(CniError::Version(config.version)) }
     }
 
     /// The oldest version did not have to be told.
@@ -149,9 +149,9 @@ impl CniCommand {
     /// Reads the variables of a request.
     ///
     /// # Errors
-    /// [`CniFault::Variable`] and [`CniFault::Command`].
-    pub(super) fn read(variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, CniFault> {
-        let needed = |name| variable(name).filter(|value| !value.is_empty()).ok_or(CniFault::Variable(name));
+    /// [`CniError::Variable`] and [`CniError::Command`].
+    pub(super) fn read(variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, CniError> {
+        let needed = |name| variable(name).filter(|value| !value.is_empty()).ok_or(CniError::Variable(name));
         match needed("CNI_COMMAND")?.as_str() {
             "ADD" => {
                 let arguments = variable("CNI_ARGS").unwrap_or_default();
@@ -163,7 +163,7 @@ impl CniCommand {
             }
             "VERSION" => Ok(Self::Version),
             "CHECK" | "DEL" | "GC" | "STATUS" => Ok(Self::Nothing),
-            other => Err(CniFault::Command(other.to_owned())),
+            other => Err(CniError::Command(other.to_owned())),
         }
     }
 }
@@ -172,7 +172,7 @@ impl CniCommand {
 mod tests {
     use super::*;
 
-    fn read(variables: &[(&str, &str)]) -> Result<CniCommand, CniFault> {
+    fn read(variables: &[(&str, &str)]) -> Result<CniCommand, CniError> {
         CniCommand::read(&|name| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned()))
     }
 

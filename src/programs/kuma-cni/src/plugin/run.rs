@@ -6,7 +6,7 @@ use kubernetes_convert::injector::{NetworkSetup, network_setup};
 use serde_json::Value;
 use tokio::runtime::Builder;
 
-use super::protocol::{CniCommand, CniFault, NetworkConfig, NewContainer};
+use super::protocol::{CniCommand, CniError, NetworkConfig, NewContainer};
 use super::{namespace, pod};
 use crate::plugin_log;
 
@@ -28,12 +28,12 @@ pub fn main() -> ExitCode {
 }
 
 /// Sets `config` as soon as it is known.
-fn answer(config: &mut NetworkConfig) -> Result<Option<Value>, CniFault> {
+fn answer(config: &mut NetworkConfig) -> Result<Option<Value>, CniError> {
     let command = CniCommand::read(&|name| std::env::var(name).ok())?;
     if matches!(command, CniCommand::Nothing) {
         return Ok(None);
     }
-    *config = NetworkConfig::read(&std::io::read_to_string(std::io::stdin()).map_err(CniFault::Start)?)?;
+    *config = NetworkConfig::read(&std::io::read_to_string(std::io::stdin()).map_err(CniError::Start)?)?;
     match command {
         CniCommand::Add(container) => {
             plugin_log::start(&config.log_level, &config.kubernetes.kubeconfig);
@@ -48,14 +48,14 @@ fn answer(config: &mut NetworkConfig) -> Result<Option<Value>, CniFault> {
     }
 }
 
-fn add(config: &NetworkConfig, container: &NewContainer) -> Result<(), CniFault> {
+fn add(config: &NetworkConfig, container: &NewContainer) -> Result<(), CniError> {
     let cluster = &config.kubernetes;
     let Some((namespace, name)) = &container.pod else { return Ok(()) };
     if cluster.exclude_namespaces.contains(namespace) {
         return Ok(());
     }
     // It ends before this thread moves into another network namespace.
-    let runtime = Builder::new_current_thread().enable_all().build().map_err(CniFault::Start)?;
+    let runtime = Builder::new_current_thread().enable_all().build().map_err(CniError::Start)?;
     let pod = runtime.block_on(pod::find(&cluster.kubeconfig, namespace, name))?;
     drop(runtime);
     match network_setup(&pod)? {

@@ -1,4 +1,4 @@
-//! `install-cni` on the folders of a node.
+//! `install-cni` on the directories of a node.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -13,14 +13,14 @@ use test_cluster::eventually;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
-/// The folders of a node, and those that Kubernetes gives to a Pod.
-struct NodeFolders(TempDir);
+/// The directories of a node, and those that Kubernetes gives to a Pod.
+struct NodeDirectories(TempDir);
 
-impl NodeFolders {
+impl NodeDirectories {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        for folder in ["net.d", "bin"] {
-            fs::create_dir(dir.path().join(folder)).unwrap();
+        for directory in ["net.d", "bin"] {
+            fs::create_dir(dir.path().join(directory)).unwrap();
         }
         for (file, text) in [("plugin", "program"), ("ca.crt", "authority"), ("token", "first\n")] {
             fs::write(dir.path().join(file), text).unwrap();
@@ -62,13 +62,13 @@ async fn stop(mut installer: Child) -> ExitStatus {
     installer.wait().await.unwrap()
 }
 
-fn is_empty(folder: &Path) -> bool {
-    fs::read_dir(folder).unwrap().next().is_none()
+fn is_empty(directory: &Path) -> bool {
+    fs::read_dir(directory).unwrap().next().is_none()
 }
 
 #[tokio::test]
 async fn the_plugin_follows_those_of_the_cluster_whatever_others_write() {
-    let node = NodeFolders::new();
+    let node = NodeDirectories::new();
     let installer = node.command().spawn().unwrap();
     // Nobody may wait for a plugin on a node that has no network yet.
     eventually("the plugin is copied", async || node.path("bin/kuma-cni").exists()).await.unwrap();
@@ -108,7 +108,7 @@ async fn the_plugin_follows_those_of_the_cluster_whatever_others_write() {
 
 #[tokio::test]
 async fn the_plugin_has_a_network_of_its_own_for_multus() {
-    let node = NodeFolders::new();
+    let node = NodeDirectories::new();
     let mut command = node.command();
     command.env("CHAINED_CNI_PLUGIN", "false").env("CNI_CONF_NAME", "kuma-cni.conf");
     let installer = command.spawn().unwrap();
@@ -120,7 +120,7 @@ async fn the_plugin_has_a_network_of_its_own_for_multus() {
 
 #[tokio::test]
 async fn the_plugin_logs_to_its_installer_and_not_to_a_process_of_that_name() {
-    let node = NodeFolders::new();
+    let node = NodeDirectories::new();
     let mut impostor = Command::new("cat");
     impostor.arg0("/install-cni").stdin(Stdio::piped()).stderr(fs::File::create(node.path("victim")).unwrap());
     let _impostor = impostor.kill_on_drop(true).spawn().unwrap();

@@ -10,7 +10,6 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use server::limits::{LogLimit, Lookups};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, registering_token};
 use model::kinds::references::without_private_keys;
@@ -18,8 +17,9 @@ use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH};
 use model::{Document, Key, Resource, Violations};
 use serde_json::json;
-use store::{State as Snapshot, Store};
+use server::limits::{LogLimit, Lookups};
 use server::tls_files::ServedCertificate;
+use store::{State as Snapshot, Store};
 use xds::bootstrap::{BootstrapDataplane, BootstrapParams, BootstrapRequest, generate};
 
 use super::server_name::{ServerNames, lacks_authority};

@@ -3,8 +3,8 @@
 use actors::{ControlPlane, ProxyId};
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use server::limits::LogLimit;
 use serde::Deserialize;
+use server::limits::LogLimit;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 

@@ -31,7 +31,7 @@ impl Cluster {
     /// Connects to the cluster of this Pod, or of `KUBECONFIG`, and opens the store.
     ///
     /// # Errors
-    /// If the API server cannot be reached, or something is missing there; with the command that mends it.
+    /// If the API server cannot be reached, or something is missing there; with the command that fixes it.
     pub(crate) async fn open(namespace: &str, lease_duration: Duration, renew_deadline: Duration) -> Result<Self> {
         let opening = async {
             let api = kubernetes_client::connect(None).await?;

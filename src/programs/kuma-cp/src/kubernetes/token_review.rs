@@ -6,19 +6,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use actors::{ReviewError, ReviewedAccount, TokenReviewer};
 use async_trait::async_trait;
 use jiff::SignedDuration;
-use kubernetes_convert::objects::MetadataView;
 use kubernetes_client::KubernetesApi;
+use kubernetes_convert::objects::MetadataView;
 use model::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 
-/// So many questions are asked at the same time. Strangers can cause them.
+/// At most this many questions are asked at the same time. Anonymous clients can cause them.
 const QUESTIONS_MAX: usize = 10;
 /// How long an answer holds. Proxies that lost their connection come back within this time.
 const ANSWER_TTL: SignedDuration = SignedDuration::from_secs(60);
-/// So many answers are kept.
+/// At most this many answers are kept.
 const ANSWERS_MAX: usize = 10_000;
 
 /// The API server as a judge of tokens.

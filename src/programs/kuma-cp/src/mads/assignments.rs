@@ -28,9 +28,9 @@ pub(super) fn of_client<'a>(views: impl Iterator<Item = &'a MeshView> + Clone, c
 
 /// Nothing is made for other clients: a policy can name thousands.
 fn of_mesh(view: &MeshView, client: &str) -> Vec<Value> {
-    let Some(book) = view.policies().book(MESH_METRIC) else { return Vec::new() };
+    let Some(kind_rules) = view.policies().rules_for(MESH_METRIC) else { return Vec::new() };
     let of = |entry: &std::sync::Arc<DataplaneEntry>| {
-        let rules = book.rules(&entry.subject, Shadow::Excluded);
+        let rules = kind_rules.rules(&entry.subject, Shadow::Excluded);
         // The error for an invalid conf is reported for the proxy.
         let conf = rules.proxy.as_ref().and_then(|own| own.conf.typed::<MetricConf>().ok());
         let backends = conf.iter().flat_map(|conf| conf.backends.iter().flatten());

@@ -11,12 +11,12 @@ use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use server::http::{Json, ReadBodyError};
-use server::limits::BlockingPool;
 use model::kinds::duration::GoDuration;
 use model::registry::MESH;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use server::http::{Json, ReadBodyError};
+use server::limits::BlockingPool;
 use sha2::{Digest, Sha256};
 use store::{KindFilter, Store};
 use tokio::time::Instant;
@@ -102,7 +102,7 @@ async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Bo
         if version != request.version_info {
             return Json(json!({"version_info": version, "resources": resources, "type_url": TYPE})).into_response();
         }
-        // Many strangers can wait.
+        // Many anonymous clients can wait.
         drop(resources);
         let changed = async {
             tokio::time::sleep(mads.refresh_interval).await;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use actors::ControlPlane;
 use api::replica_admin::Latency;
-use server::http::OpenConnections;
 use raft::RaftStore;
 use serde::{Deserialize, Serialize};
+use server::http::OpenConnections;
 use tokio_util::sync::CancellationToken;
 
 use crate::server::connection_balancer::{self, Balancer};

@@ -6,9 +6,9 @@ use std::time::Duration;
 use actors::ControlPlane;
 use anyhow::{Result, bail};
 use api::ApiState;
+use metrics_exporter_prometheus::PrometheusHandle;
 use server::http::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
 use server::limits::ReceiveBuffers;
-use metrics_exporter_prometheus::PrometheusHandle;
 use store::Store;
 
 use crate::diagnostics::{self, Diagnostics};

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use controllers::ControllerSettings;
-use controllers::settings::LabelPropagation;
 use actors::{Authentication, TokenReviewer};
+use controllers::ControllerSettings;
 use controllers::LocalSources;
-use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
+use controllers::settings::LabelPropagation;
 use kubernetes_controllers::KubernetesControllerSettings;
+use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use settings::SettingsError;
 use xds::ViewSettings;
 use xds::bootstrap::BootstrapParams;
@@ -140,9 +140,9 @@ impl Settings {
 
     /// Files and environment variables of this machine that resources may refer to.
     fn local_sources(&self) -> LocalSources {
-        match self.tree.text("general.dataSourceFolder") {
+        match self.tree.text("general.dataSourceDirectory") {
             "" => LocalSources::default(),
-            folder => LocalSources::below(folder),
+            directory => LocalSources::below(directory),
         }
     }
 

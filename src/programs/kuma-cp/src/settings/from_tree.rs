@@ -4,11 +4,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use server::http::ClientTimeouts;
 use identity::token::PublicKeyEntry;
 use identity::{AccessRules, Allowed, RsaPublicKey};
-use settings::{SettingsError, SettingsTree};
+use server::http::ClientTimeouts;
 use server::tls_files::TlsFiles;
+use settings::{SettingsError, SettingsTree};
 
 use super::ClientLimits;
 use super::typed::{

@@ -4,13 +4,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use server::http::ClientTimeouts;
 use identity::AccessRules;
 use identity::token::PublicKeyEntry;
 use model::labels::{Namespace, Site};
 use model::{Kind, crd};
-use settings::SettingsTree;
+use server::http::ClientTimeouts;
 use server::tls_files::TlsFiles;
+use settings::SettingsTree;
 
 use super::ClientLimits;
 

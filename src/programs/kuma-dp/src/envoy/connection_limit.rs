@@ -51,7 +51,7 @@ fn heap_monitor(memory_bytes: u64) -> Value {
     })
 }
 
-/// An unfinished TLS handshake of a stranger can need over 100 KiB. When memory gets short, handshakes get less time, and at last
+/// An unfinished TLS handshake of an anonymous client can need over 100 KiB. When memory gets short, handshakes get less time, and at last
 /// no connection is accepted. Established connections go on.
 fn heap_actions() -> Value {
     json!([

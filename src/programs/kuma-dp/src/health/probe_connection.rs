@@ -1,4 +1,4 @@
-//! Connections for probes. Strangers can repeat a probe, and must not use up the local ports of the Pod.
+//! Connections for probes. Anonymous clients can repeat a probe, and must not use up the local ports of the Pod.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 
 /// A connection that we close keeps its local port for this long (`TIME_WAIT` of Linux).
 const PORT_KEPT: Duration = Duration::from_secs(60);
-/// So many ports are kept in this way. Further connections end with a reset, which keeps none but which some workloads log.
+/// At most this many ports are kept in this way. Further connections end with a reset, which keeps none but which some workloads log.
 const KEPT_PORTS_MAX: usize = 512;
 
 /// Opens connections to the workload.

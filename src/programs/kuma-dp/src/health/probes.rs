@@ -18,11 +18,11 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use bytes::Bytes;
 use http_body_util::Full;
-use server::http::HttpServer;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use identity::client_tls::{Trust, client_config};
 use prost::Message;
+use server::http::HttpServer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_probe_has_no_headers_of_strangers() {
+    fn a_probe_has_no_headers_of_anonymous_clients() {
         let request = http::Request::get("/80/").header("user-agent", "kube-probe/1.33+").header("x-mine", "1");
         let request = request.header("x-mine", "2").header("x-forwarded-client-cert", "URI=spiffe://a/admin");
         let admitted = Probes::read("/80/\tX-Mine: 1").admit(request.body(()).unwrap().into_parts().0).unwrap();

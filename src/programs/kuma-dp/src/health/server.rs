@@ -7,7 +7,7 @@ use std::time::Duration;
 use server::http::{ClientTimeouts, HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
 use server::limits::{Gate, GateLimits};
 
-/// So many connections are open at the same time.
+/// At most this many connections are open at the same time.
 const CONNECTIONS_MAX: usize = 256;
 
 /// How long a client may take to send a request, and to read its answer.

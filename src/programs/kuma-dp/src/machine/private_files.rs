@@ -15,11 +15,11 @@ pub(crate) const PRIVATE: u32 = 0o600;
 /// Writes a file, in place of one that is there: readers who had that open see nothing of the new one.
 ///
 /// # Errors
-/// When the folder cannot be written.
+/// When the directory cannot be written.
 pub(crate) fn write(path: &Path, content: &[u8]) -> Result<()> {
     let replace = || -> std::io::Result<()> {
         let mut file =
-            tempfile::Builder::new().permissions(Permissions::from_mode(PRIVATE)).tempfile_in(folder(path))?;
+            tempfile::Builder::new().permissions(Permissions::from_mode(PRIVATE)).tempfile_in(directory(path))?;
         file.write_all(content)?;
         file.persist(path)?;
         Ok(())
@@ -30,7 +30,7 @@ pub(crate) fn write(path: &Path, content: &[u8]) -> Result<()> {
 /// Makes a named pipe, in place of what is there.
 ///
 /// # Errors
-/// When the folder cannot be written.
+/// When the directory cannot be written.
 pub(crate) fn make_pipe(path: &Path) -> Result<()> {
     match std::fs::remove_file(path) {
         Ok(()) => {}
@@ -43,15 +43,15 @@ pub(crate) fn make_pipe(path: &Path) -> Result<()> {
 
 /// Listens on a socket, in place of what is there.
 ///
-/// The system gives a new socket the mode that the umask leaves. So it is made in a folder that nobody else
+/// The system gives a new socket the mode that the umask leaves. So it is made in a directory that nobody else
 /// can enter, and moved to its place when its mode is right.
 ///
 /// # Errors
-/// When the folder cannot be written, or a folder is in the place of the socket.
+/// When the directory cannot be written, or a directory is in the place of the socket.
 pub(crate) fn listen(path: &Path) -> Result<UnixListener> {
     let make = || -> std::io::Result<UnixListener> {
         let private = Permissions::from_mode(0o700);
-        let room = tempfile::Builder::new().prefix(".").permissions(private).tempdir_in(folder(path))?;
+        let room = tempfile::Builder::new().prefix(".").permissions(private).tempdir_in(directory(path))?;
         let made = room.path().join("s");
         let listener = UnixListener::bind(&made)?;
         std::fs::set_permissions(&made, Permissions::from_mode(PRIVATE))?;
@@ -61,8 +61,8 @@ pub(crate) fn listen(path: &Path) -> Result<UnixListener> {
     make().with_context(|| format!("could not listen on {}", path.display()))
 }
 
-fn folder(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+fn directory(path: &Path) -> &Path {
+    path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ fn selected(dir: &Path, case: &str) -> Result<(), String> {
     compare(&write(&Selection::of(&sidecar).apply(families)), &read(&dir.join(format!("{case}.golden"))))
 }
 
-/// The cases of a folder that have a file with this ending beside their input.
+/// The cases of a directory that have a file with this ending beside their input.
 fn stems(dir: &Path, ending: &str) -> Vec<String> {
     let files = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let inputs = files.filter(|path| path.extension().is_some_and(|e| e == "in"));

@@ -9,10 +9,10 @@ use axum::Router;
 use axum::routing::post;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use server::http::Json;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
+use server::http::Json;
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
@@ -68,7 +68,7 @@ fn command_line(pid: u32) -> String {
     std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default().replace('\0', " ")
 }
 
-/// Whether the agent has made all its files. A socket is made in a hidden folder, which is removed a moment after
+/// Whether the agent has made all its files. A socket is made in a hidden directory, which is removed a moment after
 /// the socket has appeared.
 fn is_complete(work: &Path) -> bool {
     let is_hidden = |entry: std::fs::DirEntry| entry.file_name().as_encoded_bytes().starts_with(b".");

@@ -101,10 +101,10 @@ pub(crate) struct ControlPlaneFlags {
     /// let the plugin follow those of the cluster's network
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cni_chained: Option<bool>,
-    /// folder of the nodes with configurations of networks
+    /// directory of the nodes with configurations of networks
     #[arg(long)]
     cni_net_dir: Option<String>,
-    /// folder of the nodes with programs of networks
+    /// directory of the nodes with programs of networks
     #[arg(long)]
     cni_bin_dir: Option<String>,
     /// file with the configuration of the plugin

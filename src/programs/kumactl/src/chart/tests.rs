@@ -35,8 +35,8 @@ fn names(manifests: &[Value]) -> BTreeSet<String> {
 
 #[test]
 fn all_files_of_the_chart_are_embedded() {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/charts/kuma/templates");
-    let there = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/charts/kuma/templates");
+    let there = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let is_for_helm = |name: &String| name.starts_with("pre-") || name.starts_with("post-") || name == "NOTES.txt";
     let there: BTreeSet<_> = there.filter(|name| !is_for_helm(name)).collect();
     let embedded = files::PARTIALS.iter().chain(files::MANIFESTS).map(|(name, _)| (*name).to_owned());

@@ -17,11 +17,11 @@ use crate::group::write;
 const BATCH: u64 = 500;
 
 /// How long a control plane may take to be ready.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
-    /// A folder on the disk that is measured
+    /// A directory on the disk that is measured
     #[arg(long, default_value = ".")]
     disk: PathBuf,
 }
@@ -30,11 +30,11 @@ pub(crate) async fn run(flags: &Flags) -> Result<Value> {
     let dir = tempfile::tempdir_in(&flags.disk)?;
     let mut restarts = Vec::new();
     let empty_kib = resident_kib(std::process::id())?;
-    let folder = dir.path().join("plain");
-    fill(&folder, 100_000, |n| Ok(write(n, n)?.ops)).await?;
+    let directory = dir.path().join("plain");
+    fill(&directory, 100_000, |n| Ok(write(n, n)?.ops)).await?;
     for _ in 0..3 {
         let start = Instant::now();
-        let store = RaftStore::open(RaftSettings::new(&folder)).await?;
+        let store = RaftStore::open(RaftSettings::new(&directory)).await?;
         restarts.push(start.elapsed());
         eprintln!("restart of the store: {} ms", start.elapsed().as_millis());
         anyhow::ensure!(store.snapshot().len() == 100_000, "resources are missing");
@@ -44,15 +44,15 @@ pub(crate) async fn run(flags: &Flags) -> Result<Value> {
     let mut control_plane = start(&sandbox, "empty").await?;
     let without = resident_kib(control_plane.process().id().context("it runs")?)?;
     control_plane.process().stop().await?;
-    // The control plane fills the folder of the second one with what it needs itself.
+    // The control plane fills the directory of the second one with what it needs itself.
     let mut control_plane = start(&sandbox, "mesh").await?;
     control_plane.process().stop().await?;
-    let folder = control_plane.work_dir().join("data");
-    fill(&folder, 100_000, dataplane).await?;
-    fill(&folder, 10_000, policy).await?;
+    let directory = control_plane.work_dir().join("data");
+    fill(&directory, 100_000, dataplane).await?;
+    fill(&directory, 10_000, policy).await?;
     let start = Instant::now();
     control_plane.launch_again()?;
-    control_plane.ready(PATIENCE).await?;
+    control_plane.ready(TIMEOUT).await?;
     let ready_in = start.elapsed();
     let with = resident_kib(control_plane.process().id().context("it runs")?)?;
     let shown: Vec<_> = restarts.iter().map(|took| took.as_millis() as u64).collect();
@@ -70,9 +70,9 @@ async fn start(sandbox: &Sandbox, name: &str) -> Result<ControlPlaneProcess> {
     ControlPlaneProcess::start(sandbox, name, ControlPlaneSettings::default()).await
 }
 
-/// Writes so many resources into the store of a folder, in few transactions.
-async fn fill(folder: &std::path::Path, count: u64, make: impl Fn(u64) -> Result<Vec<store::Op>>) -> Result<()> {
-    let settings = RaftSettings { snapshot_after_entries: 100, entries_kept: 0, ..RaftSettings::new(folder) };
+/// Writes so many resources into the store of a directory, in few transactions.
+async fn fill(directory: &std::path::Path, count: u64, make: impl Fn(u64) -> Result<Vec<store::Op>>) -> Result<()> {
+    let settings = RaftSettings { snapshot_after_entries: 100, entries_kept: 0, ..RaftSettings::new(directory) };
     let store = RaftStore::open(settings).await?;
     for batch in 0..count / BATCH {
         let ops = (0..BATCH).map(|n| make(batch * BATCH + n)).collect::<Result<Vec<_>>>()?;

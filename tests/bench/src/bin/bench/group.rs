@@ -12,7 +12,7 @@ use store::{Store, Txn};
 use tempfile::TempDir;
 
 /// How long a group may take to be as it should.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Some replicas; the first founded the group.
 pub(crate) struct Group {
@@ -26,9 +26,9 @@ pub(crate) fn settings(dir: &Path) -> RaftSettings {
 }
 
 impl Group {
-    /// A group of voters, the folders of which are below `dir`.
+    /// A group of voters, the directories of which are below `dir`.
     pub(crate) async fn of(count: usize, below: &Path, adapt: impl Fn(RaftSettings) -> RaftSettings) -> Result<Self> {
-        let dir = tempfile::tempdir_in(below).context("could not make a folder")?;
+        let dir = tempfile::tempdir_in(below).context("could not make a directory")?;
         let mut group = Self { replicas: Vec::new(), dir };
         for _ in 0..count {
             group.join(&adapt).await?;
@@ -42,13 +42,13 @@ impl Group {
 
     /// Adds one.
     pub(crate) async fn join(&mut self, adapt: &impl Fn(RaftSettings) -> RaftSettings) -> Result<()> {
-        let folder = self.dir.path().join(self.replicas.len().to_string());
+        let directory = self.dir.path().join(self.replicas.len().to_string());
         let founder = self.replicas.first();
         let join = founder.map(|founder| Join {
             addresses: vec![founder.address().to_owned()],
             token: founder.join_token().unwrap_or_default(),
         });
-        let settings = adapt(RaftSettings { join, ..settings(&folder) });
+        let settings = adapt(RaftSettings { join, ..settings(&directory) });
         self.replicas.push(RaftStore::open(settings).await?);
         Ok(())
     }
@@ -73,7 +73,7 @@ pub(crate) async fn until(replica: &RaftStore, wanted: impl Fn(&raft::Status) ->
     let mut looks = tokio::time::interval(Duration::from_millis(5));
     while !wanted(&replica.status()) {
         looks.tick().await;
-        ensure!(start.elapsed() < PATIENCE, "not within {PATIENCE:?}: {:?}", replica.status());
+        ensure!(start.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {:?}", replica.status());
     }
     Ok(())
 }

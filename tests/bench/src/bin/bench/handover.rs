@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::statistics::percentiles;
 
 /// How long the group may take for anything.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
@@ -49,7 +49,7 @@ pub(crate) async fn run(flags: &Flags, end: End) -> Result<Value> {
             End::HandedOver => group.hand_over(asked).await?,
         }
         while group.write(asked, n).await.is_err() {
-            ensure!(start.elapsed() < PATIENCE, "no write within {PATIENCE:?}");
+            ensure!(start.elapsed() < TIMEOUT, "no write within {TIMEOUT:?}");
         }
         samples.push(start.elapsed());
         if end == End::Killed {
@@ -67,7 +67,7 @@ impl Group {
     async fn of_three() -> Result<Self> {
         let sandbox = Sandbox::new().await?;
         let replicas = Replicas::of_three(&sandbox, &[]).await?;
-        let http = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build()?;
+        let http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build()?;
         Ok(Self { _sandbox: sandbox, replicas, http })
     }
 

@@ -15,7 +15,7 @@ use crate::statistics::percentiles;
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
-    /// A folder on the disk that is measured
+    /// A directory on the disk that is measured
     #[arg(long, default_value = ".")]
     disk: PathBuf,
     /// Resources of 1 KB in the store

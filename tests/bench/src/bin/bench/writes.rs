@@ -16,7 +16,7 @@ use crate::statistics::{fsyncs, ms, percentiles};
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
-    /// A folder on the disk that is measured
+    /// A directory on the disk that is measured
     #[arg(long, default_value = ".")]
     disk: PathBuf,
     /// Seconds for each number of writers
@@ -43,7 +43,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<Value> {
     Ok(figures)
 }
 
-/// So many writers, each of which writes again when it was acknowledged.
+/// At most this many writers, each of which writes again when it was acknowledged.
 async fn measure(store: &RaftStore, writers: u64, seconds: u64) -> Result<Value> {
     let stop = Arc::new(AtomicBool::new(false));
     let start = Instant::now();

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use controllers::settings::LabelPropagation;
-use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 use anyhow::{Context, Result, bail};
 use api::{ApiState, Connection, GuiSettings, Settings};
 use axum::body::Body;
+use controllers::settings::LabelPropagation;
+use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 use http::Request;
 use http_body_util::BodyExt;
 use model::labels::Site;

@@ -18,11 +18,11 @@ fn start(sandbox: &Sandbox, cluster: &TestCluster, name: &str) -> (Process, Stri
 fn start_with(sandbox: &Sandbox, cluster: &TestCluster, name: &str, more: &[(&str, String)]) -> (Process, String) {
     let ports = free_ports::<5>().unwrap();
     let [api, https, proxies, diagnostics, webhooks] = ports.map(|port| port.to_string());
-    let folder = sandbox.dir().join(name);
+    let directory = sandbox.dir().join(name);
     let mut variables = vec![
         ("KUBECONFIG", cluster.kubeconfig().unwrap().display().to_string()),
         ("KUMA_ENVIRONMENT", "kubernetes".to_owned()),
-        ("KUMA_GENERAL_WORK_DIR", folder.display().to_string()),
+        ("KUMA_GENERAL_WORK_DIR", directory.display().to_string()),
         ("KUMA_API_SERVER_HTTP_PORT", api.clone()),
         ("KUMA_API_SERVER_HTTPS_PORT", https),
         ("KUMA_DP_SERVER_PORT", proxies),

@@ -26,12 +26,12 @@ pub struct RouteFacts<'a> {
 
 /// What is wrong with a reference.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ReferenceFault {
+pub(super) struct ReferenceError {
     pub(super) reason: &'static str,
     pub(super) message: String,
 }
 
-impl ReferenceFault {
+impl ReferenceError {
     pub(super) fn new(reason: &'static str, message: impl Into<String>) -> Self {
         Self { reason, message: message.into() }
     }
@@ -57,21 +57,21 @@ impl<'a> RouteFacts<'a> {
     }
 
     /// The destination of a rule, and what is wrong with it. Requests for a destination that cannot be used fail.
-    pub(super) fn resolve(&self, route: &HttpRouteView, backend: &BackendObject) -> (Value, Option<ReferenceFault>) {
+    pub(super) fn resolve(&self, route: &HttpRouteView, backend: &BackendObject) -> (Value, Option<ReferenceError>) {
         let route_namespace = route.metadata.namespace.as_str();
         let namespace = backend.namespace.as_deref().unwrap_or(route_namespace);
         let (group, kind) =
             (backend.group.as_deref().unwrap_or_default(), backend.kind.as_deref().unwrap_or("Service"));
         let nothing = |fault| (mesh_service_ref(NOT_PERMITTED, route_namespace, None), Some(fault));
         if !matches!((group, kind), ("", "Service") | (KUMA_GROUP, "MeshService")) {
-            let fault = ReferenceFault::new("InvalidKind", "backend reference must be Service or MeshService");
+            let fault = ReferenceError::new("InvalidKind", "backend reference must be Service or MeshService");
             return nothing(fault);
         }
         let name = format!("{namespace}/{}", backend.name);
         if namespace != route_namespace && !self.is_granted(route, namespace, group, kind, &backend.name) {
             let kind = if group.is_empty() { kind.to_owned() } else { format!("{kind}.{group}") };
             let message = format!("backend reference to {kind} {name:?} is not permitted by any ReferenceGrant");
-            return nothing(ReferenceFault::new("RefNotPermitted", message));
+            return nothing(ReferenceError::new("RefNotPermitted", message));
         }
         // A MeshService of this name may exist all the same, and a grant is for one kind.
         let unresolved = |fault| {
@@ -83,12 +83,12 @@ impl<'a> RouteFacts<'a> {
         };
         let missing = || {
             let message = format!("backend reference references a non-existent {kind} {name:?}");
-            ReferenceFault::new("BackendNotFound", message)
+            ReferenceError::new("BackendNotFound", message)
         };
         let (display_name, section) = if kind == "Service" {
             let Some(port) = backend.port else {
                 let message = "backend reference to Service must include a port";
-                return unresolved(ReferenceFault::new("InvalidKind", message));
+                return unresolved(ReferenceError::new("InvalidKind", message));
             };
             let Some(service) = self.service(namespace, &backend.name) else { return unresolved(missing()) };
             let found = service.spec.ports.iter().find(|own| own.port == port);
@@ -103,7 +103,7 @@ impl<'a> RouteFacts<'a> {
         let port = backend.port.unwrap_or_default();
         let fault = section
             .is_none()
-            .then(|| ReferenceFault::new("BackendNotFound", format!("{kind} {name:?} does not have a port {port}")));
+            .then(|| ReferenceError::new("BackendNotFound", format!("{kind} {name:?} does not have a port {port}")));
         (mesh_service_ref(display_name, namespace, Some(&section.unwrap_or_else(|| port.to_string()))), fault)
     }
 

@@ -6,7 +6,7 @@ use model::producer::unsafe_headers;
 use model::{Document, Labels, Timestamp, labels, registry};
 use serde_json::{Value, json};
 
-use super::backends::{ReferenceFault, RouteFacts, mesh_service_ref};
+use super::backends::{ReferenceError, RouteFacts, mesh_service_ref};
 use super::parents::{Attachment, attach};
 use super::route_objects::{GatewayRouteKind, HttpRouteView};
 use super::{rules, status};
@@ -64,7 +64,7 @@ fn route_name(kind: GatewayRouteKind, meta: &ObjectMeta, parent: &str) -> String
 }
 
 /// Checks rules as those of a MeshHTTPRoute that a user writes. Envoy would refuse others.
-fn check(rules: &[Value]) -> Result<(), ReferenceFault> {
+fn check(rules: &[Value]) -> Result<(), ReferenceError> {
     let codec = &registry::MESH_HTTP_ROUTE.codec;
     let to = json!({"targetRef": mesh_service_ref("any", "any", None), "rules": rules});
     let spec = codec.admit(json!({"to": [to]})).map_err(unsupported)?;
@@ -73,8 +73,8 @@ fn check(rules: &[Value]) -> Result<(), ReferenceFault> {
         .map_err(unsupported)
 }
 
-fn unsupported(why: impl ToString) -> ReferenceFault {
-    ReferenceFault::new("UnsupportedValue", why.to_string())
+fn unsupported(why: impl ToString) -> ReferenceError {
+    ReferenceError::new("UnsupportedValue", why.to_string())
 }
 
 /// The MeshHTTPRoutes of an HTTPRoute, and what its author is told. `now` is the time in RFC 3339 format.
@@ -104,7 +104,7 @@ pub fn http_route(
     for parent in &route.spec.parent_refs {
         let refusal = match attach(parent, &meta.namespace, facts) {
             Attachment::Foreign => continue,
-            Attachment::Refused(reason) => Some(ReferenceFault::new("NoMatchingParent", reason)),
+            Attachment::Refused(reason) => Some(ReferenceError::new("NoMatchingParent", reason)),
             Attachment::Attached { .. } if invalid.is_some() => invalid.clone(),
             Attachment::Attached { target, .. } if target["kind"] == "Mesh" && unsafe_for_clients.is_some() => {
                 unsafe_for_clients.clone()

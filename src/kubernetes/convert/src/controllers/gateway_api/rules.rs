@@ -4,13 +4,13 @@ use model::envoy::format;
 use model::labels::NAMESPACE;
 use serde_json::{Map, Value, json};
 
-use super::backends::{ReferenceFault, RouteFacts};
+use super::backends::{ReferenceError, RouteFacts};
 use super::grpc_match;
 use super::route_objects::{BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteView};
 use crate::objects::read;
 
 /// All rules of a route, and the first fault of their references.
-pub(super) fn rules(route: &HttpRouteView, facts: &RouteFacts<'_>) -> (Vec<Value>, Option<ReferenceFault>) {
+pub(super) fn rules(route: &HttpRouteView, facts: &RouteFacts<'_>) -> (Vec<Value>, Option<ReferenceError>) {
     let mut fault = None;
     let rules = route.spec.rules.iter().filter_map(|own| rule(own, route, facts, &mut fault)).collect();
     (rules, fault)
@@ -21,7 +21,7 @@ fn rule(
     rule: &HttpRouteRuleView,
     route: &HttpRouteView,
     facts: &RouteFacts<'_>,
-    fault: &mut Option<ReferenceFault>,
+    fault: &mut Option<ReferenceError>,
 ) -> Option<Value> {
     let all_requests = [json!({})];
     let own = if rule.matches.is_empty() { &all_requests[..] } else { &rule.matches };

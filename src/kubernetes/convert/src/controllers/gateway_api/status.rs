@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::backends::ReferenceFault;
+use super::backends::ReferenceError;
 use super::route_objects::{HttpRouteView, ParentObject};
 
 /// The name by which Kuma's entries are recognized.
@@ -11,8 +11,8 @@ const CONTROLLER: &str = "gateways.kuma.io/controller";
 /// The entries of all controllers: those of others unchanged, then one for each parent, in a fixed order.
 pub(super) fn parents(
     route: &HttpRouteView,
-    mut own: Vec<(&ParentObject, Option<ReferenceFault>)>,
-    fault: Option<&ReferenceFault>,
+    mut own: Vec<(&ParentObject, Option<ReferenceError>)>,
+    fault: Option<&ReferenceError>,
     now: &str,
 ) -> Vec<Value> {
     let (former, mut all): (Vec<_>, Vec<_>) =

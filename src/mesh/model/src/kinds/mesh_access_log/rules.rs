@@ -18,19 +18,19 @@ use crate::violation::Violations;
 impl SpecType for MeshAccessLog {
     derive_schema!(MeshAccessLog);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), !self.rules.is_empty());
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
         match (self.to.is_empty(), self.rules.is_empty()) {
-            (false, false) => faults.add("spec", "'to' must be empty when 'rules' is defined"),
-            (true, true) => faults.add("spec", TO_OR_RULES),
+            (false, false) => violations.add("spec", "'to' must be empty when 'rules' is defined"),
+            (true, true) => violations.add("spec", TO_OR_RULES),
             (true, false) | (false, true) => {}
         }
-        policy_parts::check_to(faults, &self.to, target_ref::ALL_TO, |to| to.default.faults());
+        policy_parts::check_to(violations, &self.to, target_ref::ALL_TO, |to| to.default.violations());
         for (i, rule) in self.rules.iter().enumerate() {
             for (j, one) in rule.matches.iter().enumerate() {
-                faults.nest(&format!("spec.rules[{i}].matches[{j}]"), one.faults());
+                violations.nest(&format!("spec.rules[{i}].matches[{j}]"), one.violations());
             }
-            faults.nest(&format!("spec.rules[{i}].default"), rule.default.faults());
+            violations.nest(&format!("spec.rules[{i}].default"), rule.default.violations());
         }
     }
 }
@@ -39,126 +39,126 @@ impl SpecType for MeshAccessLog {
 const BACKENDS_MAX: usize = 16;
 
 impl AccessLogConf {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         match &self.backends {
-            None => faults.add("backends", MUST_BE_DEFINED),
+            None => violations.add("backends", MUST_BE_DEFINED),
             Some(backends) if backends.len() > BACKENDS_MAX => {
-                faults.add("backends", format!("must have at most {BACKENDS_MAX} items"));
+                violations.add("backends", format!("must have at most {BACKENDS_MAX} items"));
             }
             Some(backends) => {
                 for (k, backend) in backends.iter().enumerate() {
-                    faults.nest(&format!("backends[{k}]"), backend.faults());
+                    violations.nest(&format!("backends[{k}]"), backend.violations());
                 }
             }
         }
-        faults
+        violations
     }
 }
 
 impl AccessLogBackend {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         match &self.kind {
             AccessLogBackendType::File => match &self.file {
-                None => faults.add("file", MUST_BE_DEFINED),
+                None => violations.add("file", MUST_BE_DEFINED),
                 Some(file) => {
                     if !is_file_path(&file.path) {
-                        faults.add("file.path", "file backend requires a valid path");
+                        violations.add("file.path", "file backend requires a valid path");
                     }
-                    nest_format(&mut faults, "file.format", file.format.as_ref());
+                    nest_format(&mut violations, "file.format", file.format.as_ref());
                 }
             },
             AccessLogBackendType::Tcp => match &self.tcp {
-                None => faults.add("tcp", MUST_BE_DEFINED),
+                None => violations.add("tcp", MUST_BE_DEFINED),
                 Some(tcp) => {
                     if !is_url(&tcp.address) {
-                        faults.add("tcp.address", "tcp backend requires valid address");
+                        violations.add("tcp.address", "tcp backend requires valid address");
                     }
-                    nest_format(&mut faults, "tcp.format", tcp.format.as_ref());
+                    nest_format(&mut violations, "tcp.format", tcp.format.as_ref());
                 }
             },
             AccessLogBackendType::OpenTelemetry => match &self.open_telemetry {
-                None => faults.add("openTelemetry", MUST_BE_DEFINED),
-                Some(backend) => faults.nest("openTelemetry", backend.faults()),
+                None => violations.add("openTelemetry", MUST_BE_DEFINED),
+                Some(backend) => violations.nest("openTelemetry", backend.violations()),
             },
-            AccessLogBackendType::Unknown(_) => faults.add("type", "unrecognized type"),
+            AccessLogBackendType::Unknown(_) => violations.add("type", "unrecognized type"),
         }
-        faults
+        violations
     }
 }
 
-fn nest_format(faults: &mut Violations, path: &str, format: Option<&Format>) {
+fn nest_format(violations: &mut Violations, path: &str, format: Option<&Format>) {
     if let Some(format) = format {
-        faults.nest(path, format.faults());
+        violations.nest(path, format.violations());
     }
 }
 
 impl Format {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         // It counts whatever the type says.
         if let Some(text) = &self.plain {
-            check_text(&mut faults, "plain", text);
+            check_text(&mut violations, "plain", text);
         }
         match &self.kind {
             FormatType::Plain => match self.plain.as_deref() {
-                None => faults.add("plain", MUST_BE_DEFINED),
-                Some("") => faults.add("plain", MUST_NOT_BE_EMPTY),
+                None => violations.add("plain", MUST_BE_DEFINED),
+                Some("") => violations.add("plain", MUST_NOT_BE_EMPTY),
                 Some(_) => {}
             },
             FormatType::Json => match &self.json {
-                None => faults.add("json", MUST_BE_DEFINED),
-                Some(fields) if fields.is_empty() => faults.add("json", MUST_NOT_BE_EMPTY),
+                None => violations.add("json", MUST_BE_DEFINED),
+                Some(fields) if fields.is_empty() => violations.add("json", MUST_NOT_BE_EMPTY),
                 Some(fields) => {
                     for (n, field) in fields.iter().enumerate() {
-                        faults.nest(&format!("json[{n}]"), field.faults());
+                        violations.nest(&format!("json[{n}]"), field.violations());
                     }
                 }
             },
-            FormatType::Unknown(_) => faults.add("type", "unrecognized type"),
+            FormatType::Unknown(_) => violations.add("type", "unrecognized type"),
         }
-        faults
+        violations
     }
 }
 
 impl KeyValue {
-    fn faults(&self) -> Violations {
+    fn violations(&self) -> Violations {
         let Self { key, value } = self;
-        let mut faults = Violations::new();
+        let mut violations = Violations::new();
         if key.is_empty() {
-            faults.add("key", "key cannot be empty");
+            violations.add("key", "key cannot be empty");
         }
         if value.is_empty() {
-            faults.add("value", "value cannot be empty");
+            violations.add("value", "value cannot be empty");
         }
-        check_text(&mut faults, "value", value);
+        check_text(&mut violations, "value", value);
         // Both are spliced into the format as they are.
         let spliced = format!("{{\"{key}\": \"{value}\"}}");
         if serde_json::from_str::<Value>(&spliced).is_err() {
-            faults.add("", "is not a valid JSON object");
+            violations.add("", "is not a valid JSON object");
         }
-        faults
+        violations
     }
 }
 
 impl OtelAccessLogBackend {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
-        otel_backend_ref::check(&mut faults, self.backend_ref.as_ref());
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
+        otel_backend_ref::check(&mut violations, self.backend_ref.as_ref());
         if let Some(body) = &self.body {
-            check_body(&mut faults, body);
+            check_body(&mut violations, body);
             if values_in(body) > BODY_VALUES_MAX {
-                faults.add("body", format!("must not have more than {BODY_VALUES_MAX} fields and items"));
+                violations.add("body", format!("must not have more than {BODY_VALUES_MAX} fields and items"));
             }
         }
         for (n, attribute) in self.attributes.iter().flatten().enumerate() {
-            if let Some(message) = attribute_key_fault(&attribute.key) {
-                faults.add(format!("attributes[{n}].key"), message);
+            if let Some(message) = attribute_key_violation(&attribute.key) {
+                violations.add(format!("attributes[{n}].key"), message);
             }
-            check_text(&mut faults, &format!("attributes[{n}].value"), &attribute.value);
+            check_text(&mut violations, &format!("attributes[{n}].value"), &attribute.value);
         }
-        faults
+        violations
     }
 }
 
@@ -174,14 +174,14 @@ fn values_in(body: &Value) -> usize {
 }
 
 /// Every text in the body of a record.
-fn check_body(faults: &mut Violations, body: &Value) {
+fn check_body(violations: &mut Violations, body: &Value) {
     match body {
-        Value::String(text) => check_text(faults, "body", text),
-        Value::Array(items) => items.iter().for_each(|item| check_body(faults, item)),
+        Value::String(text) => check_text(violations, "body", text),
+        Value::Array(items) => items.iter().for_each(|item| check_body(violations, item)),
         Value::Object(fields) => {
             for (name, field) in fields {
-                check_text(faults, "body", name);
-                check_body(faults, field);
+                check_text(violations, "body", name);
+                check_body(violations, field);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
@@ -189,13 +189,13 @@ fn check_body(faults: &mut Violations, body: &Value) {
 }
 
 /// A text in which Envoy replaces command operators, and the control plane those of Kuma before.
-fn check_text(faults: &mut Violations, path: &str, text: &str) {
+fn check_text(violations: &mut Violations, path: &str, text: &str) {
     if let Err(why) = format::substitute(text, |operator| super::KUMA_OPERATORS.contains(&operator).then_some("")) {
-        faults.add(path, why.to_string());
+        violations.add(path, why.to_string());
     }
 }
 
-fn attribute_key_fault(key: &str) -> Option<&'static str> {
+fn attribute_key_violation(key: &str) -> Option<&'static str> {
     let starts_well = key.starts_with(|c: char| c.is_ascii_lowercase());
     let words_fit = key
         .split(['.', '_'])

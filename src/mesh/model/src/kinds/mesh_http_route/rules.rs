@@ -28,47 +28,47 @@ impl SpecType for MeshHttpRoute {
         hiding.map(|(i, _)| format!("spec.to[{i}].rules: {warning}")).collect()
     }
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
-        size::check(faults, &self.to);
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        size::check(violations, &self.to);
         for (i, to) in self.to.iter().enumerate() {
-            faults.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.faults(target_ref::DESTINATIONS, false));
+            violations.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
             if !to.hostnames.is_empty() {
-                faults.add(format!("spec.to[{i}].hostnames"), MUST_NOT_BE_DEFINED);
+                violations.add(format!("spec.to[{i}].hostnames"), MUST_NOT_BE_DEFINED);
             }
             for (j, rule) in to.rules.iter().enumerate() {
-                faults.nest(&format!("spec.to[{i}].rules[{j}]"), rule.faults());
+                violations.nest(&format!("spec.to[{i}].rules[{j}]"), rule.violations());
             }
         }
     }
 }
 
 impl HttpRouteRule {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         for (k, one) in self.matches.iter().enumerate() {
-            faults.nest(&format!("matches[{k}]"), one.faults());
+            violations.nest(&format!("matches[{k}]"), one.violations());
         }
         let all_prefixes =
             self.matches.iter().all(|one| one.path.as_ref().is_some_and(|path| path.kind == PathMatchType::PathPrefix));
         for (f, filter) in self.default.filters.iter().flatten().enumerate() {
-            faults.nest(&format!("default.filters[{f}]"), filter.faults(all_prefixes));
+            violations.nest(&format!("default.filters[{f}]"), filter.violations(all_prefixes));
         }
         let filters = || self.default.filters.iter().flatten();
         let of_requests = added_headers(filters().filter_map(|filter| filter.request_header_modifier.as_ref()));
         let of_responses = added_headers(filters().filter_map(|filter| filter.response_header_modifier.as_ref()));
         if of_requests.max(of_responses) > headers::ADDED_MAX {
-            faults.add(
+            violations.add(
                 "default.filters",
                 format!("must not set or add more than {} headers together", headers::ADDED_MAX),
             );
         }
         let backends = self.default.backend_refs.as_deref().unwrap_or_default();
         for (b, backend) in backends.iter().enumerate() {
-            faults.nest(&format!("default.backendRefs[{b}]"), backend.faults());
+            violations.nest(&format!("default.backendRefs[{b}]"), backend.violations());
         }
-        rules::weights(&mut faults, "default.backendRefs", backends.iter().map(|backend| backend.weight));
-        faults
+        rules::weights(&mut violations, "default.backendRefs", backends.iter().map(|backend| backend.weight));
+        violations
     }
 }
 
@@ -77,134 +77,134 @@ fn added_headers<'a>(modifiers: impl Iterator<Item = &'a HeaderModifier>) -> usi
 }
 
 impl RouteMatch {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if let Some(path) = &self.path {
             if path.kind == PathMatchType::PathPrefix && path.value != "/" && path.value.ends_with('/') {
-                faults.add(
+                violations.add(
                     "path.value",
                     "does not need a trailing slash because only a `/`-separated prefix or an entire path is matched",
                 );
             }
             let is_literal = matches!(path.kind, PathMatchType::PathPrefix | PathMatchType::Exact);
             if is_literal && !path.value.starts_with('/') {
-                faults.add("path.value", "must be an absolute path");
+                violations.add("path.value", "must be an absolute path");
             }
             if path.kind == PathMatchType::RegularExpression {
-                rules::expression(&mut faults, "path.value", &path.value);
+                rules::expression(&mut violations, "path.value", &path.value);
             }
         }
         let mut names = BTreeSet::new();
         for (q, parameter) in self.query_params.iter().flatten().enumerate() {
             if !names.insert(&parameter.name) {
-                faults.add(format!("queryParams[{q}].name"), format!("multiple entries for name {}", parameter.name));
+                violations.add(format!("queryParams[{q}].name"), format!("multiple entries for name {}", parameter.name));
             }
             if parameter.name.len() > QUERY_NAME_LEN_MAX {
-                faults.add(
+                violations.add(
                     format!("queryParams[{q}].name"),
                     format!("must not be longer than {QUERY_NAME_LEN_MAX} bytes"),
                 );
             }
             if parameter.kind == QueryParamMatchType::RegularExpression {
-                rules::expression(&mut faults, &format!("queryParams[{q}].value"), &parameter.value);
+                rules::expression(&mut violations, &format!("queryParams[{q}].value"), &parameter.value);
             }
         }
         for (h, header) in self.headers.iter().flatten().enumerate() {
             let is_presence = matches!(header.match_type(), HeaderMatchType::Present | HeaderMatchType::Absent);
             if is_presence && !header.value.is_empty() {
-                faults.add(format!("headers[{h}].value"), MUST_NOT_BE_DEFINED);
+                violations.add(format!("headers[{h}].value"), MUST_NOT_BE_DEFINED);
             }
-            faults.nest(&format!("headers[{h}]"), header.faults());
+            violations.nest(&format!("headers[{h}]"), header.violations());
         }
-        faults
+        violations
     }
 }
 
 impl Filter {
-    fn faults(&self, all_prefixes: bool) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self, all_prefixes: bool) -> Violations {
+        let mut violations = Violations::new();
         match &self.kind {
             FilterType::RequestHeaderModifier => {
-                nest(&mut faults, "requestHeaderModifier", self.request_header_modifier.as_ref(), |modifier| {
-                    modifier.faults([HeaderChange::SetInRequest, HeaderChange::OtherInRequest])
+                nest(&mut violations, "requestHeaderModifier", self.request_header_modifier.as_ref(), |modifier| {
+                    modifier.violations([HeaderChange::SetInRequest, HeaderChange::OtherInRequest])
                 });
             }
             FilterType::ResponseHeaderModifier => {
                 let modifier = self.response_header_modifier.as_ref();
-                nest(&mut faults, "responseHeaderModifier", modifier, |modifier| {
-                    modifier.faults([HeaderChange::InResponse; 2])
+                nest(&mut violations, "responseHeaderModifier", modifier, |modifier| {
+                    modifier.violations([HeaderChange::InResponse; 2])
                 });
             }
             FilterType::RequestRedirect => {
-                nest(&mut faults, "requestRedirect", self.request_redirect.as_ref(), |redirect| {
-                    rewrite_faults(redirect.path.as_ref(), redirect.hostname.as_deref(), all_prefixes)
+                nest(&mut violations, "requestRedirect", self.request_redirect.as_ref(), |redirect| {
+                    rewrite_violations(redirect.path.as_ref(), redirect.hostname.as_deref(), all_prefixes)
                 })
             }
-            FilterType::UrlRewrite => nest(&mut faults, "urlRewrite", self.url_rewrite.as_ref(), |rewrite| {
-                let mut faults = rewrite_faults(rewrite.path.as_ref(), rewrite.hostname.as_deref(), all_prefixes);
+            FilterType::UrlRewrite => nest(&mut violations, "urlRewrite", self.url_rewrite.as_ref(), |rewrite| {
+                let mut violations = rewrite_violations(rewrite.path.as_ref(), rewrite.hostname.as_deref(), all_prefixes);
                 if rewrite.host_to_backend_hostname {
-                    faults.add("hostToBackendHostname", "must not be set");
+                    violations.add("hostToBackendHostname", "must not be set");
                     if rewrite.hostname.is_some() {
-                        faults.add("hostToBackendHostname", "cannot be set together with hostname");
+                        violations.add("hostToBackendHostname", "cannot be set together with hostname");
                     }
                 }
-                faults
+                violations
             }),
-            FilterType::RequestMirror => nest(&mut faults, "requestMirror", self.request_mirror.as_ref(), |mirror| {
-                let mut faults = Violations::new();
+            FilterType::RequestMirror => nest(&mut violations, "requestMirror", self.request_mirror.as_ref(), |mirror| {
+                let mut violations = Violations::new();
                 if let Some(share) = &mirror.percentage {
-                    rules::percentage(&mut faults, "percentage", share);
+                    rules::percentage(&mut violations, "percentage", share);
                 }
-                faults.nest("backendRef", mirror.backend_ref.faults());
-                faults
+                violations.nest("backendRef", mirror.backend_ref.violations());
+                violations
             }),
-            FilterType::Unknown(_) => faults.add("type", "unrecognized type"),
+            FilterType::Unknown(_) => violations.add("type", "unrecognized type"),
         }
-        faults
+        violations
     }
 }
 
-/// Nests the faults of the branch that counts, which must be there.
-fn nest<T>(faults: &mut Violations, path: &str, branch: Option<&T>, inner: impl Fn(&T) -> Violations) {
+/// Nests the violations of the branch that counts, which must be there.
+fn nest<T>(violations: &mut Violations, path: &str, branch: Option<&T>, inner: impl Fn(&T) -> Violations) {
     match branch {
-        None => faults.add(path, MUST_BE_DEFINED),
-        Some(branch) => faults.nest(path, inner(branch)),
+        None => violations.add(path, MUST_BE_DEFINED),
+        Some(branch) => violations.nest(path, inner(branch)),
     }
 }
 
-fn rewrite_faults(path: Option<&PathRewrite>, hostname: Option<&str>, all_prefixes: bool) -> Violations {
-    let mut faults = Violations::new();
+fn rewrite_violations(path: Option<&PathRewrite>, hostname: Option<&str>, all_prefixes: bool) -> Violations {
+    let mut violations = Violations::new();
     if path.is_some_and(|path| path.replace_prefix_match.is_some()) && !all_prefixes {
-        faults.add("path.replacePrefixMatch", "can only appear if all matches match a path prefix");
+        violations.add("path.replacePrefixMatch", "can only appear if all matches match a path prefix");
     }
     for (field, text) in [
         ("path.replaceFullPath", path.and_then(|path| path.replace_full_path.as_ref())),
         ("path.replacePrefixMatch", path.and_then(|path| path.replace_prefix_match.as_ref())),
     ] {
         if let Some(text) = text {
-            rules::one_line(&mut faults, field, text);
+            rules::one_line(&mut violations, field, text);
         }
     }
     match hostname {
-        Some(hostname) if is_ip(hostname) => faults.add("hostname", "cannot be an IP address"),
-        Some(hostname) => dns_1123_subdomain(hostname).into_iter().for_each(|message| faults.add("hostname", message)),
+        Some(hostname) if is_ip(hostname) => violations.add("hostname", "cannot be an IP address"),
+        Some(hostname) => dns_1123_subdomain(hostname).into_iter().for_each(|message| violations.add("hostname", message)),
         None => {}
     }
-    faults
+    violations
 }
 
 impl HeaderModifier {
     /// `changes`: what setting a header is, and what adding and removing one is.
-    fn faults(&self, changes: [HeaderChange; 2]) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self, changes: [HeaderChange; 2]) -> Violations {
+        let mut violations = Violations::new();
         let Self { set, add, remove } = self;
         if set.is_none() && add.is_none() && remove.is_none() {
-            faults.add("", at_least_one(&["set", "add", "remove"]));
+            violations.add("", at_least_one(&["set", "add", "remove"]));
         }
         let [setting, other] = changes;
-        headers::check_changes(&mut faults, [("set", set.as_ref(), setting), ("add", add.as_ref(), other)]);
+        headers::check_changes(&mut violations, [("set", set.as_ref(), setting), ("add", add.as_ref(), other)]);
         for (n, name) in remove.iter().flatten().enumerate() {
-            other.check_name(&mut faults, &format!("remove[{n}]"), name);
+            other.check_name(&mut violations, &format!("remove[{n}]"), name);
         }
         let mut names = BTreeSet::new();
         let set = set.iter().flatten().enumerate().map(|(n, header)| (format!("set[{n}].name"), &header.name));
@@ -212,10 +212,10 @@ impl HeaderModifier {
         let remove = remove.iter().flatten().enumerate().map(|(n, name)| (format!("remove[{n}].name"), name));
         for (path, name) in set.chain(add).chain(remove) {
             if !names.insert(name.to_ascii_lowercase()) {
-                faults.add(path, "duplicate header name");
+                violations.add(path, "duplicate header name");
             }
         }
-        faults
+        violations
     }
 }
 

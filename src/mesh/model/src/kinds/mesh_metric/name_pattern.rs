@@ -118,7 +118,7 @@ mod tests {
         let is_taken = |text: &str, count| {
             let selectors = vec![serde_json::json!({"type": "Regex", "match": text}); count];
             let profiles = serde_json::from_value::<super::super::Profiles>(serde_json::json!({"include": selectors}));
-            profiles.unwrap().faults().is_empty()
+            profiles.unwrap().violations().is_empty()
         };
         let repeated = format!("(?:{}bc){{68}}", "a|".repeat(58));
         assert!(is_taken(&repeated, 2) && !is_taken(&repeated, 50));

@@ -23,19 +23,19 @@ impl MeshProxyPatch {
 impl SpecType for MeshProxyPatch {
     derive_schema!(MeshProxyPatch);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
         let modifications = self.default.append_modifications.as_deref().unwrap_or_default();
         if modifications.is_empty() {
-            faults.add("spec.default.appendModifications", MUST_NOT_BE_EMPTY);
+            violations.add("spec.default.appendModifications", MUST_NOT_BE_EMPTY);
         }
         if self.is_too_long() {
             let message = format!("all values together must not be longer than {VALUES_LEN_MAX} bytes");
-            faults.add("spec.default.appendModifications", message);
+            violations.add("spec.default.appendModifications", message);
             return;
         }
         for (i, modification) in modifications.iter().enumerate() {
-            faults.nest(&format!("spec.default.appendModifications[{i}]"), modification.faults());
+            violations.nest(&format!("spec.default.appendModifications[{i}]"), modification.violations());
         }
     }
 }
@@ -63,34 +63,34 @@ impl Modification {
         self.parts().any(|(operation, _)| *operation == ModOperation::Patch)
     }
 
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let Self { cluster, listener, network_filter, http_filter, virtual_host } = self;
         let count = self.parts().count();
         if count != 1 {
             let message = format!(
                 "exactly one modification can be defined at a time. Currently, {count} modifications are defined"
             );
-            faults.add("", message);
-            return faults;
+            violations.add("", message);
+            return violations;
         }
         if let Some(one) = cluster {
             let change = Change::new("cluster", &one.operation, one.value.as_deref(), one.json_patches.as_deref());
-            faults.nest("cluster", change.plain_faults(one.matched.is_some()));
+            violations.nest("cluster", change.plain_violations(one.matched.is_some()));
         }
         if let Some(one) = listener {
             let change = Change::new("listener", &one.operation, one.value.as_deref(), one.json_patches.as_deref());
-            faults.nest("listener", change.plain_faults(one.matched.is_some()));
+            violations.nest("listener", change.plain_violations(one.matched.is_some()));
         }
         for (path, filter) in [("networkFilter", network_filter), ("httpFilter", http_filter)] {
             if let Some(filter) = filter {
-                faults.nest(path, filter.faults(path));
+                violations.nest(path, filter.violations(path));
             }
         }
         if let Some(virtual_host) = virtual_host {
-            faults.nest("virtualHost", virtual_host.faults());
+            violations.nest("virtualHost", virtual_host.violations());
         }
-        faults
+        violations
     }
 }
 
@@ -112,71 +112,71 @@ impl<'a> Change<'a> {
         Self { name, operation, value, patches }
     }
 
-    /// The faults of a cluster's or a listener's change.
-    fn plain_faults(&self, has_match: bool) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations of a cluster's or a listener's change.
+    fn plain_violations(&self, has_match: bool) -> Violations {
+        let mut violations = Violations::new();
         if *self.operation == ModOperation::Add && has_match {
-            faults.add("match", MUST_NOT_BE_DEFINED);
+            violations.add("match", MUST_NOT_BE_DEFINED);
         }
-        faults.append(self.value_faults(&[ModOperation::Add, ModOperation::Patch, ModOperation::Remove]));
-        faults
+        violations.append(self.value_violations(&[ModOperation::Add, ModOperation::Patch, ModOperation::Remove]));
+        violations
     }
 
-    /// The faults of operation, value and patches.
-    fn value_faults(&self, allowed: &[ModOperation]) -> Violations {
-        let mut faults = Violations::new();
+    /// The violations of operation, value and patches.
+    fn value_violations(&self, allowed: &[ModOperation]) -> Violations {
+        let mut violations = Violations::new();
         if !allowed.contains(self.operation) {
             let texts: Vec<_> = allowed.iter().map(|operation| format!("\"{operation}\"")).collect();
-            faults.add("operation", format!("invalid operation. Available operations: {}", texts.join(", ")));
-            return faults;
+            violations.add("operation", format!("invalid operation. Available operations: {}", texts.join(", ")));
+            return violations;
         }
         match self.operation {
             ModOperation::Remove => {
                 if self.value.is_some() {
-                    faults.add("value", MUST_NOT_BE_DEFINED);
+                    violations.add("value", MUST_NOT_BE_DEFINED);
                 }
             }
-            ModOperation::Patch => faults.append(self.patch_faults()),
+            ModOperation::Patch => violations.append(self.patch_violations()),
             _ => match self.value {
-                None => faults.add("value", MUST_BE_DEFINED),
-                Some(value) => check_message(&mut faults, value),
+                None => violations.add("value", MUST_BE_DEFINED),
+                Some(value) => check_message(&mut violations, value),
             },
         }
-        faults
+        violations
     }
 
-    fn patch_faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn patch_violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let name = self.name;
         let patches = self.patches.unwrap_or_default();
         match (self.value, patches.is_empty()) {
             (Some(_), false) => {
-                faults.add("", format!("{name} must have only one type defined: value, jsonPatches"));
+                violations.add("", format!("{name} must have only one type defined: value, jsonPatches"));
             }
-            (None, true) => faults.add("", format!("{name} must have exactly one defined: value, jsonPatches")),
-            (Some(value), true) => check_message(&mut faults, value),
+            (None, true) => violations.add("", format!("{name} must have exactly one defined: value, jsonPatches")),
+            (Some(value), true) => check_message(&mut violations, value),
             (None, false) => {}
         }
         for (j, patch) in patches.iter().enumerate() {
-            faults.nest(&format!("jsonPatches[{j}]"), patch.faults());
+            violations.nest(&format!("jsonPatches[{j}]"), patch.violations());
         }
-        faults
+        violations
     }
 }
 
 /// The YAML of a message must be an object.
-fn check_message(faults: &mut Violations, value: &str) {
+fn check_message(violations: &mut Violations, value: &str) {
     let why = match yaml::read(value) {
         Ok(message) if message.is_object() => return,
         Ok(_) => "it is not an object".to_owned(),
         Err(why) => why.to_string(),
     };
-    faults.add("value", format!("native Envoy resource is not valid: {why}"));
+    violations.add("value", format!("native Envoy resource is not valid: {why}"));
 }
 
 impl FilterMod {
-    fn faults(&self, name: &str) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self, name: &str) -> Violations {
+        let mut violations = Violations::new();
         let change = Change::new(name, &self.operation, self.value.as_deref(), self.json_patches.as_deref());
         let is_named =
             self.matched.as_ref().and_then(|matched| matched.name.as_ref()).is_some_and(|name| !name.is_empty());
@@ -187,9 +187,9 @@ impl FilterMod {
             _ => "",
         };
         if !missing.is_empty() && !is_named {
-            faults.add("match.name", missing);
+            violations.add("match.name", missing);
         }
-        faults.append(change.value_faults(&[
+        violations.append(change.value_violations(&[
             ModOperation::AddFirst,
             ModOperation::AddLast,
             ModOperation::AddBefore,
@@ -197,52 +197,52 @@ impl FilterMod {
             ModOperation::Patch,
             ModOperation::Remove,
         ]));
-        faults
+        violations
     }
 }
 
 impl VirtualHostMod {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.operation == ModOperation::Add && self.matched.name.is_some() {
-            faults.add("match.name", MUST_NOT_BE_DEFINED);
+            violations.add("match.name", MUST_NOT_BE_DEFINED);
         }
         let change = Change::new("virtualHost", &self.operation, self.value.as_deref(), self.json_patches.as_deref());
-        faults.append(change.value_faults(&[ModOperation::Add, ModOperation::Patch, ModOperation::Remove]));
-        faults
+        violations.append(change.value_violations(&[ModOperation::Add, ModOperation::Patch, ModOperation::Remove]));
+        violations
     }
 }
 
 impl JsonPatch {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         let (needs_from, needs_value) = match &self.op {
             PatchOp::Move | PatchOp::Copy => (true, false),
             PatchOp::Add | PatchOp::Replace => (false, true),
             PatchOp::Remove => (false, false),
             PatchOp::Unknown(_) => {
-                faults.add("op", one_of("op", PatchOp::TEXTS));
-                return faults;
+                violations.add("op", one_of("op", PatchOp::TEXTS));
+                return violations;
             }
         };
         let has_from = self.from.as_ref().is_some_and(|from| !from.is_empty());
         let from_ops = r#"when "op" is one of ["move", "copy"]"#;
         let value_ops = r#"when "op" is one of ["add", "replace"]"#;
         match (needs_from, has_from) {
-            (true, false) => faults.add("from", format!("\"from\" must not be empty {from_ops}")),
-            (false, true) => faults.add("from", format!("\"from\" is allowed only {from_ops}")),
+            (true, false) => violations.add("from", format!("\"from\" must not be empty {from_ops}")),
+            (false, true) => violations.add("from", format!("\"from\" is allowed only {from_ops}")),
             (true, true) | (false, false) => {}
         }
         match (needs_value, self.value.is_some()) {
-            (true, false) => faults.add("value", format!("\"value\" must not be empty {value_ops}")),
-            (false, true) => faults.add("value", format!("\"value\" is allowed only {value_ops}")),
+            (true, false) => violations.add("value", format!("\"value\" must not be empty {value_ops}")),
+            (false, true) => violations.add("value", format!("\"value\" is allowed only {value_ops}")),
             (true, true) | (false, false) => {}
         }
         if self.op == PatchOp::Remove && (self.path.is_empty() || self.path == "/") {
-            faults.add("path", "root path cannot be removed");
+            violations.add("path", "root path cannot be removed");
         } else if self.path.is_empty() {
-            faults.add("path", MUST_BE_DEFINED);
+            violations.add("path", MUST_BE_DEFINED);
         }
-        faults
+        violations
     }
 }

@@ -5,7 +5,6 @@ use super::{
 };
 use crate::envoy::size;
 use crate::kinds::duration::GoDuration;
-use crate::kinds::headers;
 use crate::kinds::policy_parts;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{GREATER_THAN_0, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, not_negative, positive};
@@ -52,91 +51,91 @@ fn is_registered_status(status: u16) -> bool {
 impl SpecType for MeshRetry {
     derive_schema!(MeshRetry);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
-        size::check(faults, &self.to);
-        policy_parts::check_to(faults, &self.to, target_ref::ALL_TO, |to| {
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        size::check(violations, &self.to);
+        policy_parts::check_to(violations, &self.to, target_ref::ALL_TO, |to| {
             // The reference has one segment too many here.
-            let mut faults = Violations::new();
-            faults.nest("conf", to.default.faults());
-            faults
+            let mut violations = Violations::new();
+            violations.nest("conf", to.default.violations());
+            violations
         });
     }
 }
 
 impl RetryConf {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.tcp.is_none() && self.http.is_none() && self.grpc.is_none() {
-            faults.add("", "at least one of the 'tcp', 'http', 'grpc' must be specified");
+            violations.add("", "at least one of the 'tcp', 'http', 'grpc' must be specified");
         }
         match &self.tcp {
-            Some(TcpRetry { max_connect_attempt: None }) => faults.add("tcp", MUST_NOT_BE_EMPTY),
-            Some(TcpRetry { max_connect_attempt: Some(0) }) => faults.add("tcp.maxConnectAttempt", GREATER_THAN_0),
+            Some(TcpRetry { max_connect_attempt: None }) => violations.add("tcp", MUST_NOT_BE_EMPTY),
+            Some(TcpRetry { max_connect_attempt: Some(0) }) => violations.add("tcp.maxConnectAttempt", GREATER_THAN_0),
             None | Some(_) => {}
         }
         if let Some(http) = &self.http {
-            faults.nest("http", http.faults());
+            violations.nest("http", http.violations());
         }
         if let Some(grpc) = &self.grpc {
-            faults.nest("grpc", grpc.faults());
+            violations.nest("grpc", grpc.violations());
         }
-        faults
+        violations
     }
 }
 
-fn back_off_faults(back_off: Option<&BackOff>, rate_limited: Option<&RateLimitedBackOff>) -> Violations {
-    let mut faults = Violations::new();
+fn back_off_violations(back_off: Option<&BackOff>, rate_limited: Option<&RateLimitedBackOff>) -> Violations {
+    let mut violations = Violations::new();
     if let Some(back_off) = back_off {
         /// The base when none is given.
         const BASE_INTERVAL: GoDuration = GoDuration::from_millis(25);
         if *back_off == BackOff::default() {
-            faults.add("backOff", MUST_NOT_BE_EMPTY);
+            violations.add("backOff", MUST_NOT_BE_EMPTY);
         }
-        positive(&mut faults, "backOff.baseInterval", back_off.base_interval);
+        positive(&mut violations, "backOff.baseInterval", back_off.base_interval);
         let base = back_off.base_interval.unwrap_or(BASE_INTERVAL);
         if back_off.max_interval.is_some_and(|max| max < base) {
-            faults.add("backOff.maxInterval", format!("must not be below baseInterval, which is {base}"));
+            violations.add("backOff.maxInterval", format!("must not be below baseInterval, which is {base}"));
         }
     }
     if let Some(rate_limited) = rate_limited {
         if rate_limited.max_interval.is_some_and(|interval| interval.nanos <= 0) {
-            faults.add("rateLimitedBackOff.maxInterval", NOT_POSITIVE);
+            violations.add("rateLimitedBackOff.maxInterval", NOT_POSITIVE);
         }
         match &rate_limited.reset_headers {
-            None => faults.add("rateLimitedBackOff.resetHeaders", MUST_BE_DEFINED),
+            None => violations.add("rateLimitedBackOff.resetHeaders", MUST_BE_DEFINED),
             Some(headers) if headers.is_empty() => {
-                faults.add("rateLimitedBackOff.resetHeaders", MUST_NOT_BE_EMPTY);
+                violations.add("rateLimitedBackOff.resetHeaders", MUST_NOT_BE_EMPTY);
             }
             Some(headers) => {
                 for (n, _) in headers.iter().enumerate().filter(|(_, header)| header.name.is_empty()) {
-                    faults.add(format!("rateLimitedBackOff.resetHeaders[{n}].name"), MUST_BE_DEFINED);
+                    violations.add(format!("rateLimitedBackOff.resetHeaders[{n}].name"), MUST_BE_DEFINED);
                 }
             }
         }
     }
-    faults
+    violations
 }
 
 impl HttpRetry {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         // The reference does not count hostSelectionMaxAttempts.
         if (Self { host_selection_max_attempts: None, ..self.clone() }) == Self::default() {
-            faults.add("", MUST_NOT_BE_EMPTY);
+            violations.add("", MUST_NOT_BE_EMPTY);
         }
-        faults.append(back_off_faults(self.back_off.as_ref(), self.rate_limited_back_off.as_ref()));
-        not_negative(&mut faults, "perTryTimeout", self.per_try_timeout);
+        violations.append(back_off_violations(self.back_off.as_ref(), self.rate_limited_back_off.as_ref()));
+        not_negative(&mut violations, "perTryTimeout", self.per_try_timeout);
         for (field, headers) in [
             ("retriableResponseHeaders", &self.retriable_response_headers),
             ("retriableRequestHeaders", &self.retriable_request_headers),
         ] {
             for (n, header) in headers.iter().flatten().enumerate() {
-                faults.nest(&format!("{field}[{n}]"), header.faults());
+                violations.nest(&format!("{field}[{n}]"), header.violations());
             }
         }
         for (n, item) in self.retry_on.iter().flatten().enumerate().filter(|(_, item)| !is_http_retry_on(item)) {
-            faults.add(format!("retryOn[{n}]"), format!("unknown item '{item}'"));
+            violations.add(format!("retryOn[{n}]"), format!("unknown item '{item}'"));
         }
         let mut priorities = 0;
         for (n, selection) in self.host_selection.iter().flatten().enumerate() {
@@ -144,44 +143,44 @@ impl HttpRetry {
             if selection.predicate == HostPredicate::OmitPreviousPriorities {
                 priorities += 1;
                 if priorities > 1 {
-                    faults.add(format!("{path}.predicate"), "OmitPreviousPriorities must only be specified once");
+                    violations.add(format!("{path}.predicate"), "OmitPreviousPriorities must only be specified once");
                 }
             }
-            faults.nest(&path, selection.faults());
+            violations.nest(&path, selection.violations());
         }
-        faults
+        violations
     }
 }
 
 impl HostSelection {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         match &self.predicate {
             HostPredicate::OmitPreviousHosts => {}
-            HostPredicate::OmitHostsWithTags if self.tags.is_none() => faults.add("tags", MUST_BE_DEFINED),
+            HostPredicate::OmitHostsWithTags if self.tags.is_none() => violations.add("tags", MUST_BE_DEFINED),
             HostPredicate::OmitHostsWithTags => {}
             HostPredicate::OmitPreviousPriorities => {
                 if self.update_frequency.is_some_and(|frequency| frequency <= 0) {
-                    faults.add("updateFrequency", NOT_POSITIVE);
+                    violations.add("updateFrequency", NOT_POSITIVE);
                 }
             }
-            HostPredicate::Unknown(text) => faults.add("predicate", format!("unknown predicate type '{text}'")),
+            HostPredicate::Unknown(text) => violations.add("predicate", format!("unknown predicate type '{text}'")),
         }
-        faults
+        violations
     }
 }
 
 impl GrpcRetry {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if *self == Self::default() {
-            faults.add("", MUST_NOT_BE_EMPTY);
+            violations.add("", MUST_NOT_BE_EMPTY);
         }
-        faults.append(back_off_faults(self.back_off.as_ref(), self.rate_limited_back_off.as_ref()));
-        not_negative(&mut faults, "perTryTimeout", self.per_try_timeout);
+        violations.append(back_off_violations(self.back_off.as_ref(), self.rate_limited_back_off.as_ref()));
+        not_negative(&mut violations, "perTryTimeout", self.per_try_timeout);
         for (n, item) in self.retry_on.iter().flatten().enumerate().filter(|(_, item)| !item.is_known()) {
-            faults.add(format!("retryOn[{n}]"), format!("unknown item '{item}'"));
+            violations.add(format!("retryOn[{n}]"), format!("unknown item '{item}'"));
         }
-        faults
+        violations
     }
 }

@@ -15,19 +15,19 @@ const LEN_MAX: usize = 16 << 10;
 impl SpecType for MeshTrace {
     derive_schema!(MeshTrace);
 
-    fn check(&self, faults: &mut Violations) {
-        target_ref::check_top(faults, self.target_ref.as_ref(), false);
+    fn check(&self, violations: &mut Violations) {
+        target_ref::check_top(violations, self.target_ref.as_ref(), false);
         if size::is_larger_than(&self.default, LEN_MAX) {
-            faults.add("spec.default", format!("must not be larger than {LEN_MAX} bytes: each listener gets a copy"));
+            violations.add("spec.default", format!("must not be larger than {LEN_MAX} bytes: each listener gets a copy"));
         }
         match self.default.backends.as_deref() {
-            None => faults.add("spec.default.backends", MUST_BE_DEFINED),
+            None => violations.add("spec.default.backends", MUST_BE_DEFINED),
             Some([]) => {}
-            Some([backend]) => faults.nest("spec.default.backends[0]", backend.faults()),
-            Some(_) => faults.add("spec.default.backends", "must have zero or one backend defined"),
+            Some([backend]) => violations.nest("spec.default.backends[0]", backend.violations()),
+            Some(_) => violations.add("spec.default.backends", "must have zero or one backend defined"),
         }
         for (i, tag) in self.default.tags.iter().flatten().enumerate() {
-            faults.nest(&format!("spec.default.tags[{i}]"), tag.faults());
+            violations.nest(&format!("spec.default.tags[{i}]"), tag.violations());
         }
         if let Some(sampling) = &self.default.sampling {
             for (field, share) in
@@ -35,9 +35,9 @@ impl SpecType for MeshTrace {
             {
                 let path = format!("spec.default.sampling.{field}");
                 match share.as_ref().map(|share| share.as_decimal()) {
-                    Some(None) => faults.add(path, "string is not a number"),
+                    Some(None) => violations.add(path, "string is not a number"),
                     Some(Some(share)) if !(0.0..=100.0).contains(&share) => {
-                        faults.add(path, "must be between 0 and 100");
+                        violations.add(path, "must be between 0 and 100");
                     }
                     None | Some(Some(_)) => {}
                 }
@@ -47,42 +47,42 @@ impl SpecType for MeshTrace {
 }
 
 impl TraceBackend {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         match &self.kind {
             TraceBackendType::Zipkin => match &self.zipkin {
-                None => faults.add("zipkin", MUST_BE_DEFINED),
-                Some(zipkin) if zipkin.url.is_empty() => faults.add("zipkin.url", MUST_NOT_BE_EMPTY),
+                None => violations.add("zipkin", MUST_BE_DEFINED),
+                Some(zipkin) if zipkin.url.is_empty() => violations.add("zipkin.url", MUST_NOT_BE_EMPTY),
                 Some(zipkin) => {
                     if let Err(why) = CollectorUrl::parse(&zipkin.url) {
-                        faults.add("zipkin.url", why);
+                        violations.add("zipkin.url", why);
                     }
                 }
             },
             TraceBackendType::Datadog => match &self.datadog {
-                None => faults.add("datadog", MUST_BE_DEFINED),
+                None => violations.add("datadog", MUST_BE_DEFINED),
                 Some(datadog) => {
-                    for message in datadog_url_faults(&datadog.url) {
-                        faults.add("datadog.url", message);
+                    for message in datadog_url_violations(&datadog.url) {
+                        violations.add("datadog.url", message);
                     }
                 }
             },
             TraceBackendType::OpenTelemetry => match &self.open_telemetry {
-                None => faults.add("openTelemetry", MUST_BE_DEFINED),
+                None => violations.add("openTelemetry", MUST_BE_DEFINED),
                 Some(backend) => {
                     let mut inner = Violations::new();
                     otel_backend_ref::check(&mut inner, backend.backend_ref.as_ref());
-                    faults.nest("openTelemetry", inner);
+                    violations.nest("openTelemetry", inner);
                 }
             },
-            TraceBackendType::Unknown(_) => faults.add("type", "unrecognized type"),
+            TraceBackendType::Unknown(_) => violations.add("type", "unrecognized type"),
         }
-        faults
+        violations
     }
 }
 
 /// Only `http://host:port` will do.
-fn datadog_url_faults(url: &str) -> Vec<String> {
+fn datadog_url_violations(url: &str) -> Vec<String> {
     let Some((scheme, rest)) = url.split_once(':') else { return vec!["must be a valid url".to_owned()] };
     let scheme_fits = scheme.starts_with(|c: char| c.is_ascii_alphabetic())
         && scheme.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.'));
@@ -118,23 +118,23 @@ fn datadog_url_faults(url: &str) -> Vec<String> {
 }
 
 impl Tag {
-    fn faults(&self) -> Violations {
-        let mut faults = Violations::new();
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.name.is_empty() {
-            faults.add("name", MUST_NOT_BE_EMPTY);
+            violations.add("name", MUST_NOT_BE_EMPTY);
         }
         if self.header.is_some() == self.literal.is_some() {
-            faults.add("", "tag must have only one type defined: header, literal");
+            violations.add("", "tag must have only one type defined: header, literal");
         }
         if self.literal.as_deref() == Some("") {
-            faults.add("literal", MUST_NOT_BE_EMPTY);
+            violations.add("literal", MUST_NOT_BE_EMPTY);
         }
         if let Some(header) = &self.header {
             if header.name.is_empty() {
-                faults.add("header.name", MUST_NOT_BE_EMPTY);
+                violations.add("header.name", MUST_NOT_BE_EMPTY);
             }
-            one_line(&mut faults, "header.name", &header.name);
+            one_line(&mut violations, "header.name", &header.name);
         }
-        faults
+        violations
     }
 }

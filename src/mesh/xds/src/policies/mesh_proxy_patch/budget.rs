@@ -16,7 +16,7 @@ const ADDED_LEN_MAX_BY_RESOURCE: usize = 64 << 10;
 /// The messages that patches change may be so many times larger together. Each is converted to JSON and back.
 const CONVERTED_FACTOR: usize = 16;
 
-/// So many modifications may change messages of any size. The owners of services make these large with their routes, and
+/// At most this many modifications may change messages of any size. The owners of services make these large with their routes, and
 /// must not switch off the patches of the operator that way.
 const FREE_PATCHES: usize = 16;
 

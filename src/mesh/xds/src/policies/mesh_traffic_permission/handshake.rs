@@ -13,7 +13,7 @@ use crate::envoy::{pack, unpack};
 use crate::generators::tls::san;
 use crate::resource_set::Chain;
 
-/// So many bytes of denied IDs, after the allowed prefix, become regular expressions. Envoy refuses very large ones.
+/// At most this many bytes of denied IDs, after the allowed prefix, become regular expressions. Envoy refuses very large ones.
 /// Further denials are left to the RBAC filter.
 const DENIED_LEN_MAX: usize = 8192;
 

@@ -1,4 +1,4 @@
-//! What strangers and local users can reach of a proxy.
+//! What anonymous clients and local users can reach of a proxy.
 
 use prost::{Message, Name};
 use serde_json::{Value, json};

@@ -59,7 +59,7 @@ impl World {
     /// Either resources are refused or listeners move: a proxy that refused a response does not tell which of its
     /// listeners it took, and so which addresses they have.
     fn for_proxy(mut self, refuses: bool) -> Self {
-        let mend = |quality: &mut Quality| {
+        let fix = |quality: &mut Quality| {
             if matches!(quality, Quality::Unusable | Quality::Malformed) {
                 *quality = Quality::Good;
             }
@@ -67,8 +67,8 @@ impl World {
         if refuses {
             self.ports.sort_unstable();
         } else {
-            self.clusters.values_mut().for_each(|(_, quality, _)| mend(quality));
-            self.listeners.values_mut().for_each(|(_, quality)| mend(quality));
+            self.clusters.values_mut().for_each(|(_, quality, _)| fix(quality));
+            self.listeners.values_mut().for_each(|(_, quality)| fix(quality));
         }
         self
     }

@@ -80,8 +80,8 @@ impl MeshView {
         }
         let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
             self.policies
-                .book(kind)
-                .map(|book| book.rules(&entry.subject, Shadow::Excluded).inbound)
+                .rules_for(kind)
+                .map(|kind_rules| kind_rules.rules(&entry.subject, Shadow::Excluded).inbound)
                 .unwrap_or_default()
         });
         let is_strict = |key: &&InboundKey| {

@@ -8,8 +8,8 @@ use model::kinds::dataplane::Registration;
 use model::kinds::mesh::Mesh;
 use model::{Labels, Spec, Timestamp};
 use serde_json::Value;
-use store::{MemoryStore, Txn};
 use server::tls_files::TlsFiles;
+use store::{MemoryStore, Txn};
 use tower::ServiceExt;
 
 use super::*;

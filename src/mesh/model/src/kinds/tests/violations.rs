@@ -6,8 +6,8 @@ use crate::codec::{DecodeError, Document};
 use crate::meta::Labels;
 use crate::registry;
 
-/// The faults of a spec: those of its schema, or else those of its rules.
-fn faults(kind: &str, raw: Value) -> String {
+/// The violations of a spec: those of its schema, or else those of its rules.
+fn violations(kind: &str, raw: Value) -> String {
     let kind = registry::by_name(kind).expect("a registered kind");
     match kind.codec.admit(raw) {
         Err(DecodeError::Invalid(violations)) => violations.to_string(),
@@ -21,7 +21,7 @@ fn faults(kind: &str, raw: Value) -> String {
 
 pub(super) fn check(kind: &str, table: &[(Value, &str)]) {
     for (raw, expected) in table {
-        assert_eq!(faults(kind, raw.clone()), *expected, "{kind} {raw}");
+        assert_eq!(violations(kind, raw.clone()), *expected, "{kind} {raw}");
     }
 }
 
@@ -185,10 +185,10 @@ fn hostname_generators() {
             ),
         ],
     );
-    let found = faults("HostnameGenerator", with("{{ .DisplayName }}_x"));
+    let found = violations("HostnameGenerator", with("{{ .DisplayName }}_x"));
     let expected = r#"spec.template: template renders to "displayname_x" which is not a valid DNS name: a lowercase RFC 1123 subdomain"#;
     assert!(found.starts_with(expected), "{found}");
-    let found = faults("HostnameGenerator", with("{{ .DisplayName"));
+    let found = violations("HostnameGenerator", with("{{ .DisplayName"));
     assert!(found.starts_with("spec.template: couldn't parse template: "), "{found}");
 }
 
@@ -306,7 +306,7 @@ fn what_cannot_be_read_is_named() {
         ),
         ("Secret", json!({"data": "%"}), "data: data is not valid base64".to_owned()),
     ] {
-        assert_eq!(faults(kind, raw), format!("malformed: {expected}"));
+        assert_eq!(violations(kind, raw), format!("malformed: {expected}"));
     }
 }
 

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::sources::{read, root, rust_files, shown};
 
-/// The floor of each crate and its folder. A crate uses crates of lower floors only.
-const FLOORS: &[(&str, &str, u8)] = &[
+/// The level of each crate and its directory. A crate uses crates of lower levels only.
+const LEVELS: &[(&str, &str, u8)] = &[
     ("model", "src/mesh/model", 0),
     ("wire", "src/network/wire", 0),
     ("server", "src/network/server", 0),
@@ -54,34 +54,35 @@ const ABSENT: &[(&str, &[&str])] = &[
 ];
 
 /// The dependencies that a crate's manifest names, those for tests aside.
-fn dependencies(folder: &str) -> BTreeSet<String> {
-    let manifest = read(&root().join(folder).join("Cargo.toml"));
+fn dependencies(directory: &str) -> BTreeSet<String> {
+    let manifest = read(&root().join(directory).join("Cargo.toml"));
     let section = manifest.split("\n[").find(|part| part.starts_with("dependencies]")).unwrap_or_default();
     section.lines().skip(1).filter_map(|line| line.split(['.', ' ', '=']).next()).map(str::to_owned).collect()
 }
 
 #[test]
-fn crates_use_lower_floors_only() {
-    let floor: BTreeMap<_, _> = FLOORS.iter().map(|(name, _, floor)| (*name, *floor)).collect();
+fn crates_use_lower_levels_only() {
+    let level: BTreeMap<_, _> = LEVELS.iter().map(|(name, _, level)| (*name, *level)).collect();
     let mut wrong = Vec::new();
-    for (name, folder, own) in FLOORS {
-        for dependency in dependencies(folder) {
-            // Crates of one floor may not know each other, but for `api`, which knows the head of `zones`.
+    for (name, directory, own) in LEVELS {
+        for dependency in dependencies(directory) {
+            // Crates of one level may not know each other, but for `api`, which knows the head of `zones`.
             let is_neighbour = *name == "api" && dependency == "zones";
-            if floor.get(dependency.as_str()).is_some_and(|used| used >= own) && !is_neighbour {
+            if level.get(dependency.as_str()).is_some_and(|used| used >= own) && !is_neighbour {
                 wrong.push(format!("{name} uses {dependency}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "against the floors: {wrong:#?}");
+    assert!(wrong.is_empty(), "against the levels: {wrong:#?}");
 }
 
 #[test]
 fn what_a_crate_must_not_know_is_absent() {
     let mut wrong = Vec::new();
     for (name, absent) in ABSENT {
-        let folder = FLOORS.iter().find(|(crate_name, ..)| crate_name == name).map_or("", |(_, folder, _)| folder);
-        for dependency in dependencies(folder) {
+        let directory =
+            LEVELS.iter().find(|(crate_name, ..)| crate_name == name).map_or("", |(_, directory, _)| directory);
+        for dependency in dependencies(directory) {
             if absent.contains(&dependency.as_str()) {
                 wrong.push(format!("{name} knows {dependency}"));
             }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::faults::check;
+use super::violations::check;
 
 fn to_mesh(conf: Value) -> Value {
     json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]})
@@ -286,7 +286,7 @@ fn metrics_and_their_backends() {
 }
 
 #[test]
-fn rate_limits_and_faults() {
+fn rate_limits_and_violations() {
     let dataplane = json!({"kind": "Dataplane"});
     let rules = |conf: Value| json!({"targetRef": dataplane, "rules": [{"default": conf}]});
     let rate = json!({"num": 1, "interval": "1s"});

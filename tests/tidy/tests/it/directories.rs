@@ -1,26 +1,26 @@
-//! What lies in a folder, and in its `mod.rs`.
+//! What lies in a directory, and in its `mod.rs`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::sources::{read, rust_files, shown};
 
-/// The most source files of a folder.
+/// The most source files of a directory.
 const FILES_MAX: usize = 15;
 
 /// These have one file a kind or policy, so they grow with Kuma.
 const ONE_FILE_A_KIND: &[&str] = &["src/mesh/model/src/kinds", "src/mesh/xds/src/policies"];
 
-/// Folders with more files. Those of tests have one file a scenario.
+/// Directories with more files. Those of tests have one file a scenario.
 pub(crate) fn too_full() -> BTreeMap<String, usize> {
     let mut files = BTreeMap::new();
     let counted = |file: &PathBuf| !file.ends_with("mod.rs") && !file.ends_with("tests.rs");
     for file in rust_files().into_iter().filter(counted) {
-        let folder = file.parent().map(shown).unwrap_or_default();
-        if ONE_FILE_A_KIND.contains(&folder.as_str()) || folder.contains("/tests/") {
+        let directory = file.parent().map(shown).unwrap_or_default();
+        if ONE_FILE_A_KIND.contains(&directory.as_str()) || directory.contains("/tests/") {
             continue;
         }
-        *files.entry(format!("files in {folder}")).or_default() += 1;
+        *files.entry(format!("files in {directory}")).or_default() += 1;
     }
     files.retain(|_, count| *count > FILES_MAX);
     files

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::faults::check;
+use super::violations::check;
 
 fn to_mesh(conf: Value) -> Value {
     json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]})
@@ -153,7 +153,7 @@ fn names_and_lists_have_the_lengths_that_envoy_takes() {
         let http = json!({"requestHeadersToAdd": {"add": [{"name": "a", "value": ",".repeat(commas)}]}});
         json!({"to": [{"targetRef": service, "default": {"http": http}}]})
     };
-    let fault =
+    let violation =
         "spec.to[0].default.http.requestHeadersToAdd.add: must not have more than 499 values, which commas separate";
-    check("MeshHealthCheck", &[(health(498), ""), (health(499), fault)]);
+    check("MeshHealthCheck", &[(health(498), ""), (health(499), violation)]);
 }
