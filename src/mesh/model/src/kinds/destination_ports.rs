@@ -24,7 +24,8 @@ pub(crate) fn check<'a>(violations: &mut Violations, path: &str, names: impl Exa
     }
     for (i, name) in names.enumerate() {
         if name.len() > PORT_NAME_LEN_MAX {
-            violations.add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
+            violations
+                .add(format!("{path}[{i}].name"), format!("must not be longer than {PORT_NAME_LEN_MAX} characters"));
         } else if !name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
             // Envoy quotes the name in its messages, which say what it has rejected.
             violations.add(format!("{path}[{i}].name"), "must contain only letters, digits, '.', '_' and '-'");

@@ -133,7 +133,10 @@ pub(crate) fn check_value(violations: &mut Violations, path: &str, value: &str) 
 }
 
 /// The violations of headers that are set and added.
-pub(crate) fn check_changes(violations: &mut Violations, lists: [(&str, Option<&Vec<HeaderKeyValue>>, HeaderChange); 2]) {
+pub(crate) fn check_changes(
+    violations: &mut Violations,
+    lists: [(&str, Option<&Vec<HeaderKeyValue>>, HeaderChange); 2],
+) {
     for (list, headers, change) in lists {
         for (n, header) in headers.into_iter().flatten().enumerate() {
             change.check_name(violations, &format!("{list}[{n}].name"), &header.name);

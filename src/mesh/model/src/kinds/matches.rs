@@ -109,7 +109,8 @@ impl Match {
             if text.is_empty() {
                 violations.add("spiffeID.type", MUST_BE_SET);
             } else {
-                violations.add("spiffeID.type", format!("unrecognized type {text:?}, supported values are: Exact, Prefix"));
+                violations
+                    .add("spiffeID.type", format!("unrecognized type {text:?}, supported values are: Exact, Prefix"));
             }
         }
         violations.append(self.violations());

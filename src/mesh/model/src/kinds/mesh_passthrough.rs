@@ -222,7 +222,9 @@ impl PassthroughMatch {
             PassthroughMatchType::Cidr if self.value.parse::<IpNet>().is_err() => {
                 violations.add("value", "provided CIDR has incorrect value");
             }
-            PassthroughMatchType::Ip if !is_ip(&self.value) => violations.add("value", "provided IP has incorrect value"),
+            PassthroughMatchType::Ip if !is_ip(&self.value) => {
+                violations.add("value", "provided IP has incorrect value")
+            }
             PassthroughMatchType::Domain => violations.append(self.domain_violations()),
             PassthroughMatchType::Unknown(kind) => violations
                 .add("type", format!("provided type {kind} is not supported, one of Domain, IP, or CIDR is supported")),
@@ -245,7 +247,8 @@ impl PassthroughMatch {
             violations.add("port", "wildcard domains doesn't work for all ports and layer 7 protocol");
         }
         if self.is_resolved() && self.port.is_none() {
-            violations.add("port", "port must be defined for a domain without a wildcard, because the proxy resolves it");
+            violations
+                .add("port", "port must be defined for a domain without a wildcard, because the proxy resolves it");
         }
         let name = self.value.strip_prefix("*.").unwrap_or(&self.value);
         if !is_dns_name(name) {

@@ -61,7 +61,8 @@ impl SpecType for MeshTcpRoute {
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), false);
         for (i, to) in self.to.iter().enumerate() {
-            violations.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
+            violations
+                .nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
             for (j, rule) in to.rules.iter().enumerate() {
                 let path = format!("spec.to[{i}].rules[{j}].default.backendRefs");
                 let backends = rule.default.backend_refs.as_deref().unwrap_or_default();

@@ -95,7 +95,8 @@ impl SpecType for MeshTrust {
                 }
                 (CaBundleType::Pem, None) => violations.add(format!("spec.caBundles[{i}].pem"), MUST_BE_DEFINED),
                 (CaBundleType::Pem, Some(pem)) if !is_public_pem(&pem.value) => {
-                    violations.add(format!("spec.caBundles[{i}].pem.value"), "provided certificate has incorrect format");
+                    violations
+                        .add(format!("spec.caBundles[{i}].pem.value"), "provided certificate has incorrect format");
                 }
                 (CaBundleType::Pem, Some(pem)) if has_private_key(&pem.value) => {
                     let why = "must not contain a private key: everybody may read a MeshTrust";

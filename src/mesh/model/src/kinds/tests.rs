@@ -2,5 +2,5 @@
 
 mod canonical;
 mod envoy_violations;
-mod violations;
 mod policy_violations;
+mod violations;

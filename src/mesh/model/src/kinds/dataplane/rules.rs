@@ -27,7 +27,11 @@ const ADDRESS_LEN_MAX: usize = 512;
 /// How many destinations a transparent proxy may list.
 const LISTED_MAX: usize = 4096;
 
-fn check_searches<'a>(violations: &mut Violations, field: &str, all: impl Iterator<Item = &'a BTreeMap<String, String>>) {
+fn check_searches<'a>(
+    violations: &mut Violations,
+    field: &str,
+    all: impl Iterator<Item = &'a BTreeMap<String, String>>,
+) {
     let name = labels::DISPLAY_NAME;
     if all.filter(|labels| !labels.is_empty() && !labels.contains_key(name)).count() > SEARCHES_MAX {
         violations.add(field, format!("at most {SEARCHES_MAX} items may select by labels without {name}"));

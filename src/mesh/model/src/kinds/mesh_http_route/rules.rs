@@ -32,7 +32,8 @@ impl SpecType for MeshHttpRoute {
         target_ref::check_top(violations, self.target_ref.as_ref(), false);
         size::check(violations, &self.to);
         for (i, to) in self.to.iter().enumerate() {
-            violations.nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
+            violations
+                .nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
             if !to.hostnames.is_empty() {
                 violations.add(format!("spec.to[{i}].hostnames"), MUST_NOT_BE_DEFINED);
             }
@@ -97,7 +98,8 @@ impl RouteMatch {
         let mut names = BTreeSet::new();
         for (q, parameter) in self.query_params.iter().flatten().enumerate() {
             if !names.insert(&parameter.name) {
-                violations.add(format!("queryParams[{q}].name"), format!("multiple entries for name {}", parameter.name));
+                violations
+                    .add(format!("queryParams[{q}].name"), format!("multiple entries for name {}", parameter.name));
             }
             if parameter.name.len() > QUERY_NAME_LEN_MAX {
                 violations.add(
@@ -141,7 +143,8 @@ impl Filter {
                 })
             }
             FilterType::UrlRewrite => nest(&mut violations, "urlRewrite", self.url_rewrite.as_ref(), |rewrite| {
-                let mut violations = rewrite_violations(rewrite.path.as_ref(), rewrite.hostname.as_deref(), all_prefixes);
+                let mut violations =
+                    rewrite_violations(rewrite.path.as_ref(), rewrite.hostname.as_deref(), all_prefixes);
                 if rewrite.host_to_backend_hostname {
                     violations.add("hostToBackendHostname", "must not be set");
                     if rewrite.hostname.is_some() {
@@ -150,14 +153,16 @@ impl Filter {
                 }
                 violations
             }),
-            FilterType::RequestMirror => nest(&mut violations, "requestMirror", self.request_mirror.as_ref(), |mirror| {
-                let mut violations = Violations::new();
-                if let Some(share) = &mirror.percentage {
-                    rules::percentage(&mut violations, "percentage", share);
-                }
-                violations.nest("backendRef", mirror.backend_ref.violations());
-                violations
-            }),
+            FilterType::RequestMirror => {
+                nest(&mut violations, "requestMirror", self.request_mirror.as_ref(), |mirror| {
+                    let mut violations = Violations::new();
+                    if let Some(share) = &mirror.percentage {
+                        rules::percentage(&mut violations, "percentage", share);
+                    }
+                    violations.nest("backendRef", mirror.backend_ref.violations());
+                    violations
+                })
+            }
             FilterType::Unknown(_) => violations.add("type", "unrecognized type"),
         }
         violations
@@ -187,7 +192,9 @@ fn rewrite_violations(path: Option<&PathRewrite>, hostname: Option<&str>, all_pr
     }
     match hostname {
         Some(hostname) if is_ip(hostname) => violations.add("hostname", "cannot be an IP address"),
-        Some(hostname) => dns_1123_subdomain(hostname).into_iter().for_each(|message| violations.add("hostname", message)),
+        Some(hostname) => {
+            dns_1123_subdomain(hostname).into_iter().for_each(|message| violations.add("hostname", message))
+        }
         None => {}
     }
     violations

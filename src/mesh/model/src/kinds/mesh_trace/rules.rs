@@ -18,7 +18,8 @@ impl SpecType for MeshTrace {
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), false);
         if size::is_larger_than(&self.default, LEN_MAX) {
-            violations.add("spec.default", format!("must not be larger than {LEN_MAX} bytes: each listener gets a copy"));
+            violations
+                .add("spec.default", format!("must not be larger than {LEN_MAX} bytes: each listener gets a copy"));
         }
         match self.default.backends.as_deref() {
             None => violations.add("spec.default.backends", MUST_BE_DEFINED),
