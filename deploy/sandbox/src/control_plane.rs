@@ -8,8 +8,8 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
 use crate::Sandbox;
+use crate::ports::free_ports;
 use crate::process::Process;
-use free_ports::free_ports;
 
 /// How long a control plane may take to be ready.
 const READY_LIMIT: Duration = Duration::from_secs(60);

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use crate::Sandbox;
 use crate::control_plane::ControlPlaneProcess;
+use crate::ports::{free_port, free_ports};
 use crate::process::Process;
-use free_ports::{free_port, free_ports};
 
 /// How long a proxy may take to be ready.
 const READY_LIMIT: Duration = Duration::from_secs(60);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::Sandbox;
 use crate::control_plane::{ControlPlaneProcess, ControlPlaneSettings};
-use free_ports::free_port;
+use crate::ports::free_port;
 
 /// How long anything may take that must happen; a loaded machine is slow.
 const TIMEOUT: Duration = Duration::from_secs(120);

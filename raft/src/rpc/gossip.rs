@@ -83,10 +83,6 @@ impl LastReports {
         let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
         others.insert(report.id, (Instant::now(), report));
     }
-
-    fn last(&self, id: ReplicaId) -> Option<(Instant, ReplicaReport)> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
-    }
 }
 
 impl RaftStore {

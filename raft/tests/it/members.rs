@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use raft::{OpenError, Peers, RaftSettings, RaftStore, Role};
-use store::Store;
+use raft::{OpenError, Peers, RaftSettings, RaftStore};
 use store_conformance::fixture::{commit, config, number, number_in, put, stored};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;

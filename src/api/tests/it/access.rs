@@ -146,11 +146,11 @@ async fn tokens_need_valid_requests_and_a_key() {
         ("validFor", "cannot be empty or nil"),
     ]
     .map(|(field, reason)| (field.to_owned(), reason.to_owned()));
-    assert_eq!(answer.faults(), expected);
+    assert_eq!(answer.violations(), expected);
     let answer = server.local("POST /tokens/dataplane", Some(json!({ "mesh": "none", "name": "dp" }))).await;
     assert_eq!((answer.status, answer.json()["title"].clone()), (404, json!("Signing Key not found")));
     let answer = server.local("POST /tokens/dataplane", Some(json!({ "type": "ingress" }))).await;
-    assert_eq!(answer.faults().len(), 2);
+    assert_eq!(answer.violations().len(), 2);
     let off = Server::with(Settings { issue_zone_tokens: false, ..Settings::default() });
     let answer = off.local("POST /tokens/zone", Some(json!({ "zone": "z" }))).await;
     assert_eq!(answer.json()["detail"], "issuing tokens using the control plane is disabled.");

@@ -73,8 +73,8 @@ async fn lists_are_filtered() {
         ("filter[labels.a", "filters are only supported on labels"),
     ] {
         let answer = server.local(&format!("GET /meshes/default/dataplanes?{query}"), None).await;
-        assert_eq!((answer.status, answer.faults()[0].1.as_str()), (400, reason), "{query}");
-        assert!(answer.faults()[0].0.starts_with("/meshes/{mesh}/dataplanes."), "{query}");
+        assert_eq!((answer.status, answer.violations()[0].1.as_str()), (400, reason), "{query}");
+        assert!(answer.violations()[0].0.starts_with("/meshes/{mesh}/dataplanes."), "{query}");
     }
 }
 
@@ -86,7 +86,7 @@ async fn formats_are_universal_or_kubernetes() {
     assert_eq!((object["kind"].clone(), object["metadata"]["name"].clone()), (json!("Mesh"), json!("default")));
     let answer = server.local("GET /meshes/default?format=xml", None).await;
     let reason = r#""format" must be one of ["k8s", "kubernetes", "universal"]"#;
-    assert_eq!(answer.faults(), [(String::new(), reason.to_owned())]);
+    assert_eq!(answer.violations(), [(String::new(), reason.to_owned())]);
 }
 
 #[tokio::test]

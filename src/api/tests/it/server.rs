@@ -33,7 +33,7 @@ impl Answer {
     }
 
     /// Field and reason of all violations.
-    pub(crate) fn faults(&self) -> Vec<(String, String)> {
+    pub(crate) fn violations(&self) -> Vec<(String, String)> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let body = self.json();
         let faults = body["invalid_parameters"].as_array().cloned().unwrap_or_default();

@@ -43,6 +43,6 @@ async fn reserved_labels_are_accepted_only_as_the_control_plane_sets_them() {
         let mut body = dataplane("default", "dp");
         body["labels"] = json!({key: "global"});
         let answer = server.local("PUT /meshes/default/dataplanes/dp", Some(body)).await;
-        assert_eq!((answer.status, &answer.faults()[0].0), (400, &format!("labels[{key:?}]")));
+        assert_eq!((answer.status, &answer.violations()[0].0), (400, &format!("labels[{key:?}]")));
     }
 }

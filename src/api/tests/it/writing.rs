@@ -93,7 +93,7 @@ async fn a_mesh_with_dataplanes_stays() {
     let answer = server.local("DELETE /meshes/default", None).await;
     assert_eq!(answer.status, 400);
     let reason = "unable to delete mesh, there are still some dataplanes attached";
-    assert_eq!(answer.faults(), [("mesh".to_owned(), reason.to_owned())]);
+    assert_eq!(answer.violations(), [("mesh".to_owned(), reason.to_owned())]);
     server.local("DELETE /meshes/default/dataplanes/dp-1", None).await;
     assert_eq!(server.local("DELETE /meshes/default", None).await.status, 200);
 }
@@ -106,7 +106,7 @@ async fn all_faults_of_metadata_are_listed() {
     body["mesh"] = json!("other");
     let answer = server.local("PUT /meshes/default/meshtimeouts/right", Some(body)).await;
     assert_eq!((answer.status, answer.json()["title"].clone()), (400, json!("Could not process a resource")));
-    let fields: Vec<_> = answer.faults().into_iter().map(|(field, _)| field).collect();
+    let fields: Vec<_> = answer.violations().into_iter().map(|(field, _)| field).collect();
     assert_eq!(fields, ["name", "mesh", "labels[\"kuma.io/origin\"]", "labels[\"a/b/c\"]", "name"]);
 }
 
@@ -194,7 +194,7 @@ async fn of_many_faults_the_first_are_told() {
     let mut body = timeout("t", json!({}));
     body["spec"]["to"] = json!(vec![1; 100_000]);
     let answer = server.local("PUT /meshes/default/meshtimeouts/t", Some(body)).await;
-    let faults = answer.faults();
+    let faults = answer.violations();
     assert_eq!((answer.status, faults.len()), (400, 101));
     assert!(faults[100].1.contains("more faults"), "{:?}", faults[100]);
 }

@@ -55,7 +55,7 @@ impl ApiError {
     }
 
     /// Invalid fields and the reasons.
-    pub(crate) fn faults(&self) -> Vec<(&str, &str)> {
+    pub(crate) fn violations(&self) -> Vec<(&str, &str)> {
         if self.invalid_parameters.is_empty() {
             self.causes.iter().map(|c| (c.field.as_str(), c.message.as_str())).collect()
         } else {
@@ -67,7 +67,7 @@ impl ApiError {
 impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({})", self.title, self.explanation())?;
-        for (field, reason) in self.faults() {
+        for (field, reason) in self.violations() {
             write!(f, "\n* {field}: {reason}")?;
         }
         Ok(())

@@ -17,7 +17,7 @@ fn validate(text: &str) -> Result<(), String> {
     let mut violations = model::input::unknown_fields(DATAPLANE, &dataplane);
     let backends: Option<ReachableBackendRefs> = serde_json::from_value(backends).map_err(|error| error.to_string())?;
     for (i, reference) in backends.unwrap_or_default().refs.iter().enumerate() {
-        violations.nest(&format!("refs[{i}]"), reference.faults());
+        violations.nest(&format!("refs[{i}]"), reference.violations());
     }
     violations.into_result().map_err(|violations| violations.to_string())
 }

@@ -125,8 +125,9 @@ async fn apply(resource: &Resource, client: &Client) -> Result<Done> {
 fn refusal(error: &anyhow::Error) -> String {
     match error.downcast_ref::<ApiError>() {
         Some(api) => {
-            let faults: String = api.faults().iter().map(|(field, reason)| format!(";{field}={reason} ")).collect();
-            format!("{} ({}){}", api.title, api.explanation(), faults)
+            let violations: String =
+                api.violations().iter().map(|(field, reason)| format!(";{field}={reason} ")).collect();
+            format!("{} ({}){}", api.title, api.explanation(), violations)
         }
         None => anyhow!("{error:#}").to_string(),
     }
