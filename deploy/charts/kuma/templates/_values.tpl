@@ -49,7 +49,7 @@ sections:
     podAnnotations, taintController, image, resources, podSecurityContext, containerSecurityContext]
   values.cni.image: [registry, repository, tag, imagePullPolicy]
   values.cni.taintController: [enabled]
-  values.controlPlane: [environment, mode, zone, kdsGlobalAddress, image, logLevel, logOutputPath, config, envVars,
+  values.controlPlane: [zoneToken, environment, mode, zone, kdsGlobalAddress, image, logLevel, logOutputPath, config, envVars,
     envVarEntries, secrets, extraConfigMaps, extraSecrets, replicas, minReadySeconds, autoscaling, podDisruptionBudget,
     affinity, topologySpreadConstraints, nodeSelector, tolerations, priorityClassName, hostNetwork, dns, lifecycle,
     terminationGracePeriodSeconds, resources, podSecurityContext, containerSecurityContext, extraLabels,
@@ -77,6 +77,7 @@ sections:
   values.controlPlane.webhooks: [validator, ownerReference]
   values.controlPlane.webhooks.ownerReference: [additionalRules]
   values.controlPlane.webhooks.validator: [additionalRules]
+  values.controlPlane.zoneToken: [secretName, key]
   values.dataPlane: [image, initImage, sidecarContainer, initContainer, validationContainer]
   values.dataPlane.image: [registry, repository, tag]
   values.dataPlane.initImage: [registry, repository, tag]
