@@ -4,6 +4,7 @@
 //! every family is skipped, and says so.
 
 mod obsolete;
+pub mod removed_fields;
 
 use std::path::{Path, PathBuf};
 

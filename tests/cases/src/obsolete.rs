@@ -3,11 +3,28 @@
 //! A partial difference does not belong here: edit the golden file in the test, so that the rest is still compared.
 
 /// Family, cases, and the reason.
-const OBSOLETE: &[(&str, &[&str], &str)] = &[(
-    "k8s-controllers/meshservice",
-    &["headless-gateway-disabled"],
-    "Kuma 3.0 removed the annotation kuma.io/gateway",
-)];
+const OBSOLETE: &[(&str, &[&str], &str)] = &[
+    ("k8s-controllers", &["03", "14", "18", "20", "21", "22"], NO_GATEWAYS),
+    ("k8s-controllers/meshservice", &["05", "06", "headless-gateway-disabled"], NO_GATEWAYS),
+    ("k8s-injector", &["inject.06", "inject.41"], NO_GATEWAYS),
+    (
+        "rest-crud",
+        &["put_computed_origin", "put_overwrites_displayname"],
+        "Kuma 3.0 refuses a wrong computed label instead of replacing it",
+    ),
+    (
+        "matchers",
+        &[
+            "combine-name-and-sectionName/policy-from-k8s-to-k8s",
+            "combine-name-and-sectionName/policy-from-k8s-to-uni",
+            "select-all/policy-from-k8s-to-uni",
+            "select-by-labels/policy-from-k8s-to-uni",
+        ],
+        "a permission that is labelled as a producer policy must not open the services of other namespaces and zones",
+    ),
+];
+
+const NO_GATEWAYS: &str = "Kuma 3.0 removed the annotation kuma.io/gateway";
 
 /// Why a case is expected to differ; `None` if it must hold.
 pub(crate) fn reason(family: &str, case: &str) -> Option<&'static str> {

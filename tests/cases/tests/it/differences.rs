@@ -45,6 +45,7 @@ fn edited(mut config: Value) -> Value {
     if config.to_string().contains("self_zoneingress_") {
         differences.push(hardening::ingress_limits);
     }
+    differences.push(released::no_service_label);
     let types = config.as_object_mut().into_iter().flatten();
     for (name, resource) in types.filter_map(|(_, resources)| resources.as_object_mut()).flatten() {
         differences.iter().for_each(|difference| apply(*difference, name, resource));
@@ -136,12 +137,42 @@ pub(crate) fn input(text: &str) -> String {
     text.replace("tableSize: 27", "tableSize: 29")
 }
 
+/// The body of a request without removed fields. Some cases send malformed JSON on purpose.
+pub(crate) fn request(body: Vec<u8>) -> Vec<u8> {
+    let Ok(mut document) = serde_json::from_slice(&body) else { return body };
+    cases::removed_fields::strip(&mut document);
+    document.to_string().into_bytes()
+}
+
+/// Refusals that name the remedy: case, field and message.
+const REMEDIES: [(&str, &str, &str); 2] = [
+    (
+        "/put_immutable_zone",
+        r#"labels["kuma.io/zone"]"#,
+        r#"is set by the control plane and must be "default" or left out, got "other-zone""#,
+    ),
+    (
+        "/put_mtp_00",
+        "spec.targetRef.kind",
+        "value 'MeshService' is not supported (removed in Kuma 3.0: use kind Dataplane with labels)",
+    ),
+];
+
 /// The golden answer of the REST API for a case. A route takes from its service what it does not set itself.
 pub(crate) fn answer(case: &str, mut golden: Value) -> Value {
     if case.ends_with("_policies/routes/multiple_merged_policies_different_to") {
         let timeout = &mut golden["policies"][0];
         timeout["conf"][0]["http"]["streamIdleTimeout"] = json!("10s");
         timeout["origins"] = json!([{"kri": "kri_mt_default___mt-2_"}, {"kri": "kri_mt_default___mt-1_"}]);
+    }
+    if let Some((_, field, message)) = REMEDIES.iter().find(|(name, ..)| case.contains(name) && golden["status"] == 400)
+    {
+        golden["causes"] = json!([{"field": field, "message": message}]);
+        golden["invalid_parameters"] = json!([{"field": field, "reason": message}]);
+    }
+    // Since Kuma 3.0 a written policy has a role on Universal too.
+    if case.ends_with("/put_meshaccesslog_01") {
+        golden["labels"]["kuma.io/policy-role"] = json!("system");
     }
     whole_proxy(golden)
 }

@@ -55,7 +55,6 @@ async fn holds(world: &World, proxy: &str, golden: &Path) -> Result<(), String> 
 fn sidecar(name: &'static str, inbound: Value, labels: Value) -> world::Proxy {
     let mut labels = labels;
     labels["kuma.io/workload"] = Value::from(name);
-    labels["kuma.io/service"] = Value::from(name);
     let networking = json!({
         "inbound": [inbound],
         "transparentProxying": {"redirectPortInbound": 15006, "redirectPortOutbound": 15001},

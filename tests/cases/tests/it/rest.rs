@@ -101,7 +101,7 @@ fn actions(text: &str) -> Result<Vec<Action>> {
 
 async fn act(router: &Router, action: &Action, stem: &str) -> Result<()> {
     let body = match action.method {
-        Method::PUT | Method::POST => std::fs::read(format!("{stem}.request.json"))?,
+        Method::PUT | Method::POST => differences::request(std::fs::read(format!("{stem}.request.json"))?),
         _ => Vec::new(),
     };
     let mut request = Request::builder().method(&action.method).uri(&action.uri).header("host", HOST);

@@ -43,3 +43,11 @@ fn longer_inbound_timeouts(name: &str, value: &mut Value) {
         }
     }
 }
+
+/// A Dataplane can no longer be written with the label `kuma.io/service`.
+pub(super) fn no_service_label(_: &str, value: &mut Value) {
+    value.as_object_mut().and_then(|tags| tags.remove("kuma.io/service"));
+    if let Some((before, rest)) = text(&value["value"]).split_once("&kuma.io/service=") {
+        value["value"] = json!(format!("{before}{}", rest.split_once('&').unwrap_or_default().1));
+    }
+}
