@@ -5,6 +5,7 @@ use std::time::Duration;
 use actors::ActorSettings;
 use controllers::ControllerSettings;
 use identity::token::{DataplaneClaims, KeyRing};
+use identity::x509::{CertificateSubject, generate_authority};
 use model::kinds::mesh_service::MeshService;
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE};
 use model::{Key, Labels};
@@ -18,9 +19,12 @@ use crate::world::{Proxy, World, dataplane_document, dataplane_spec, settings};
 
 const PAYMENTS: &[(&str, &str)] = &[("kuma.io/workload", "payments"), ("app", "payments")];
 
-/// Stores a MeshIdentity as a ready one of SPIRE. Its proxies are served although no controller runs.
+/// Stores a ready MeshIdentity with its CA. Its proxies are served although no controller runs.
 async fn put_ready(world: &World, name: &str, mut spec: Value) {
-    spec["provider"] = json!({"type": "Spire", "spire": {}});
+    let ca = generate_authority(CertificateSubject::TrustDomain("example.org"), model::Timestamp::now()).unwrap();
+    let inline = |pem: &str| json!({"type": "InsecureInline", "insecureInline": {"value": pem}});
+    let ca = json!({"certificate": inline(&ca.certificate_pem), "privateKey": inline(&ca.key_pem)});
+    spec["provider"]["bundled"] = json!({"insecureAllowSelfSigned": true, "ca": ca});
     let ready = json!({"conditions": [{"type": "Ready", "status": "True", "reason": "Ready", "message": ""}]});
     let status = store::StatusChange::Set((MESH_IDENTITY.codec.decode_status)(ready).unwrap());
     let (key, spec) = (Key::new(MESH_IDENTITY, "default", name), MESH_IDENTITY.codec.admit(spec).unwrap());
@@ -208,7 +212,7 @@ async fn a_proxy_brings_nothing_that_burdens_others() {
     let search = json!({"port": 81, "backendRef": {"kind": "MeshService", "labels": {"app": "a"}, "port": 80}});
     let many_labels: Labels = (0..129).map(|n| (format!("l{n}"), String::new())).collect();
     for (field, value, text) in [
-        ("/labels", json!({"kuma.io/zone": "other", "kuma.io/origin": "global"}), "kuma.io/zone label should have"),
+        ("/labels", json!({"kuma.io/zone": "other", "kuma.io/origin": "global"}), r#"must be "default" or left out"#),
         ("/labels", json!({"kuma.io/env": "kubernetes"}), r#"must be "universal" or left out"#),
         ("/labels", json!({"kuma.io/kds-sync": "disabled"}), "may not hide from the global control plane"),
         ("/labels", json!({"app": "\0"}), "a valid label must be"),

@@ -39,9 +39,9 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
 
 async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> Result<Checked, Problem> {
     let stored = state.get(key).map(|stored| &**stored);
-    check(call, key, body, stored)?;
     let site = &call.settings().site;
-    let mut labels = compute_labels(key, body, stored, site)?;
+    let mut labels = compute_labels(key, body, site)?;
+    check(call, key, body, &labels, stored)?;
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|faults| Problem::invalid(title, faults))?;
@@ -82,9 +82,16 @@ pub(crate) fn with_revision(mut response: Response, revision: Revision) -> Respo
 }
 
 /// Checks the body against the stored resource.
-fn check(call: &Call, key: &Key, body: &Submission, stored: Option<&Resource>) -> Result<(), Problem> {
+fn check(
+    call: &Call,
+    key: &Key,
+    body: &Submission,
+    computed: &Labels,
+    stored: Option<&Resource>,
+) -> Result<(), Problem> {
     let Submission { type_name, mesh, name, labels, .. } = body;
     let mut faults = rules::check(&rules::Claims { type_name, mesh, name, labels }, key, call.settings());
+    faults.append(labels::check_owned(labels, computed, stored.map(|stored| &stored.meta.labels)));
     if faults.is_empty()
         && let Some(stored) = stored
         && let Some(fault) = rules::foreign_stored(key, &stored.meta.labels, call.settings())
@@ -101,14 +108,11 @@ fn check(call: &Call, key: &Key, body: &Submission, stored: Option<&Resource>) -
     }
 }
 
-fn compute_labels(key: &Key, body: &Submission, stored: Option<&Resource>, site: &Site) -> Result<Labels, Problem> {
+fn compute_labels(key: &Key, body: &Submission, site: &Site) -> Result<Labels, Problem> {
     let mut own = body.labels.clone();
     own.retain(|key, _| !labels::COMPUTED.contains(&key.as_str()));
-    let labels = labels::compute(&own, &LabelSubject::new(key.kind, &body.spec, &key.mesh, &key.name), site)
-        .map_err(|error| Problem::invalid_because("Could not compute labels for a resource", error.to_string()))?;
-    let violations = labels::check_owned(&body.labels, &labels, stored.map(|stored| &stored.meta.labels));
-    violations.into_result().map_err(|violations| Problem::invalid(admission::TITLE, violations))?;
-    Ok(labels)
+    labels::compute(&own, &LabelSubject::new(key.kind, &body.spec, &key.mesh, &key.name), site)
+        .map_err(|error| Problem::invalid_because("Could not compute labels for a resource", error.to_string()))
 }
 
 /// Fields of a spec that the control plane sets.

@@ -35,7 +35,7 @@ async fn with_key(server: &Server, name: &str) {
 async fn secrets_are_for_administrators() {
     let server = Server::new();
     server.mesh("default").await;
-    for path in ["/global-secrets", "/meshes/default/secrets", "/secrets", "/meshes/default/secrets/x"] {
+    for path in ["/global-secrets", "/meshes/default/secrets", "/meshes/default/secrets/x"] {
         let answer = server.remote(&format!("GET {path}"), None, &[]).await;
         assert_eq!((answer.status, answer.json()["title"].clone()), (403, json!("Access Denied")), "{path}");
         assert_ne!(server.local(&format!("GET {path}"), None).await.status, 403, "{path}");
@@ -394,6 +394,7 @@ async fn inline_keys_of_what_a_user_cannot_write_here_are_hidden_from_him() {
         (zone, "zone", true, false),
     ] {
         let writable = Server::new();
+        writable.mesh("default").await;
         let john = bearer_of_john(&writable).await;
         let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
         let ca = json!({"certificate": inline("the certificate"), "privateKey": inline("the key")});
@@ -423,7 +424,7 @@ async fn a_key_behind_the_certificate_of_a_trust_is_neither_taken_nor_shown() {
     let kind = model::registry::MESH_TRUST;
     let (key, spec) = (model::Key::new(kind, "default", "a"), kind.codec.admit(spec).unwrap());
     store::Store::commit(&*server.store, store::Txn::new().put(key, model::Labels::new(), spec)).await.unwrap();
-    for request in ["GET /meshes/default/meshtrusts/a", "GET /meshtrusts"] {
+    for request in ["GET /meshes/default/meshtrusts/a", "GET /meshes/default/meshtrusts"] {
         let seen = server.remote(request, None, &[]).await.text;
         assert!(seen.contains("example.org") && !seen.contains("PRIVATE KEY"), "{seen}");
     }

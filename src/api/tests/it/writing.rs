@@ -107,7 +107,7 @@ async fn all_faults_of_metadata_are_listed() {
     let answer = server.local("PUT /meshes/default/meshtimeouts/right", Some(body)).await;
     assert_eq!((answer.status, answer.json()["title"].clone()), (400, json!("Could not process a resource")));
     let fields: Vec<_> = answer.violations().into_iter().map(|(field, _)| field).collect();
-    assert_eq!(fields, ["name", "mesh", "labels[\"kuma.io/origin\"]", "labels[\"a/b/c\"]", "name"]);
+    assert_eq!(fields, ["name", "mesh", "labels[\"a/b/c\"]", "name", "labels[\"kuma.io/origin\"]"]);
 }
 
 #[tokio::test]
@@ -196,7 +196,7 @@ async fn of_many_faults_the_first_are_told() {
     let answer = server.local("PUT /meshes/default/meshtimeouts/t", Some(body)).await;
     let faults = answer.violations();
     assert_eq!((answer.status, faults.len()), (400, 101));
-    assert!(faults[100].1.contains("more faults"), "{:?}", faults[100]);
+    assert!(faults[100].1.contains("more violations"), "{:?}", faults[100]);
 }
 
 #[tokio::test]
