@@ -105,8 +105,11 @@ fn callers_without_inbounds_speak_what_the_mesh_demands() {
     // Left to itself Envoy speaks 1.2 at most when it calls.
     assert_eq!(spoken(json!({"tlsVersion": {"min": "TLS13"}})), only_13);
     let cipher = json!(["ECDHE-RSA-AES128-GCM-SHA256"]);
-    assert_eq!(spoken(json!({ "tlsCiphers": cipher })), json!({ "cipherSuites": cipher }));
-    assert_eq!(spoken(json!({"mode": "Permissive"})), Value::Null);
+    assert_eq!(
+        spoken(json!({ "tlsCiphers": cipher })),
+        json!({"cipherSuites": cipher, "tlsMaximumProtocolVersion": "TLSv1_3"})
+    );
+    assert_eq!(spoken(json!({"mode": "Permissive"})), json!({"tlsMaximumProtocolVersion": "TLSv1_3"}));
 }
 
 #[test]

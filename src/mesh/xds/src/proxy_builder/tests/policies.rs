@@ -120,7 +120,7 @@ fn every_policy_changes_what_proxies_run() {
 fn leads_to(world: &mut World, outbound: &str) -> Value {
     let shown = to_json(&world.config("web").unwrap()).unwrap();
     let listener = &shown[ResourceType::Listener.type_url()][outbound];
-    let proxy = &listener["filterChains"][0]["filters"][1]["typedConfig"];
+    let proxy = &listener["filterChains"][0]["filters"][0]["typedConfig"];
     proxy.get("cluster").or(proxy.get("weightedClusters")).cloned().unwrap_or_default()
 }
 
