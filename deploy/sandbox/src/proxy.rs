@@ -150,6 +150,8 @@ impl Proxy {
         let variables = vec![
             ("KUMA_DATAPLANE_RESOURCES_MAX_MEMORY_BYTES", (512 << 20).to_string()),
             ("KUMA_DATAPLANE_DRAIN_TIME", "30s".to_owned()),
+            // The default for this memory on a machine with four cores or more.
+            ("KUMA_DATAPLANE_RUNTIME_CONCURRENCY", "4".to_owned()),
         ];
         let agent =
             Agent { name: name.to_owned(), resource, token, inbound_port, outbound_ports: Vec::new(), variables };
@@ -208,9 +210,9 @@ impl Proxy {
             format!("--dataplane-file={}", resource_file.display()),
             format!("--work-dir={}", work_dir.display()),
             format!("--binary-path={}", sandbox.envoy().display()),
-            "--concurrency=1".to_owned(),
             "--dns-enabled=false".to_owned(),
         ];
+        variables.insert(0, ("KUMA_DATAPLANE_RUNTIME_CONCURRENCY", "1".to_owned()));
         variables.insert(0, ("KUMA_DATAPLANE_DRAIN_TIME", "1s".to_owned()));
         variables.extend([
             ("KUMA_READINESS_PORT", readiness_port.to_string()),

@@ -54,6 +54,8 @@ async fn stats(sidecar: &Proxy, filter: &str) -> Result<Vec<(String, usize)>> {
 }
 
 async fn outbounds(sidecar: &Proxy) -> Result<Outbounds> {
+    // Reading the statistics is expensive, and would slow down the start.
+    ensure!(sidecar.admin("/ready").await?.contains("LIVE"), "Envoy is still starting");
     let all =
         stats(sidecar, "kri_msvc.*(membership_total|membership_healthy|health_check.attempt)|manager.*warming").await?;
     let values = |part: &'static str| all.iter().filter(move |(name, _)| name.contains(part)).map(|(_, value)| *value);
@@ -66,10 +68,26 @@ async fn outbounds(sidecar: &Proxy) -> Result<Outbounds> {
     })
 }
 
+/// The anonymous memory of the agent and its Envoy, which counts against the limit of their container.
+async fn resident_bytes(sidecar: &Proxy) -> Result<usize> {
+    let info: Value = serde_json::from_str(&sidecar.admin("/server_info").await?)?;
+    let bootstrap = info["command_line_options"]["config_path"].as_str().context("no bootstrap")?;
+    let (work_dir, _) = bootstrap.rsplit_once('/').context("no work directory")?;
+    let sizes = std::fs::read_dir("/proc")?.flatten().filter_map(|process| {
+        let read = |file: &str| std::fs::read_to_string(process.path().join(file)).ok();
+        read("cmdline").filter(|arguments| arguments.contains(work_dir))?;
+        read("status")?.split_once("RssAnon:")?.1.split_whitespace().next()?.parse::<usize>().ok()
+    });
+    let sizes: Vec<_> = sizes.collect();
+    ensure!(sizes.len() == 2, "expected the agent and Envoy, found {sizes:?}");
+    Ok(sizes.iter().sum::<usize>() << 10)
+}
+
 /// Waits until Envoy runs these outbounds, within its memory.
 async fn expect(sidecar: &Proxy, ports: usize, endpoints: usize, healthy_endpoints: usize) -> Result<()> {
     let expected = Outbounds { listeners: ports, checked_clusters: ports, endpoints, healthy_endpoints, warming: 0 };
     let (start, mut attempts) = (tokio::time::Instant::now(), tokio::time::interval(Duration::from_secs(2)));
+    attempts.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         attempts.tick().await;
         let found = outbounds(sidecar).await;
@@ -78,10 +96,9 @@ async fn expect(sidecar: &Proxy, ports: usize, endpoints: usize, healthy_endpoin
         }
         ensure!(start.elapsed() < TIMEOUT, "expected {expected:?}, found {found:?}");
     }
-    let memory: Value = serde_json::from_str(&sidecar.admin("/memory").await?)?;
-    let bytes: usize = memory["total_physical_bytes"].as_str().context("no memory statistics")?.parse()?;
-    println!("{expected:?} after {:?}: {memory}", start.elapsed());
-    ensure!(bytes < MEMORY_BYTES, "Envoy uses too much memory: {memory}");
+    let (bytes, heap) = (resident_bytes(sidecar).await?, stats(sidecar, "fixed_heap.pressure").await?);
+    println!("{expected:?} after {:?}: {} MiB, {heap:?}", start.elapsed(), bytes >> 20);
+    ensure!(bytes < MEMORY_BYTES, "the sidecar uses {} MiB", bytes >> 20);
     let problems = stats(sidecar, "overload.*stop_accepting.*active|ds.update_rejected").await?;
     ensure!(problems.iter().all(|(_, value)| *value == 0), "{problems:?}");
     Ok(())

@@ -52,12 +52,13 @@ fn heap_monitor(memory_bytes: u64) -> Value {
 }
 
 /// An unfinished TLS handshake of an anonymous client can need over 100 KiB. When memory gets short, handshakes get less time, and at last
-/// no connection is accepted. Established connections go on.
+/// no connection is accepted. Established connections go on. The thresholds are high, because the configuration of a large
+/// mesh alone can take 80 % while its listeners drain.
 fn heap_actions() -> Value {
     json!([
         {
             "name": "envoy.overload_actions.reduce_timeouts",
-            "triggers": [{"name": HEAP_MONITOR, "scaled": {"scalingThreshold": 0.4, "saturationThreshold": 0.6}}],
+            "triggers": [{"name": HEAP_MONITOR, "scaled": {"scalingThreshold": 0.6, "saturationThreshold": 0.8}}],
             "typedConfig": {
                 "@type": "type.googleapis.com/envoy.config.overload.v3.ScaleTimersOverloadActionConfig",
                 "timerScaleFactors": [{"timer": "TRANSPORT_SOCKET_CONNECT", "minTimeout": "1s"}],
@@ -65,7 +66,7 @@ fn heap_actions() -> Value {
         },
         {
             "name": "envoy.overload_actions.stop_accepting_connections",
-            "triggers": [{"name": HEAP_MONITOR, "threshold": {"value": 0.75}}],
+            "triggers": [{"name": HEAP_MONITOR, "threshold": {"value": 0.9}}],
         },
     ])
 }
