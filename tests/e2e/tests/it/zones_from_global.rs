@@ -129,7 +129,14 @@ async fn what_envoys_refuse_is_told(global: &ControlPlaneProcess, kumactl: &Kuma
     let shown = kumactl.ok(&["inspect", "dataplane", &client, "--type", "faults"], "").await?;
     ensure!(shown.contains(&client) && shown.contains("MeshProxyPatch patch"), "{shown}");
     global.delete("/meshes/default/meshproxypatches/patch").await?;
-    global.until("/faults", SOON, |faults| faults["total"] == 0).await.map(drop)
+    // Both clients have an outbound for an external service that this test does not create.
+    let left = global.until("/faults", SOON, |faults| faults["total"] == 2).await?;
+    for (index, zone) in ["east", "west"].into_iter().enumerate() {
+        let item = &left["items"][index];
+        ensure!(item["zone"] == zone && item["reason"] == "UnresolvedReference", "{left}");
+    }
+    ensure!(left["warnings"].is_null(), "{left}");
+    Ok(())
 }
 
 /// The zone is killed, and the global control plane while it still believes that the zone is there.

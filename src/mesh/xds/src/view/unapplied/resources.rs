@@ -54,7 +54,8 @@ fn unresolved_outbounds<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> im
 
 fn unmatched_backends<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> impl Iterator<Item = Unapplied> + 'a {
     let targets = view.policies().destinations();
-    let refs = entry.own_backends.iter().flat_map(|own| &own.refs);
+    // Outbounds are among these backends, and have their own check.
+    let refs = entry.own_backends.iter().filter(|_| entry.spec.outbounds().is_empty()).flat_map(|own| &own.refs);
     refs.filter(|it| targets.select(it.kind, &it.labels).is_empty()).map(|reference| {
         let message = format!("reachableBackends: no {} has the labels {:?}", reference.kind, reference.labels);
         Unapplied::new(&entry.resource.key, NoMatch, message)
