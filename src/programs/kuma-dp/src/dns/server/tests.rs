@@ -93,7 +93,7 @@ async fn idle_connections_and_slow_resolvers_silence_nobody() {
 
     let told = metrics.text();
     for line in [
-        "kuma_dp_connections_closed_total{server=\"dns\",reason=\"displaced\",mesh=\"default\"} 2\n",
+        "kuma_dp_connections_closed_total{server=\"dns\",reason=\"evicted\",mesh=\"default\"} 2\n",
         "kuma_dp_dns_queries_refused_total{mesh=\"default\"} 1\n",
         "kuma_dp_dns_queries_total{qtype=\"A\",source=\"local\",mesh=\"default\"} 2\n",
         "kuma_dp_dns_response_codes_total{rcode=\"noerror\",mesh=\"default\"} 2\n",
