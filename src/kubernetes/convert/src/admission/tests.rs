@@ -160,7 +160,7 @@ fn only_the_operator_appoints_zone_proxies() {
         ("Dataplane", listener("ZoneIngress")),
         ("MeshZoneAddress", json!({"address": "10.0.0.1", "port": 1})),
     ] {
-        let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "mesh": "default",
+        let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind,
             "metadata": {"name": "z"}, "spec": spec});
         let write = |namespace| add_defaults(&request_of("CREATE", namespace, object.clone()), &settings(false));
         assert!(write("shop").unwrap_err().to_string().contains("only in the system namespace"), "{kind}");
@@ -333,7 +333,7 @@ fn a_patch_is_not_much_longer_than_its_object() {
 #[test]
 fn a_namespace_chooses_neither_addresses_nor_identities() {
     let object = |kind: &str, labels: Value, spec: Value| {
-        json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "mesh": "default",
+        json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind,
             "metadata": {"name": "s", "labels": labels}, "spec": spec})
     };
     let write = |object: &Value, old_object, allows_user_addresses| {
@@ -342,9 +342,14 @@ fn a_namespace_chooses_neither_addresses_nor_identities() {
     };
     let dataplane = object("Dataplane", json!({}), json!({"networking": {"address": "10.0.0.1"}}));
     let generated = object("MeshService", json!({"kuma.io/managed-by": "k8s-controller"}), json!({}));
+    for allows in [false, true] {
+        assert!(write(&generated, Value::Null, allows).is_err(), "only controllers set the label");
+    }
+    let mut edited = generated.clone();
+    edited["spec"] = json!({"ports": [{"port": 80}]});
     for (new, old) in [
         (dataplane, Value::Null),
-        (generated.clone(), Value::Null),
+        (edited, generated.clone()),
         (object("MeshService", json!({}), json!({})), generated),
     ] {
         assert!(write(&new, old.clone(), false).unwrap_err().to_string().contains("made by the control plane"));

@@ -22,13 +22,21 @@ fn computed(kind: Kind, mesh: &str, site: &Site, given: &[(&str, &str)]) -> Labe
 #[test]
 fn writers_on_universal_get_these_labels() {
     let zone = Site::universal_zone("east");
-    let full = labels(&[(DISPLAY_NAME, "n"), (MESH, "m"), (ORIGIN, "zone"), (ZONE, "east"), (ENV, "universal")]);
+    let full = labels(&[
+        (DISPLAY_NAME, "n"),
+        (MESH, "m"),
+        (ORIGIN, "zone"),
+        (ZONE, "east"),
+        (ENV, "universal"),
+        (POLICY_ROLE, "system"),
+    ]);
     assert_eq!(computed(registry::MESH_TIMEOUT, "m", &zone, &[]), full);
     let on_mesh = labels(&[(DISPLAY_NAME, "n"), (ORIGIN, "zone")]);
     assert_eq!(computed(registry::MESH, "", &zone, &[]), on_mesh);
     let multi_zone = labels(&[(DISPLAY_NAME, "n"), (MESH, "m"), (ORIGIN, "zone")]);
     assert_eq!(computed(registry::MESH_MULTI_ZONE_SERVICE, "m", &zone, &[]), multi_zone);
-    let global = labels(&[(DISPLAY_NAME, "n"), (MESH, "m"), (ORIGIN, "global"), ("team", "a")]);
+    let global =
+        labels(&[(DISPLAY_NAME, "n"), (MESH, "m"), (ORIGIN, "global"), (POLICY_ROLE, "system"), ("team", "a")]);
     let given = [("team", "a"), (ORIGIN, "zone"), (DISPLAY_NAME, "other")];
     assert_eq!(computed(registry::MESH_TIMEOUT, "m", &Site::Global, &given), global);
 }
