@@ -102,7 +102,7 @@ impl Default for ActorSettings {
             health: Some(HealthSettings::default()),
             names: Arc::new(SystemResolver),
             names_ttl: Duration::from_secs(10),
-            quotas: store::QuotaTracker::default(),
+            quotas: store::QuotaTracker::new(&Site::universal_zone("default"), Default::default(), Default::default()),
             local_sources: LocalSources::default(),
             issuers: None,
             arbiters: None,
