@@ -12,7 +12,7 @@ async fn unknown_paths_and_methods_are_refused_in_plain_text() {
     let server = Server::new();
     for (request, status, text, allow) in [
         ("GET /nothing", 404, "404: Page Not Found", None),
-        ("GET /meshes/default/zoneingresses", 404, "404: Page Not Found", None),
+        ("GET /meshes/default/nothings", 404, "404: Page Not Found", None),
         ("POST /meshes/default", 405, "405: Method Not Allowed", Some("GET, PUT, DELETE")),
         // A response to HEAD has no body.
         ("HEAD /meshes", 405, "", Some("GET")),

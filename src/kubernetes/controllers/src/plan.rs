@@ -213,8 +213,7 @@ impl Planner<'_> {
             Ok(Derived::Exactly(wanted)) => {
                 let finished = stored.iter().filter(|_| is_only_sidecar_left(pod));
                 let actions = finished.map(|own| Action::EndSidecar(Arc::clone(own))).collect();
-                let fault = stored.is_empty().then(|| Report::ignored_annotations(&pod.metadata)).flatten();
-                Plan { source, actions, fault, ..self.exactly(wanted, &stored) }
+                Plan { source, actions, ..self.exactly(wanted, &stored) }
             }
             Err(fault) => Plan { fault: Some(no_dataplane(&pod.metadata, &fault)), ..Plan::default() },
         }

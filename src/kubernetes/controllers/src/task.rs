@@ -73,6 +73,12 @@ impl TaskContext {
                 outcome = Outcome::Failed(fault.retry_after());
             }
         }
+        if let (Some(("Pod", pod)), Outcome::Done) = (&plan.source, &outcome)
+            && plan.changes.iter().any(|change| matches!(change, Change::Create(_)))
+            && let Some(warning) = Report::ignored_annotations(pod)
+        {
+            self.report(&warning).await;
+        }
         outcome
     }
 

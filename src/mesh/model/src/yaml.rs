@@ -60,8 +60,18 @@ fn parse(text: &str, duplicates: DuplicateKeyPolicy) -> Result<Vec<Value>, BadYa
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: aliased_nodes },
     };
     serde_saphyr::from_multiple_with_options::<Value>(text, options)
-        .map_err(|e| BadYaml { message: e.render_with_formatter(&serde_saphyr::UserMessageFormatter) })
+        .map_err(|error| BadYaml { message: describe(&error) })
         .map(|documents| documents.into_iter().filter(|document| !document.is_null()).collect())
+}
+
+fn describe(error: &serde_saphyr::Error) -> String {
+    match error {
+        // The default message recommends an option of the parser.
+        serde_saphyr::Error::DuplicateMappingKey { .. } => {
+            error.render_with_formatter(&serde_saphyr::UserMessageFormatter)
+        }
+        _ => error.to_string(),
+    }
 }
 
 /// Reads exactly one document; `Null` when there is none.

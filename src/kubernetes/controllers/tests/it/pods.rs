@@ -281,3 +281,15 @@ async fn a_namespace_that_is_not_allowed_has_no_resources() {
         store.close().await;
     }
 }
+
+#[tokio::test]
+async fn an_annotation_without_effect_is_an_event_of_the_pod() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    pod(&cluster, "web-1", "10.0.0.1").await;
+    let annotated = json!({"metadata": {"annotations": {"kuma.io/virtual-probes": "enabled"}}});
+    request(&cluster, Method::PATCH, "/api/v1/namespaces/shop/pods/web-1", annotated).await;
+    let _running = start_with(&cluster, settings()).await;
+    let events = "/apis/events.k8s.io/v1/namespaces/shop/events?fieldSelector=reason%3DIgnoredKumaAnnotation";
+    until(&cluster, events, "/items/0/regarding/name", json!("web-1")).await;
+}
