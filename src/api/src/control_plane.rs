@@ -32,6 +32,9 @@ pub trait RunningControlPlane: Send + Sync + 'static {
     fn unapplied(&self) -> Vec<Unapplied>;
 }
 
+/// Returns what a component of this process cannot apply now.
+pub type UnappliedSource = Arc<dyn Fn() -> Vec<Unapplied> + Send + Sync>;
+
 /// Something that is not in effect: an item of `GET /faults`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

@@ -19,11 +19,13 @@ mod tokens;
 mod zones;
 
 pub use ::server::http::Connection;
+pub use control_plane::UnappliedSource;
 pub use envoy_admin::direct_admin::DirectAdmin;
 pub use replicas::replica_admin;
-pub use replicas::replica_question::{ReplicaPeers, answer_replica};
+pub use replicas::replica_admin::ReplicaPeers;
+pub use replicas::replica_question::answer_replica;
 pub use request::auth::administrators_only;
 pub use server::router::router;
 pub use settings::{ApiState, GuiSettings, Settings};
-pub use status::list::{UnappliedList, UnappliedSource};
+pub use status::list::UnappliedList;
 pub use zones::{zone_answers, zone_question};

@@ -11,11 +11,9 @@ use store::{QuotaTracker, Store};
 use xds::ViewSettings;
 use xds::view::Mode;
 
-use crate::control_plane::{EnvoyAdmin, RunningControlPlane};
-use crate::replicas::replica_admin::Group;
-use crate::replicas::replica_question::ReplicaPeers;
+use crate::control_plane::{EnvoyAdmin, RunningControlPlane, UnappliedSource};
+use crate::replicas::replica_admin::{Group, ReplicaPeers};
 use crate::request::queues::Queues;
-use crate::status::list::UnappliedSource;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]

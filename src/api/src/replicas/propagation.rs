@@ -21,7 +21,7 @@ use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
 use crate::settings::ApiState;
-use crate::status::list::REPLICA_TIMEOUT;
+use crate::status::replicas::REPLICA_TIMEOUT;
 use crate::status::written;
 use crate::zones::propagation::of_all_zones;
 

@@ -1,4 +1,4 @@
-//! What the API needs from the Raft group that keeps the store.
+//! What the API needs from the other replicas, and from the Raft group that keeps the store.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,6 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The other replicas of this control plane. They answer with [`crate::answer_replica`].
+pub trait ReplicaPeers: Send + Sync + 'static {
+    /// Sends a question to each of them. The replies arrive independently, at the latest after `timeout`.
+    fn ask(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>>;
+
+    /// The number of replicas, including this one.
+    fn count(&self) -> usize;
+}
 
 /// The Raft group, as seen by one of its replicas.
 pub trait Group: Send + Sync + 'static {

@@ -16,15 +16,6 @@ use crate::status::list::UnappliedList;
 use crate::zones::response_size::ask_here;
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
 
-/// The other replicas of this control plane. They answer with [`answer_replica`].
-pub trait ReplicaPeers: Send + Sync + 'static {
-    /// Sends a question to each of them. The replies arrive independently, at the latest after `timeout`.
-    fn ask(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>>;
-
-    /// The number of replicas, including this one.
-    fn count(&self) -> usize;
-}
-
 /// A question to the other replicas.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

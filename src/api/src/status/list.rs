@@ -1,31 +1,19 @@
-//! Collects what is not in effect from the components of this replica, and from the other replicas.
+//! Collects what is not in effect from the components of this replica.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use futures::future::join_all;
 use model::{Key, Scope, Unapplied, UnappliedReason, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
 
 use crate::control_plane::{UnappliedStatus, reports};
-use crate::replicas::replica_admin::ReplicaReply;
-use crate::replicas::replica_question::ReplicaQuestion;
 use crate::response::silent::Silent;
 use crate::settings::ApiState;
 use crate::zones::zone_question::{ZoneRefusal, ZoneVitals};
-
-/// How long another replica may take to answer.
-pub(crate) const REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Returns what a component of this process cannot apply now.
-pub type UnappliedSource = Arc<dyn Fn() -> Vec<Unapplied> + Send + Sync>;
 
 /// What is not in effect: the body of `GET /faults`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct UnappliedList {
     /// The number of `items`.
-    total: usize,
+    pub(super) total: usize,
     /// The errors.
     pub items: Vec<UnappliedStatus>,
     /// What may be intended, see [`UnappliedReason::is_warning`].
@@ -48,24 +36,6 @@ impl UnappliedList {
         let all = resources.iter().map(UnappliedStatus::from).chain(of_proxies).chain(of_zones);
         let (warnings, items): (Vec<_>, Vec<_>) = all.partition(|item| item.reason.is_warning());
         Self { total: items.len(), items, warnings, unknown: Vec::new() }
-    }
-
-    /// What all replicas know.
-    pub async fn of_all_replicas(api: &ApiState) -> Self {
-        let replies = join_all(ReplicaQuestion::Unapplied.ask::<Self>(api, REPLICA_TIMEOUT)).await;
-        let mut list = Self::of_this_replica(api);
-        for ReplicaReply { id, address, answer } in replies {
-            match answer {
-                Ok(other) => list.append(other),
-                Err(why) => list.unknown.push(Silent::Replica { zone: String::new(), id, address, why }),
-            }
-        }
-        // Every replica reports the stored resources.
-        for items in [&mut list.items, &mut list.warnings] {
-            items.sort();
-            items.dedup();
-        }
-        Self { total: list.items.len(), ..list }
     }
 
     /// Whether everybody answered.

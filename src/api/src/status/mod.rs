@@ -2,5 +2,6 @@
 
 pub(crate) mod impact;
 pub(crate) mod list;
+pub(crate) mod replicas;
 pub(crate) mod routes;
 pub(crate) mod written;

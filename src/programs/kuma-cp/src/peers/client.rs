@@ -44,8 +44,9 @@ impl ReplicaPeers for CatalogPeers {
         let others = catalog::entries(&state).map(|(entry, _)| entry.address).filter(|address| *address != own);
         let ask = |address: String| {
             let request = client.post(format!("https://{address}{PATH}")).timeout(timeout).json(question);
-            let answer = async { anyhow::Ok(request.send().await?.error_for_status()?.json::<Value>().await?) };
-            answer.map(move |answer| reply(address, answer.map_err(|error| error.root_cause().to_string()))).boxed()
+            send(request)
+                .map(move |answer| reply(address, answer.map_err(|error| error.root_cause().to_string())))
+                .boxed()
         };
         others.map(ask).collect()
     }
@@ -53,6 +54,16 @@ impl ReplicaPeers for CatalogPeers {
     fn count(&self) -> usize {
         catalog::entries(&self.store.snapshot()).count().max(1)
     }
+}
+
+async fn send(request: reqwest::RequestBuilder) -> anyhow::Result<Value> {
+    const ANSWER_LEN_MAX: usize = 64 << 20;
+    let (mut response, mut body) = (request.send().await?.error_for_status()?, Vec::new());
+    while let Some(chunk) = response.chunk().await? {
+        anyhow::ensure!(body.len() + chunk.len() <= ANSWER_LEN_MAX, "its answer is too long");
+        body.extend_from_slice(&chunk);
+    }
+    Ok(serde_json::from_slice(&body)?)
 }
 
 /// Whether a replica still runs at this address.
