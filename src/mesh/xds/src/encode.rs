@@ -40,6 +40,12 @@ fn listener_address(body: &[u8]) -> &[u8] {
     canonical::outermost(body, LISTENER_ADDRESS)
 }
 
+/// Whether an encoded cluster has health checks.
+pub(crate) fn has_health_checks(cluster: &[u8]) -> bool {
+    const HEALTH_CHECKS: u32 = 8;
+    !canonical::outermost(cluster, HEALTH_CHECKS).is_empty()
+}
+
 /// Where the routes of an encoded listener are: its largest virtual host. Without HTTP it is some other field, or `None`.
 pub(crate) fn listener_routes(body: &[u8]) -> Option<Range<usize>> {
     /// `filter_chains`, `filters`, `typed_config`, `value`, `route_config`, `virtual_hosts`.

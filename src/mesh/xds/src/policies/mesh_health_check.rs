@@ -11,17 +11,13 @@ use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::common_lb_config::{LocalityConfigSpecifier, ZoneAwareLbConfig};
 
-pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
-    kind: registry::MESH_HEALTH_CHECK,
-    edits: &[(Part::Outbound, &[Reads::DestinationRules, Reads::Labels])],
-    edit,
-};
+pub(super) const POLICY: PolicyPlugin =
+    PolicyPlugin { kind: registry::MESH_HEALTH_CHECK, edits: &[(Part::Outbound, &[Reads::DestinationRules])], edit };
 
 fn edit(edit: &mut Edit<'_>) {
-    let labels = edit.proxy.labels;
     for (destination, cluster) in edit.set.destination_clusters_mut() {
         let Some(conf) = edit.unapplied.to::<HealthCheckConf>(edit.rules.to.compute(&destination)) else { continue };
-        if let Some(check) = checker::health_check(&conf, cluster.protocol, labels) {
+        if let Some(check) = checker::health_check(&conf, cluster.protocol) {
             cluster.cluster.health_checks.push(check);
         }
         if let Some(fail) = conf.fail_traffic_on_panic {

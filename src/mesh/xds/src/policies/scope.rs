@@ -40,9 +40,7 @@ pub enum Reads {
     DestinationRules,
     /// Its conf for the whole proxy.
     ProxyConf,
-    /// Labels of the Dataplane.
-    Labels,
-    /// Of these, only those that its rule for the destination names as affinity tags.
+    /// The labels of the Dataplane that its rule for the destination names as affinity tags.
     AffinityLabels,
     /// Everything else about the proxy. Proxies cannot share a part that such a policy edits.
     Proxy,
@@ -57,7 +55,7 @@ impl PolicyPlugin {
             Reads::InboundRules => !rules.inbound.is_empty(),
             Reads::DestinationRules => !rules.to.is_empty(),
             Reads::ProxyConf => rules.proxy.is_some(),
-            Reads::Labels | Reads::AffinityLabels | Reads::Proxy => false,
+            Reads::AffinityLabels | Reads::Proxy => false,
         });
         Some(if has_rules { reads } else { &[] })
     }
@@ -111,9 +109,7 @@ impl PolicyPlugin {
             Part::Inbounds => {
                 ProxyTraits { trust_domains: proxy.trust_domains, inbounds: proxy.inbounds, ..nobody(proxy) }
             }
-            Part::Outbound | Part::Endpoints
-                if reads.contains(&Reads::Labels) || reads.contains(&Reads::AffinityLabels) =>
-            {
+            Part::Outbound | Part::Endpoints if reads.contains(&Reads::AffinityLabels) => {
                 ProxyTraits { labels: proxy.labels, ..nobody(proxy) }
             }
             Part::Outbound | Part::Endpoints => nobody(proxy),

@@ -44,7 +44,7 @@ impl ProxyContext<'_> {
                     Reads::DestinationRules => (rules.kind, policies.digests(&rules.to)).hash(&mut hasher),
                     Reads::ProxyConf => proxy_conf(rules).hash(&mut hasher),
                     // This part belongs to one proxy, and is made again whenever the proxy changes.
-                    Reads::Labels | Reads::AffinityLabels | Reads::Proxy => {}
+                    Reads::AffinityLabels | Reads::Proxy => {}
                 }
             }
         }
@@ -73,7 +73,6 @@ impl ProxyContext<'_> {
             .map(|(r, _)| proxy_conf(r))
             .collect();
         let resource = &self.entry.resource;
-        let labels = is_read(Reads::Labels).then_some(&resource.meta.labels);
         let proxy = is_read(Reads::Proxy).then(|| {
             let collectors: Vec<_> = self
                 .otel_backends
@@ -83,7 +82,7 @@ impl ProxyContext<'_> {
             let dataplane = (&resource.key.name, &resource.meta.labels, resource.spec.json());
             (dataplane, &self.inputs.metadata, &self.trust_domains, collectors)
         });
-        digest((confs, labels, proxy))
+        digest((confs, proxy))
     }
 }
 

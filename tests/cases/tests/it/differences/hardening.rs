@@ -16,6 +16,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     paced_accepts,
     forged_identities,
     health_checks,
+    health_checks_without_tags,
     logged_path,
     private_sockets,
     no_external_names_at_inbounds,
@@ -134,6 +135,16 @@ fn forged_identities(_: &str, manager: &mut Value) {
             "@type": format!("{EXTENSIONS}.http.early_header_mutation.header_mutation.v3.HeaderMutation"),
             "mutations": [{"removeOnMatch": {"keyMatcher": names}}],
         }}]);
+    }
+}
+
+/// A health check does not send the labels of its proxy to the server. So proxies also share their clusters.
+fn health_checks_without_tags(_: &str, cluster: &mut Value) {
+    let Some(Value::Object(check)) = cluster.pointer_mut("/healthChecks/0/httpHealthCheck") else { return };
+    let Some(Value::Array(headers)) = check.get_mut("requestHeadersToAdd") else { return };
+    headers.retain(|added| added["header"]["key"] != "x-kuma-tags");
+    if headers.is_empty() {
+        check.remove("requestHeadersToAdd");
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use model::Labels;
 use model::kinds::duration::GoDuration;
 use model::kinds::headers::HeaderKeyValue;
 use model::kinds::mesh_health_check::{GrpcCheck, HealthCheckConf, HttpCheck, TcpCheck};
@@ -15,7 +14,6 @@ use crate::envoy::core::{HeaderValueOption, HealthCheck, TypedExtensionConfig};
 use crate::envoy::types::{CodecClientType, Int64Range};
 use crate::envoy::{BoolValue, UInt32Value, duration, pack};
 use crate::generators::envoy_builders::{added_header, header_option};
-use crate::generators::outbound::kuma_tags;
 use crate::protocol::Protocol;
 use envoy_types::pb::envoy::extensions::health_check::event_sinks::file::v3::HealthCheckEventFileSink;
 
@@ -25,8 +23,8 @@ const UNHEALTHY_THRESHOLD: i32 = 5;
 const HEALTHY_THRESHOLD: i32 = 1;
 
 /// The health check for a protocol; `None` when the conf has none.
-pub(super) fn health_check(conf: &HealthCheckConf, protocol: Protocol, labels: &Labels) -> Option<HealthCheck> {
-    let checker = checker(conf, protocol, labels)?;
+pub(super) fn health_check(conf: &HealthCheckConf, protocol: Protocol) -> Option<HealthCheck> {
+    let checker = checker(conf, protocol)?;
     let span = |span: Option<GoDuration>| span.map(|span| duration(span.to_std()));
     // Validation rejects negative numbers.
     let number = |value: i32| u32::try_from(value).unwrap_or_default();
@@ -53,12 +51,12 @@ pub(super) fn health_check(conf: &HealthCheckConf, protocol: Protocol, labels: &
 }
 
 /// The checker for a protocol. If it is disabled, the TCP checker is used.
-fn checker(conf: &HealthCheckConf, protocol: Protocol, labels: &Labels) -> Option<HealthChecker> {
+fn checker(conf: &HealthCheckConf, protocol: Protocol) -> Option<HealthChecker> {
     let enabled = |disabled: Option<bool>| disabled != Some(true);
     let tcp = || conf.tcp.as_ref().filter(|tcp| enabled(tcp.disabled)).map(tcp_checker);
     match protocol {
         Protocol::Http | Protocol::Http2 => match conf.http.as_ref()? {
-            http if enabled(http.disabled) => Some(http_checker(http, protocol, labels)),
+            http if enabled(http.disabled) => Some(http_checker(http, protocol)),
             _ => tcp(),
         },
         Protocol::Grpc => match conf.grpc.as_ref()? {
@@ -91,14 +89,11 @@ fn grpc_checker(conf: &GrpcCheck) -> HealthChecker {
     })
 }
 
-fn http_checker(conf: &HttpCheck, protocol: Protocol, labels: &Labels) -> HealthChecker {
+fn http_checker(conf: &HttpCheck, protocol: Protocol) -> HealthChecker {
     let codec = if protocol == Protocol::Http2 { CodecClientType::Http2 } else { CodecClientType::Http1 };
     let exactly = |status: &i32| Int64Range { start: i64::from(*status), end: i64::from(*status) + 1 };
     let mut headers = Vec::new();
     let mut host = String::new();
-    if !labels.is_empty() {
-        headers.push(added_header("x-kuma-tags", &kuma_tags(labels)));
-    }
     if let Some(additions) = &conf.request_headers_to_add {
         let is_host = |header: &&HeaderKeyValue| header.is_host();
         if let Some(given) = additions.set.iter().chain(&additions.add).flatten().find(is_host) {

@@ -136,4 +136,8 @@ fn the_memory_estimate_is_close_to_a_measurement_and_only_warns() {
     world.set_memory("web", 384 << 20);
     assert!(config.memory_warning(&world.inputs("web").metadata).unwrap().contains("MeshScope"));
     assert!(world.config("web").unwrap() == config);
+
+    world.set_memory("web", 512 << 20);
+    world.put(&policy("MeshHealthCheck", "p", &json!({"kind": "Mesh"}), &json!({"http": {"path": "/"}})));
+    assert!(world.config("web").unwrap().memory_warning(&world.inputs("web").metadata).is_some());
 }
