@@ -9,13 +9,12 @@ use model::labels::Site;
 use model::{Spec, Violations};
 use server::tls_files::TlsFiles;
 use settings::{SettingsError, SettingsTree};
-use store::{QuotaTracker, Store};
 use tokio_util::sync::CancellationToken;
 
 use crate::certificate::{CertificateKeeper, CertificateSettings, KeeperError};
 use crate::endpoints::router;
 use crate::server::{BindError, WebhookServer};
-use crate::webhook::{Webhook, WebhookSettings, Webhooks};
+use crate::webhook::{QuotaCheck, Webhook, WebhookSettings, Webhooks};
 
 /// Why a control plane cannot serve webhooks.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +53,7 @@ impl ControlPlaneWebhooks {
         site: Site,
         rules_of_envoy: fn(&Spec) -> Violations,
         work_dir: &Path,
-        quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
+        quotas: Option<QuotaCheck>,
     ) -> Result<Self, WebhookStartError> {
         let mut settings = WebhookSettings::read(tree, site, rules_of_envoy)?;
         let address = server_address(tree)?;

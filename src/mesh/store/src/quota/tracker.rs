@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::kinds::dataplane::Registration;
-use model::labels::{MANAGED_BY, NAMESPACE, ORIGIN, Site};
+use model::labels::{MANAGED_BY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, Site};
 use model::registry::DATAPLANE;
 use model::{Key, Labels, Resource, Spec};
 
@@ -16,8 +16,8 @@ use crate::{Op, Revision, State, StatusChange, Txn};
 pub struct QuotaTracker {
     namespace: Quota,
     token: Quota,
-    /// The `kuma.io/origin` of the resources that are written at this control plane.
-    origin: &'static str,
+    /// Whether this is a global control plane. That decides which resources are copies.
+    is_global: bool,
     counted: Arc<Mutex<Counted>>,
 }
 
@@ -30,7 +30,7 @@ struct Counted {
 impl QuotaTracker {
     /// A tracker with these quotas for each namespace and each token.
     pub fn new(site: &Site, namespace: Quota, token: Quota) -> Self {
-        Self { namespace, token, origin: site.origin(), counted: Arc::default() }
+        Self { namespace, token, is_global: matches!(site, Site::Global), counted: Arc::default() }
     }
 
     /// Whether it limits nothing.
@@ -70,7 +70,7 @@ impl QuotaTracker {
             return Some(Tenant::Token(registration.token_id.clone()));
         }
         let namespace = labels.get(NAMESPACE);
-        let is_copy = labels.get(ORIGIN).is_some_and(|origin| origin != self.origin);
+        let is_copy = labels.get(ORIGIN).is_some_and(|origin| (origin == ORIGIN_GLOBAL) != self.is_global);
         let is_written = key.kind.is_policy
             || key.kind.is_destination && !labels.contains_key(MANAGED_BY)
             || key.kind == DATAPLANE && namespace.is_none();
