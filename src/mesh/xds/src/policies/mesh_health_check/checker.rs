@@ -13,7 +13,7 @@ use crate::envoy::core::health_check::{
 use crate::envoy::core::{HeaderValueOption, HealthCheck, TypedExtensionConfig};
 use crate::envoy::types::{CodecClientType, Int64Range};
 use crate::envoy::{BoolValue, UInt32Value, duration, pack};
-use crate::generators::envoy_builders::{added_header, header_option};
+use crate::generators::envoy_builders::header_option;
 use crate::protocol::Protocol;
 use envoy_types::pb::envoy::extensions::health_check::event_sinks::file::v3::HealthCheckEventFileSink;
 

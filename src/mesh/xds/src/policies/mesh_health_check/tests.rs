@@ -46,8 +46,8 @@ fn lists_of_values_become_headers_of_their_own() {
     );
     let headers = api[0]["httpHealthCheck"]["requestHeadersToAdd"].as_array().expect("headers").clone();
     let named: Vec<_> = headers.iter().map(|h| (h["header"]["key"].clone(), h["header"]["value"].clone())).collect();
-    assert_eq!(named[1..], [(json!("b"), json!("3")), (json!("a"), json!("1")), (json!("a"), json!("2"))]);
-    assert_eq!(headers[2]["appendAction"], "OVERWRITE_IF_EXISTS_OR_ADD");
+    assert_eq!(named, [(json!("b"), json!("3")), (json!("a"), json!("1")), (json!("a"), json!("2"))]);
+    assert_eq!(headers[1]["appendAction"], "OVERWRITE_IF_EXISTS_OR_ADD");
 }
 
 #[test]
