@@ -9,12 +9,13 @@ use model::labels::Site;
 use model::{Spec, Violations};
 use server::tls_files::TlsFiles;
 use settings::{SettingsError, SettingsTree};
+use store::{QuotaTracker, Store};
 use tokio_util::sync::CancellationToken;
 
 use crate::certificate::{CertificateKeeper, CertificateSettings, KeeperError};
 use crate::endpoints::router;
 use crate::server::{BindError, WebhookServer};
-use crate::webhook::{QuotaCheck, Webhook, WebhookSettings, Webhooks};
+use crate::webhook::{Webhook, WebhookSettings, Webhooks};
 
 /// Why a control plane cannot serve webhooks.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +54,7 @@ impl ControlPlaneWebhooks {
         site: Site,
         rules_of_envoy: fn(&Spec) -> Violations,
         work_dir: &Path,
-        quotas: Option<QuotaCheck>,
+        quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
     ) -> Result<Self, WebhookStartError> {
         let mut settings = WebhookSettings::read(tree, site, rules_of_envoy)?;
         let address = server_address(tree)?;

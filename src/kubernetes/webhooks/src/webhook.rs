@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kubernetes_convert::admission::{self, AdmissionRequest, AdmissionSettings, Allowance, Refusal};
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
-use model::{Key, Labels, Spec};
+use store::{QuotaTracker, Store, Txn};
 
 use crate::body::check_room;
 use crate::cluster::{ClusterReadError, ClusterReader};
@@ -67,15 +67,12 @@ pub struct WebhookSettings {
     pub transparent_proxy_config_map: String,
 }
 
-/// Checks that a resource fits into the quota of its namespace. The error is the message for the user.
-pub type QuotaCheck = Box<dyn Fn(Key, Labels, Spec) -> Result<(), String> + Send + Sync>;
-
 /// Answers the requests of all webhooks.
 pub struct Webhooks {
     pub(crate) settings: WebhookSettings,
     pub(crate) cluster: Arc<dyn ClusterReader>,
     lists: SharedLists,
-    quotas: Option<QuotaCheck>,
+    quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
 }
 
 impl std::fmt::Debug for Webhooks {
@@ -90,9 +87,9 @@ impl Webhooks {
         Self { settings, cluster, lists: SharedLists::new(), quotas: None }
     }
 
-    /// Enforces the quotas of namespaces, and warns of policies that select none of them.
+    /// Enforces the quotas of namespaces for the resources in this store, and warns of policies that select none of them.
     #[must_use]
-    pub fn with_store(self, quotas: Option<QuotaCheck>) -> Self {
+    pub fn with_store(self, quotas: Option<(QuotaTracker, Arc<dyn Store>)>) -> Self {
         Self { quotas, ..self }
     }
 
@@ -130,11 +127,13 @@ impl Webhooks {
     }
 
     fn check_quota(&self, request: &AdmissionRequest) -> Result<(), Refusal> {
-        let Some(check) = self.quotas.as_ref().filter(|(quotas, _)| !quotas.is_off()) else { return Ok(()) };
+        let Some((quotas, store)) = self.quotas.as_ref().filter(|(quotas, _)| !quotas.is_off()) else { return Ok(()) };
         let Some((key, labels, spec)) = admission::written_by_tenant(request, &self.settings.admission) else {
             return Ok(());
         };
-        check(key, labels, spec).map_err(Refusal::Denied)
+        quotas
+            .check(&store.snapshot(), &Txn::new().put(key, labels, spec))
+            .map_err(|error| Refusal::Denied(error.to_string()))
     }
 
     fn policy_warnings(&self, request: &AdmissionRequest) -> Vec<String> {

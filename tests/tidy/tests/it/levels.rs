@@ -45,7 +45,7 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("kubernetes-store", &["kube", "openraft", "sled", "axum"]),
     ("actors", &["axum", "openraft", "sled", "kubernetes-client"]),
     ("kubernetes-convert", &["tokio", "rand", "envoy-types", "openraft", "sled"]),
-    ("webhooks", &["store", "xds", "envoy-types"]),
+    ("webhooks", &["xds", "envoy-types"]),
     ("api", &["openraft", "sled", "actix"]),
     ("kumactl", &["store", "xds", "actors", "openraft"]),
     ("kuma-injector", &["store", "xds", "actors", "openraft", "envoy-types"]),

@@ -169,10 +169,7 @@ async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
     store.commit(Txn::new().put(model::Key::new(kind, "default", "slow.shop"), labels, spec)).await.unwrap();
     let one_object = Quota::new(|count| usize::from(count == "objects"));
     let quotas = QuotaTracker::new(&settings.admission.site, one_object, Quota::default());
-    let check: webhooks::QuotaCheck = Box::new(move |key, labels, spec| {
-        quotas.check(&store.snapshot(), &Txn::new().put(key, labels, spec)).map_err(|error| error.to_string())
-    });
-    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some(check));
+    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some((quotas, store)));
     for (operation, namespace, name, is_refused) in [
         ("CREATE", "shop", "new", true),
         ("UPDATE", "shop", "slow", false),
@@ -192,10 +189,7 @@ async fn a_namespace_at_its_quota_can_change_its_resources_but_add_none() {
 async fn a_policy_in_a_namespace_without_proxies_gets_a_warning() {
     let (settings, store) = (crate::serving::settings(), Arc::new(MemoryStore::new()) as Arc<dyn Store>);
     let quotas = QuotaTracker::new(&settings.admission.site, Quota::default(), Quota::default());
-    let check: webhooks::QuotaCheck = Box::new(move |key, labels, spec| {
-        quotas.check(&store.snapshot(), &Txn::new().put(key, labels, spec)).map_err(|error| error.to_string())
-    });
-    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some(check));
+    let webhooks = webhooks::Webhooks::new(settings, Arc::new(Objects::installed())).with_store(Some((quotas, store)));
     let mut policy = timeout("1h");
     policy["metadata"]["labels"] = json!({"k8s.kuma.io/namespace": "shop", "kuma.io/policy-role": "consumer"});
     let request = serde_json::from_value(review("CREATE", "shop", policy)["request"].take()).unwrap();

@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use kubernetes_client::KubernetesApi;
 use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::{Spec, Violations};
-use store::{QuotaTracker, Store, Txn};
-use webhooks::{ControlPlaneWebhooks, QuotaCheck};
+use store::Store;
+use webhooks::ControlPlaneWebhooks;
 use xds::policies::mesh_proxy_patch;
 
 use crate::settings::Settings;
@@ -21,7 +21,7 @@ pub(super) async fn bind(
     store: Arc<dyn Store>,
     settings: &Settings,
 ) -> Result<ControlPlaneWebhooks> {
-    let quotas = quota_check(settings.quotas(), store);
+    let quotas = Some((settings.quotas(), store));
     let bound =
         ControlPlaneWebhooks::bind(api, &settings.tree, settings.site(), rules_of_envoy, &settings.work_dir, quotas)
             .await;
@@ -31,13 +31,4 @@ pub(super) async fn bind(
 /// What only Envoy's own definitions can tell of a spec.
 fn rules_of_envoy(spec: &Spec) -> Violations {
     spec.get::<MeshProxyPatch>().map(mesh_proxy_patch::faults).unwrap_or_default()
-}
-
-fn quota_check(quotas: QuotaTracker, store: Arc<dyn Store>) -> Option<QuotaCheck> {
-    if quotas.is_off() {
-        return None;
-    }
-    Some(Box::new(move |key, labels, spec| {
-        quotas.check(&store.snapshot(), &Txn::new().put(key, labels, spec)).map_err(|error| error.to_string())
-    }))
 }
