@@ -45,7 +45,7 @@ fn edited(mut config: Value) -> Value {
     if config.to_string().contains("self_zoneingress_") {
         differences.push(hardening::ingress_limits);
     }
-    differences.push(released::no_service_label);
+    differences.push(released::no_reserved_labels);
     let types = config.as_object_mut().into_iter().flatten();
     for (name, resource) in types.filter_map(|(_, resources)| resources.as_object_mut()).flatten() {
         differences.iter().for_each(|difference| apply(*difference, name, resource));

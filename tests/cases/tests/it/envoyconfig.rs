@@ -92,7 +92,7 @@ fn zone_proxies_run_what_kumas_do() {
     let external = json!({
         "type": "MeshExternalService", "name": "mes-zone-proxy",
         "labels": {
-            "kuma.io/origin": "zone", "kuma.io/access": "external", "kuma.io/display-name": "mes-zone-proxy",
+            "kuma.io/origin": "zone", "access": "external", "kuma.io/display-name": "mes-zone-proxy",
         },
         "spec": {
             "match": {"type": "HostnameGenerator", "port": 80, "protocol": "http"},

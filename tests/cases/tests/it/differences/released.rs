@@ -44,9 +44,12 @@ fn longer_inbound_timeouts(name: &str, value: &mut Value) {
     }
 }
 
-/// A Dataplane can no longer be written with the label `kuma.io/service`.
-pub(super) fn no_service_label(_: &str, value: &mut Value) {
+/// Unknown labels under `kuma.io/` are refused. The fixtures omit `kuma.io/service`, and use `access` without the prefix.
+pub(super) fn no_reserved_labels(_: &str, value: &mut Value) {
     value.as_object_mut().and_then(|tags| tags.remove("kuma.io/service"));
+    if let Some(access) = value.as_object_mut().and_then(|tags| tags.remove("kuma.io/access")) {
+        value["access"] = access;
+    }
     if let Some((before, rest)) = text(&value["value"]).split_once("&kuma.io/service=") {
         value["value"] = json!(format!("{before}{}", rest.split_once('&').unwrap_or_default().1));
     }

@@ -110,6 +110,10 @@ impl World {
         });
         if is_transparent {
             metadata["dataplane.dns.port"] = Value::from("15053");
+            // As an agent of Kuma 3.1 sends it, without feature flags.
+            metadata["transparentProxy"] = json!({"ipFamilyMode": "dualstack", "redirect": {
+                "inbound": {"enabled": true, "port": 15006}, "outbound": {"enabled": true, "port": 15001},
+            }});
         }
         let spec = registry::DATAPLANE_INSIGHT.codec.admit(json!({"metadata": metadata}))?;
         let key = Key::new(registry::DATAPLANE_INSIGHT, self.mesh, proxy.name);

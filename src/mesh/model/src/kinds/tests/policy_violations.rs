@@ -359,7 +359,7 @@ fn passthrough() {
             (
                 with(
                     json!([{"type": "IP", "value": "x"}, {"type": "CIDR", "value": "10.0.0.1"}, {"type": "Domain", "value": "*a.b"},
-                    {"type": "Domain", "value": "*.a.b", "protocol": "http"}, {"type": "IP", "value": "10.0.0.1", "protocol": "mysql"}]),
+                    {"type": "Domain", "value": "*.a.b", "protocol": "http"}, {"type": "IP", "value": "10.0.0.2", "protocol": "mysql"}]),
                 ),
                 "spec.default.appendMatch[0].value: provided IP has incorrect value; \
                  spec.default.appendMatch[1].value: provided CIDR has incorrect value; \
