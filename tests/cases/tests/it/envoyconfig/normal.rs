@@ -97,6 +97,8 @@ fn normalise_diff(ops: &mut Vec<Value>) {
         op["op"] != "test"
             && !path.ends_with("maxDirectResponseBodySizeBytes")
             && !path.ends_with("system_dynamicconfig")
+            // The golden files hide these values.
+            && !path.ends_with("/statPrefix")
     });
     ops.sort_by(|a, b| {
         let key = |op: &Value| (op["path"].to_string(), op["op"] != "remove");
