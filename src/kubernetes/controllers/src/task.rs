@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::actions::Sidecars;
 use crate::events::Report;
-use crate::plan::Plan;
+use crate::plan::{Change, Plan};
 use crate::write::{WriteError, Written, write};
 
 /// What came out of a task.

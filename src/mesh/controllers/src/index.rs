@@ -14,8 +14,8 @@ use model::registry::{
     MESH_SERVICE, MESH_TRUST, SECRET, WORKLOAD,
 };
 use model::{Change, Key, Labels, Resource};
+use policy::label_index::{LabelIndex, SelectorIndex};
 use store::State;
-use xds::view::label_index::{LabelIndex, SelectorIndex};
 
 use super::backend_refs::REFERRING;
 use super::hostname_claims::{Generators, HostnameClaims};

@@ -14,6 +14,7 @@ pub mod backend;
 pub mod conf;
 pub mod destinations;
 pub mod inbound;
+pub mod label_index;
 pub mod matches_hash;
 pub mod merge;
 pub mod mesh_rules;

@@ -48,15 +48,6 @@ fn timeout(labels: Value) -> Value {
         "spec": {"to": [{"targetRef": {"kind": "Mesh"}, "default": {"idleTimeout": "1h"}}]}, "status": {"x": 1}})
 }
 
-fn object(kind: &str, labels: Value, spec: Value) -> Value {
-    let metadata = json!({"name": "s", "labels": labels});
-    let mut object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec});
-    if kind == "Dataplane" {
-        object["mesh"] = "default".into();
-    }
-    object
-}
-
 fn patched(object: &Value, allowance: &Allowance) -> Value {
     let mut object = object.clone();
     let patch: json_patch::Patch = serde_json::from_value(allowance.patch.clone().into()).unwrap();

@@ -7,10 +7,10 @@ use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
 use model::{Labels, Resource};
+use policy::label_index::LabelIndex;
 use policy::selection::{Selection, select};
 use policy::{Policy, PolicyRole, ProxySubject};
 
-use super::label_index::LabelIndex;
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
 use crate::encode::OwnFields;

@@ -9,9 +9,9 @@ use model::kinds::mesh_external_service::{MeshExternalService, MeshExternalServi
 use model::kinds::mesh_multi_zone_service::{MeshMultiZoneService, MeshMultiZoneServiceStatus};
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector, MeshServiceStatus, ServiceState, TlsStatus};
 use model::{Key, Kind, Kri, Labels, Resource, registry};
+use policy::label_index::SelectorIndex;
 
 use super::dataplanes::labels_of;
-use super::label_index::SelectorIndex;
 use crate::protocol::Protocol;
 
 /// A port of a destination.

@@ -13,7 +13,6 @@ mod destinations;
 mod endpoints;
 mod fold;
 mod identities;
-pub mod label_index;
 mod mesh_view;
 mod policies;
 pub(crate) mod reachable_backends;

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use imbl::OrdMap;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
 use policy::backend::of_route;
+use policy::label_index::SelectorIndex;
 use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRules, RuleOrigin};
 
-use super::label_index::SelectorIndex;
 use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 
 /// Policies that send traffic to other destinations than their target.

@@ -6,10 +6,10 @@ use std::sync::{Arc, OnceLock};
 use imbl::{OrdMap, OrdSet};
 use model::Labels;
 use policy::Shadow;
+use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 
 use crate::proxy_config::digest::{InputsHash, digest};
-use crate::view::label_index::SelectorIndex;
 use crate::view::vips::vip_outbounds;
 use crate::view::{
     DESTINATION_KINDS, DataplaneEntry, Destination, MeshView, Outbounds, Port, ReachableBackends, Touched,
