@@ -35,8 +35,7 @@ fn writers_on_universal_get_these_labels() {
     assert_eq!(computed(registry::MESH, "", &zone, &[]), on_mesh);
     let multi_zone = labels(&[(DISPLAY_NAME, "n"), (MESH, "m"), (ORIGIN, "zone")]);
     assert_eq!(computed(registry::MESH_MULTI_ZONE_SERVICE, "m", &zone, &[]), multi_zone);
-    let global =
-        labels(&[(DISPLAY_NAME, "n"), (MESH, "m"), (ORIGIN, "global"), (POLICY_ROLE, "system"), ("team", "a")]);
+    let global = labels(&[(DISPLAY_NAME, "n"), (MESH, "m"), (ORIGIN, "global"), ("team", "a")]);
     let given = [("team", "a"), (ORIGIN, "zone"), (DISPLAY_NAME, "other")];
     assert_eq!(computed(registry::MESH_TIMEOUT, "m", &Site::Global, &given), global);
 }
