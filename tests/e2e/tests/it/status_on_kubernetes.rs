@@ -76,6 +76,8 @@ async fn replicas_on_kubernetes_report_on_each_others_proxies() -> Result<()> {
     cluster.install_definitions().await?;
     let mut first = start(&sandbox, &cluster, "first").await?;
     let mut second = start(&sandbox, &cluster, "second").await?;
+    // On Kubernetes, a mesh gets its signing key a moment after it is created.
+    eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
     let _proxy =
         Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;
     let kumactl = Kumactl::of(&sandbox, &first).await?;
