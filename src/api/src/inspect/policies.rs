@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Kind, Kri, registry};
-use policy::matches_hash::matches_hash;
+use policy::outbound::matches_hash::matches_hash;
 use policy::{InboundKey, InboundRule, ResourceRule, ResourceRules};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -15,7 +15,6 @@ pub mod conf;
 pub mod destinations;
 pub mod inbound;
 pub mod label_index;
-pub mod matches_hash;
 pub mod merge;
 pub mod mesh_rules;
 pub mod outbound;

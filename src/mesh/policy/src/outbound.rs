@@ -1,6 +1,7 @@
 //! Rules for outgoing traffic.
 
 mod authors;
+pub mod matches_hash;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,10 +10,10 @@ use model::kinds::target_ref::{RefKind, TargetRef};
 use model::{Labels, Resource, registry};
 use serde_json::Value;
 
+use self::matches_hash::matches_hash;
 use crate::conf::{Conf, memory_of};
 use crate::destinations::{PolicyTarget, PolicyTargets};
 use crate::inbound::RuleOrigin;
-use crate::matches_hash::matches_hash;
 use crate::merge::{Strategy, merge, strategy};
 use crate::policy::{Policy, PolicyRole};
 use crate::set::{PolicySet, ToEntry};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use model::Unapplied;
 use model::kinds::mesh_http_route::HttpRouteRule;
 use policy::ResourceRule;
-use policy::matches_hash::matches_hash;
+use policy::outbound::matches_hash::matches_hash;
 use serde::Deserialize;
 
 use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
