@@ -96,6 +96,8 @@ async fn write_images(directory: &Path) -> Result<()> {
 fn image(program: &Path, command: &[&str]) -> Result<Image> {
     let mut files = Files::default();
     files.add_program(program, command.first().copied().unwrap_or_default())?;
+    // Brings the dynamic loader, which the packaged kubectl needs although ldd lists none for it.
+    files.add_program(&find_program("true", "coreutils")?, "/usr/bin/true")?;
     files.add_shared_directory("/tmp");
     // An HTTP client wants to see authorities, also if it needs none.
     files.add_own("/etc/ssl/certs/ca-certificates.crt", "ca-certificates")?;
