@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::addresses::{Found, HostName};
 use crate::context::SharedContext;
 
-/// At most this many results wait for the actor at most.
+/// At most this many results wait for the actor.
 pub(super) const FOUND_LEN_MAX: usize = 256;
 
 /// The lookups of one mesh that have no result yet. They end when this is dropped.

@@ -20,7 +20,7 @@ use crate::history::{Asked, History, Operation, Seen, Told};
 
 const CLIENTS: u64 = 4;
 
-/// At most this many values are written into a few resources; then others take their place.
+/// This many values are written into a few resources; then others take their place.
 const VALUES_OF_AGE: u64 = 200;
 const KEYS_OF_AGE: u64 = 4;
 

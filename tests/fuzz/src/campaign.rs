@@ -24,7 +24,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub enum Length {
     /// So long.
     Time(Duration),
-    /// At most this many inputs, so that a seed repeats the run everywhere.
+    /// This many inputs, so that a seed repeats the run everywhere.
     Inputs(u64),
 }
 

@@ -22,6 +22,9 @@ pub enum QuestionError {
     /// What the zone says.
     #[error("{0}")]
     Refused(String),
+    /// It runs Kuma, whose protocol does not have the question.
+    #[error("{0}")]
+    Unsupported(String),
 }
 
 /// An answer, and the permits for its memory.

@@ -43,7 +43,7 @@ pub(crate) enum StreamEnd {
 
 const NONCE_LEN_MAX: usize = 128;
 
-/// At most this many messages may wait to be sent on a stream. Of each kind at most one waits for its answer, so the other side
+/// At most this many messages may wait to be sent on a stream. Of each kind one waits for its answer, so the other side
 /// never lets as many wait while it reads.
 pub(crate) const QUEUE_LEN_MAX: usize = 256;
 

@@ -23,7 +23,7 @@ use cluster::{Cluster, Owner, RouteNews};
 use discovery::ServedKinds;
 use inputs::{RoutePlan, plan};
 
-/// At most this many changes are taken at most between two conversions.
+/// At most this many changes are taken between two conversions.
 const NEWS_MAX: usize = 256;
 
 /// Keeps the MeshHTTPRoutes of all routes, while this process leads. A cluster without the Gateway API has none.

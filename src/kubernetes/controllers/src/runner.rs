@@ -29,9 +29,9 @@ use crate::view::ClusterView;
 use crate::work::{Work, source_of};
 use crate::{gateway_api, network_definitions};
 
-/// At most this many changes of the cluster wait at most; then the API server waits with others.
+/// At most this many changes of the cluster wait; then the API server waits with others.
 const NEWS_MAX: usize = 256;
-/// At most this many collections are followed.
+/// This many collections are followed.
 const COLLECTIONS: usize = 5;
 /// Beyond `concurrency`, tasks can begin up to so many times that number, see [`Running::has_room`].
 const OVERFLOW: usize = 4;

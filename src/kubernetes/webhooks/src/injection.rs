@@ -14,7 +14,7 @@ use crate::cluster::{ClusterReadError, types};
 use crate::facts::{metadata, namespace_labels};
 use crate::webhook::{Webhooks, unreadable};
 
-/// At most this many ContainerPatches a Pod may name. Each is a request to the API server, and everybody can send a review.
+/// Maximum number of ContainerPatches of a Pod. Each is a request to the API server, and everybody can send a review.
 const PATCHES_MAX: usize = 32;
 
 /// What the injector knows of the cluster.

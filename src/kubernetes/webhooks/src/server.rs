@@ -24,7 +24,7 @@ const LIMITS: GateLimits = GateLimits {
     buffered_bytes: 64 << 20,
     groups_ipv6: false,
 };
-/// At most this many connections remain with little memory.
+/// This many connections remain with little memory.
 const CONNECTIONS_MIN: usize = 768;
 /// Timeout of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,7 +13,7 @@ use serde_saphyr::granit_parser::{Event, Parser, ScanError};
 const TAG_LEN_MAX: usize = 64;
 /// The reader refuses deeper texts too.
 const DEPTH_MAX: usize = 128;
-/// At most this many bytes of a scalar count as another node.
+/// This many bytes of a scalar count as another node.
 const BYTES_OF_NODE: usize = 256;
 
 /// Why a text is not given to the reader.

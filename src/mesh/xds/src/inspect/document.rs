@@ -16,7 +16,7 @@ use crate::proxy_config::{EncodedResource, ProxyConfig};
 const VALUES_MAX: usize = 100_000;
 /// The same for each side of a difference, whose operations are further copies.
 const COMPARED_VALUES_MAX: usize = VALUES_MAX / 4;
-/// At most this many bytes of a resource count as another value.
+/// This many bytes of a resource count as another value.
 const BYTES_OF_VALUE: usize = 64;
 
 /// The answer of `_config`: `xds` by type URL and name, and perhaps a `diff`. Writing it fails if a resource is too large or malformed.

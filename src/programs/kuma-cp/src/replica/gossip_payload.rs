@@ -40,7 +40,7 @@ impl GossipPayload {
         }
     }
 
-    /// Reads the payload of another control plane. Fields that an older version does not send are empty.
+    /// Reads the payload of another control plane. Missing fields are empty.
     pub(crate) fn read(payload: &serde_json::Value) -> Self {
         Self::deserialize(payload).unwrap_or_default()
     }

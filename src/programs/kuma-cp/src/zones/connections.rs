@@ -45,6 +45,7 @@ impl ZoneConnections for Connections {
                 Ok(None) => ZoneReply::Unconcerned,
                 Err(QuestionError::NotConnected(_)) => ZoneReply::NotConnected,
                 Err(QuestionError::Refused(why)) => ZoneReply::Refused(why),
+                Err(QuestionError::Unsupported(why)) => ZoneReply::Unsupported(why),
             }
         }
         .boxed()

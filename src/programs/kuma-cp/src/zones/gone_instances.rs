@@ -32,7 +32,7 @@ impl GlobalInstances for Instances {
             for member in replica.member_reports().await.into_iter().filter(|member| member.id != own_id) {
                 let note = member.report.map(|report| GossipPayload::read(&report.note));
                 let instance = note.map(|note| note.instance).unwrap_or_default();
-                // It does not answer, has just started, or runs an older version.
+                // It does not answer, or has just started.
                 if instance.is_empty() {
                     live.is_complete = false;
                 } else {

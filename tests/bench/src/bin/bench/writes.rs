@@ -43,7 +43,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<Value> {
     Ok(figures)
 }
 
-/// At most this many writers, each of which writes again when it was acknowledged.
+/// This many writers, each of which writes again when it was acknowledged.
 async fn measure(store: &RaftStore, writers: u64, seconds: u64) -> Result<Value> {
     let stop = Arc::new(AtomicBool::new(false));
     let start = Instant::now();

@@ -14,7 +14,7 @@ use crate::scenarios::rounds::Rounds;
 use crate::target::Target;
 use crate::usage::Usage;
 
-/// At most this many more proxies connect at once, none of them of the first service, one of whose endpoints moves
+/// This many more proxies connect at once, none of them of the first service, one of whose endpoints moves
 /// all the time. What is counted is that endpoint, at those who were there before.
 pub(crate) async fn storm_change(target: &Target, fleet: &Fleet, plan: &Plan) -> Result<Value> {
     let (settled, board) = (fleet.len(), Arc::clone(&fleet.board));
