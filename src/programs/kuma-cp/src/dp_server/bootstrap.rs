@@ -46,6 +46,8 @@ pub(crate) struct BootstrapService {
     pub(crate) params: BootstrapParams,
     /// Whether proxies must have a token.
     pub(crate) token_required: bool,
+    /// Whether inline Dataplanes may have any labels.
+    pub(crate) trust_inline_dataplanes: bool,
 }
 
 /// Why a request is refused.
@@ -151,7 +153,7 @@ impl BootstrapService {
         let subject = if request.dataplane_resource.is_empty() {
             stored(&state, &request)?
         } else {
-            brought_along(&state, &request)?
+            brought_along(&state, &request, self.trust_inline_dataplanes)?
         };
         if state.get(&Key::global(MESH, &request.mesh)).is_none() {
             return Err(BootstrapError::NotFound);
@@ -217,7 +219,7 @@ fn check_length(dataplane: &str) -> Result<(), BootstrapError> {
     violations.into_result().map_err(BootstrapError::Invalid)
 }
 
-fn brought_along(state: &Snapshot, request: &BootstrapRequest) -> Result<Subject, BootstrapError> {
+fn brought_along(state: &Snapshot, request: &BootstrapRequest, is_trusted: bool) -> Result<Subject, BootstrapError> {
     check_length(&request.dataplane_resource)?;
     let unreadable = |e: &dyn std::fmt::Display| BootstrapError::UnreadableDataplane(e.to_string());
     let document = model::yaml::read(&request.dataplane_resource).map_err(|e| unreadable(&e))?;
@@ -234,6 +236,10 @@ fn brought_along(state: &Snapshot, request: &BootstrapRequest) -> Result<Subject
     let mesh = if submission.mesh.is_empty() { request.mesh.clone() } else { submission.mesh.clone() };
     let seen = Document { mesh: &mesh, name: &request.name, labels: &submission.labels, spec: &submission.spec };
     let mut violations = (DATAPLANE.codec.validate)(&seen);
+    // Registration checks this too, but only an error of this request makes kuma-dp exit.
+    if !is_trusted {
+        violations.append(model::labels::check_known(&submission.labels));
+    }
     let dataplane = submission.spec.get::<Dataplane>().cloned().ok_or_else(|| unreadable(&"its spec"))?;
     let redirected = request.dataplane_config.as_ref().is_some_and(|config| config.enabled(dataplane.address()));
     if redirected && !dataplane.outbounds().is_empty() {

@@ -169,6 +169,7 @@ async fn dataplanes(
         certificate,
         params,
         token_required: conf.authentication != "none",
+        trust_inline_dataplanes: conf.trust_inline_dataplanes,
     };
     let mut grpc = tonic::service::Routes::new(proxies.ads());
     if let Some(health) = proxies.health() {

@@ -108,7 +108,7 @@ impl Settings {
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
             allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
             authentication: self.authentication(reviewer)?,
-            trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
+            trust_inline_dataplanes: self.dp_server.trust_inline_dataplanes,
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
                 .filter(|period| !period.is_zero()),
             quotas: self.quotas(),

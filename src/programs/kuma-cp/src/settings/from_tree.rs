@@ -202,6 +202,7 @@ fn dp_server(tree: &SettingsTree) -> Result<DpServerSettings, SettingsError> {
         listener: listener(tree, ANY, "dpServer.port"),
         tls: tls(tree, "dpServer"),
         authentication: tree.text("dpServer.authn.dpProxy.type").to_owned(),
+        trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
         dataplane_token_keys: public_keys(tree, "dpServer.authn.dpProxy.dpToken.validator.publicKeys")?,
         read_header_timeout: tree.time("dpServer.readHeaderTimeout").to_std(),
         graceful_shutdown_timeout: tree.time("dpServer.gracefulShutdownTimeout").to_std(),

@@ -151,6 +151,8 @@ pub(crate) struct DpServerSettings {
     pub(crate) tls: Option<TlsFiles>,
     /// `serviceAccountToken`, `dpToken` or `none`.
     pub(crate) authentication: String,
+    /// Whether inline Dataplanes may have any labels.
+    pub(crate) trust_inline_dataplanes: bool,
     /// Public keys of dataplane tokens.
     pub(crate) dataplane_token_keys: Vec<PublicKeyEntry>,
     /// Timeout for the headers of a request.

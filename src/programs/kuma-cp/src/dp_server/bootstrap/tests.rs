@@ -42,6 +42,7 @@ fn service() -> (tempfile::TempDir, Arc<BootstrapService>) {
         certificate: ServedCertificate::load(files).unwrap(),
         params: settings.bootstrap_params(),
         token_required: true,
+        trust_inline_dataplanes: false,
     };
     (dir, Arc::new(service))
 }
@@ -91,6 +92,14 @@ async fn a_dataplane_may_be_brought_along() {
     let bootstrap = model::yaml::read(&body).unwrap();
     let text = bootstrap["node"]["metadata"]["dataplane.resource"].as_str().unwrap();
     assert_eq!(serde_json::from_str::<Value>(text).unwrap()["name"], "new-1");
+}
+
+#[tokio::test]
+async fn a_misspelled_label_is_refused_with_the_nearest_name() {
+    let resource = "type: Dataplane\nname: a\nlabels: {kuma.io/worklaod: db}\nnetworking: {address: 10.2.2.2}\n";
+    let (status, body) = ask("localhost", "*/*", &with("dataplaneResource", resource)).await;
+    assert_eq!(status, StatusCode::UNPROCESSABLE_ENTITY, "{body}");
+    assert!(body.contains("kuma.io/worklaod") && body.contains("did you mean \"kuma.io/workload\""), "{body}");
 }
 
 #[tokio::test]
