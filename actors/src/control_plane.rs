@@ -71,9 +71,9 @@ impl ControlPlane {
     /// A proxy is about to stop: its callers are told to use others. `headers` have its token.
     ///
     /// # Errors
-    /// When the token does not belong to the proxy.
-    pub async fn stops(&self, headers: &HeaderMap, id: &ProxyId) -> Result<(), AdmissionError> {
-        health::take_from_service(&self.shared, headers, id).await
+    /// When the token does not belong to the proxy, or another process than `agent_id` has registered it.
+    pub async fn stops(&self, headers: &HeaderMap, id: &ProxyId, agent_id: &str) -> Result<(), AdmissionError> {
+        health::take_from_service(&self.shared, headers, id, agent_id).await
     }
 
     /// The newest view of a mesh, and the last revision at which it is known to be current; `None` before the first view.

@@ -99,7 +99,7 @@ pub(crate) async fn admit(
     };
     // The proxy may have waited for the slot. What its token grants by now counts.
     let (grants, dataplane) = if let Some(inline) = &inline {
-        let (grants, dataplane) = register::register(shared, inline, &credential).await?;
+        let (grants, dataplane) = register::register(shared, inline, &credential, metadata.agent_id()).await?;
         slot.deregisters(grants.clone(), Arc::clone(&credential));
         (grants, dataplane)
     } else {

@@ -46,6 +46,9 @@ pub enum AdmissionError {
         "the Dataplane {0} was not registered with this token: only that token, or one with its name, can report its health"
     )]
     OtherToken(ProxyId),
+    /// A stop notice from a duplicate of the proxy that has registered the Dataplane.
+    #[error("another kuma-dp process has registered the Dataplane {0}, so it stays in service")]
+    OtherAgent(ProxyId),
     /// A notice that a proxy stops, for the Dataplane of a user or of another token.
     #[error(
         "the Dataplane {0} was not registered with this token: only a proxy that has registered it can report that it stops"

@@ -31,6 +31,7 @@ pub(crate) async fn register(
     shared: &SharedContext,
     inline: &InlineDataplane,
     credential: &PresentedToken,
+    agent_id: &str,
 ) -> Result<(Grants, OwnDataplane), AdmissionError> {
     let settings = &shared.settings;
     let key = inline.id.dataplane();
@@ -54,7 +55,7 @@ pub(crate) async fn register(
         let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
-        let registration = Registration { claimed_labels, token_id: credential.id() };
+        let registration = Registration { claimed_labels, token_id: credential.id(), agent_id: agent_id.to_owned() };
         let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
         let has_no_status = replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };

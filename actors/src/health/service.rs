@@ -138,7 +138,7 @@ async fn serve(
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
     let (stream_token, grants) = admit_reporter(shared, Arc::clone(&token), &id)?;
-    let reporter = Reporter::new(&id, &token, grants);
+    let reporter = Reporter::new(&id, &token, grants, metadata.agent_id());
     // Before it takes anything from that proxy.
     reporter.check_now(shared)?;
     // The streams of a token with a name are counted already.

@@ -18,10 +18,11 @@ pub(crate) async fn take_from_service(
     shared: &SharedContext,
     headers: &HeaderMap,
     id: &ProxyId,
+    agent_id: &str,
 ) -> Result<(), AdmissionError> {
     let token = PresentedToken::of(headers, Timestamp::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
-    let reporter = Reporter { stops: true, ..Reporter::new(id, &token, grants) };
+    let reporter = Reporter { stops: true, ..Reporter::new(id, &token, grants, agent_id) };
     reporter.check_now(shared)?;
     update(shared, &reporter, stopping).await;
     Ok(())

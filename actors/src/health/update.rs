@@ -1,6 +1,6 @@
 //! Writes the health of workloads into their Dataplanes.
 
-use model::kinds::dataplane::{Dataplane, registering_token};
+use model::kinds::dataplane::{Dataplane, Registration, registering_token};
 use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
@@ -18,18 +18,27 @@ pub(super) struct Reporter<'a> {
     pub(super) token: &'a PresentedToken,
     /// The id of its token. Empty if proxies need no token.
     pub(super) token_id: String,
+    /// The id of its `kuma-dp` process. Empty for Kuma's, and without an inline Dataplane.
+    pub(super) agent_id: &'a str,
     /// Whether it reports that it stops.
     pub(super) stops: bool,
 }
 
 impl<'a> Reporter<'a> {
-    pub(super) fn new(id: &'a ProxyId, token: &'a PresentedToken, grants: Grants) -> Self {
-        Self { id, grants, token, token_id: token.id(), stops: false }
+    pub(super) fn new(id: &'a ProxyId, token: &'a PresentedToken, grants: Grants, agent_id: &'a str) -> Self {
+        Self { id, grants, token, token_id: token.id(), agent_id, stops: false }
     }
 
     /// Whether its token is valid for other proxies too, and another token has registered the Dataplane.
     fn is_of_other_token(&self, stored: &Resource) -> bool {
         self.grants.is_for_any_name() && registering_token(stored).is_some_and(|id| id != self.token_id)
+    }
+
+    /// Whether another process has registered the Dataplane: this one was rejected, replaced, or has not connected yet.
+    fn is_of_other_agent(&self, stored: &Resource) -> bool {
+        let registration =
+            stored.status::<Registration>().filter(|it| !it.agent_id.is_empty() || !it.token_id.is_empty());
+        !self.agent_id.is_empty() && registration.is_some_and(|it| it.agent_id != self.agent_id)
     }
 
     /// Whether its Envoy may run the probes of a Dataplane. Those of another proxy would tell that one which ports are open here.
@@ -61,6 +70,8 @@ impl<'a> Reporter<'a> {
             Err(AdmissionError::NotRegistered(self.id.clone()))
         } else if self.is_of_other_token(stored) {
             Err(AdmissionError::OtherToken(self.id.clone()))
+        } else if self.stops && self.is_of_other_agent(stored) {
+            Err(AdmissionError::OtherAgent(self.id.clone()))
         } else {
             Ok(())
         }
@@ -82,6 +93,10 @@ pub(super) async fn update(
         }
         if let Some(error) = reporter.token.fault(&shared.settings, &state, &id.mesh) {
             return tracing::warn!(proxy = %id, %error, "the report of a proxy does not count");
+        }
+        // The health stream stays open: after a restart it can arrive before the registration.
+        if reporter.is_of_other_agent(stored) {
+            return tracing::debug!(proxy = %id, "ignored a health report: another process has registered the Dataplane");
         }
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
         let written = match Spec::of(changed) {

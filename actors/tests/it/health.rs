@@ -8,6 +8,7 @@ use envoy_types::pb::envoy::service::health::v3::{
     ClusterEndpointsHealth, EndpointHealth, EndpointHealthResponse, HealthCheckRequest,
     HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier, LocalityEndpointsHealth,
 };
+use envoy_types::pb::google::protobuf::{self, Struct, value::Kind};
 use identity::token::{DataplaneClaims, token_id};
 use model::kinds::dataplane::{Dataplane, InboundState, Registration};
 use model::registry::{DATAPLANE, MESH};
@@ -29,8 +30,11 @@ struct Reporter {
 
 impl Reporter {
     async fn open(world: &World, node: &str, token: &str) -> Self {
+        Self::of_node(world, Node { id: node.to_owned(), ..Node::default() }, token).await
+    }
+
+    async fn of_node(world: &World, node: Node, token: &str) -> Self {
         let (requests, receiver) = mpsc::channel(4);
-        let node = Node { id: node.to_owned(), ..Node::default() };
         let first = RequestType::HealthCheckRequest(HealthCheckRequest { node: Some(node), capability: None });
         requests.send(message(first)).await.unwrap();
         let mut client = HealthDiscoveryServiceClient::new(world.channel().await);
@@ -106,7 +110,7 @@ async fn a_report_from_before_a_stop_notice_does_not_undo_it() {
         proxy.asked().await;
         proxy.report(HealthStatus::Healthy).await;
         world.until_stored(|state| state_of(state, "web") == Some(InboundState::Ready)).await;
-        world.control_plane.stops(&http::HeaderMap::new(), &ProxyId::parse("default.web").unwrap()).await.unwrap();
+        world.control_plane.stops(&http::HeaderMap::new(), &ProxyId::parse("default.web").unwrap(), "").await.unwrap();
         for _ in 0..reports {
             proxy.report(HealthStatus::Healthy).await;
         }
@@ -114,6 +118,36 @@ async fn a_report_from_before_a_stop_notice_does_not_undo_it() {
         drop(proxy.requests);
         assert_eq!(proxy.specifiers.message().await.unwrap(), None);
         assert_eq!(state_of(&world.store.snapshot(), "web"), Some(expected), "{reports}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_duplicate_does_not_take_the_connected_proxy_out_of_service() {
+    let world = World::new().await;
+    let field = |key: &str, kind| Struct { fields: [(key.to_owned(), protobuf::Value { kind: Some(kind) })].into() };
+    let mut document = spec(json!({"port": 8080, "serviceProbe": {"tcp": {}}}));
+    (document["type"], document["mesh"], document["name"]) = ("Dataplane".into(), "default".into(), "web".into());
+    let node = |agent: &str| {
+        let mut metadata =
+            field("dynamicMetadata", Kind::StructValue(field("agentId", Kind::StringValue(agent.into()))));
+        metadata.fields.extend(field(RESOURCE, Kind::StringValue(document.to_string())).fields);
+        Node { id: "default.web".to_owned(), metadata: Some(metadata), ..Node::default() }
+    };
+    let mut proxy = Proxy::with(world.channel().await, None, &[], &[]).await;
+    proxy.node = Some(node("first"));
+    proxy.begin().await;
+    proxy.next_clusters().await;
+    for (agent, status) in [("first", HealthStatus::Healthy), ("second", HealthStatus::Unhealthy)] {
+        let mut reporter = Reporter::of_node(&world, node(agent), "").await;
+        reporter.asked().await;
+        reporter.report(status).await;
+        drop(reporter.requests);
+        assert_eq!(reporter.specifiers.message().await.unwrap(), None);
+    }
+    let id = ProxyId::parse("default.web").unwrap();
+    for (agent, expected) in [("second", InboundState::Ready), ("first", InboundState::NotReady)] {
+        assert_eq!(world.control_plane.stops(&http::HeaderMap::new(), &id, agent).await.is_ok(), agent == "first");
+        assert_eq!(state_of(&world.store.snapshot(), "web"), Some(expected));
     }
 }
 
@@ -135,7 +169,7 @@ async fn a_proxy_that_stops_takes_no_new_requests_and_nobody_else_says_so() {
     world.put(DATAPLANE, "web", spec(json!({"port": 8080}))).await;
     let stops = async |token: String| {
         let headers = [(http::header::AUTHORIZATION, token.parse().unwrap())].into_iter().collect();
-        world.control_plane.stops(&headers, &ProxyId::parse("default.web").unwrap()).await
+        world.control_plane.stops(&headers, &ProxyId::parse("default.web").unwrap(), "").await
     };
     let token = |name: &str| DataplaneClaims { name: name.into(), mesh: "default".into(), ..Default::default() };
     // Nothing would put the Dataplane of a user back into service.
@@ -157,7 +191,7 @@ async fn a_token_without_a_name_reports_only_on_what_it_has_registered() {
     let [own, other] = [(); 2].map(|()| issue(DataplaneClaims { mesh: "default".into(), ..Default::default() }));
     let stops = async |node: &str, token: &str| {
         let headers = [(http::header::AUTHORIZATION, token.parse().unwrap())].into_iter().collect();
-        world.control_plane.stops(&headers, &ProxyId::parse(node).unwrap()).await
+        world.control_plane.stops(&headers, &ProxyId::parse(node).unwrap(), "").await
     };
     let document = dataplane_document("web", &[]);
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&own]).await;

@@ -186,7 +186,7 @@ pub(crate) fn dataplane_document(name: &str, labels: &[(&str, &str)]) -> String 
 }
 
 pub(crate) struct Proxy {
-    node: Option<Node>,
+    pub(crate) node: Option<Node>,
     requests: mpsc::Sender<DeltaDiscoveryRequest>,
     pub(crate) responses: Streaming<DeltaDiscoveryResponse>,
     /// Names and versions of clusters that it runs.

@@ -134,7 +134,8 @@ fn prepare(key: &Key, spec: Spec, creates: bool) -> Result<Spec, serde_json::Err
 /// A Dataplane that a user has written is not deleted any more when the token that registered it is revoked.
 fn status(stored: Option<&Resource>) -> Result<StatusChange, serde_json::Error> {
     let Some(registration) = stored.and_then(Resource::status::<Registration>) else { return Ok(StatusChange::Keep) };
-    Spec::of(Registration { token_id: String::new(), ..registration.clone() }).map(StatusChange::Set)
+    Spec::of(Registration { token_id: String::new(), agent_id: String::new(), ..registration.clone() })
+        .map(StatusChange::Set)
 }
 
 /// The resource that owns this one and whose deletion deletes it. Dataplanes have none, because a mesh with

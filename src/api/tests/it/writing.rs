@@ -225,8 +225,11 @@ async fn the_registration_of_a_dataplane_is_not_shown_and_loses_its_token_when_a
     server.mesh("default").await;
     server.dataplane("default", "web").await;
     let key = Key::new(registry::DATAPLANE, "default", "web");
-    let registration =
-        |token: &str| Registration { claimed_labels: ["app".to_owned()].into(), token_id: token.to_owned() };
+    let registration = |token: &str| Registration {
+        claimed_labels: ["app".to_owned()].into(),
+        token_id: token.to_owned(),
+        agent_id: token.to_owned(),
+    };
     server.store.commit(Txn::new().put_status(key.clone(), Spec::of(registration("4711")).unwrap())).await.unwrap();
     assert!(!server.local("GET /meshes/default/dataplanes/web", None).await.text.contains("tokenId"));
 

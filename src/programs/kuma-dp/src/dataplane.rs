@@ -20,6 +20,8 @@ pub(crate) struct DataplaneResource {
     pub(crate) json: String,
     /// `networking.address`, as far as it is a text.
     pub(crate) address: Option<String>,
+    /// The random id with which this process registers it.
+    pub(crate) agent_id: String,
 }
 
 /// Reads, renders and parses the Dataplane of the settings; `None` when none is given.
@@ -79,7 +81,7 @@ fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<Datapla
     if let Value::Object(head) = &mut rest {
         head.extend(fields);
     }
-    Ok(DataplaneResource { mesh, name, json: rest.to_string(), address })
+    Ok(DataplaneResource { mesh, name, json: rest.to_string(), address, agent_id: uuid::Uuid::new_v4().to_string() })
 }
 
 fn text_field(fields: &mut Map<String, Value>, name: &str) -> Result<String> {

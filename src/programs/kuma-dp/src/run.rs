@@ -149,7 +149,7 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
         settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
     // A Dataplane that only the control plane has may want redirection.
     let has_transparent_proxy = is_redirected || resource.is_none();
-    let stop_notice = resource.is_some().then(|| StopNotice::new(&settings, token)).transpose()?;
+    let stop_notice = resource.map(|resource| StopNotice::new(&settings, token, &resource.agent_id)).transpose()?;
     Ok(Proxy {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
@@ -191,6 +191,9 @@ async fn request(
         dynamic_metadata.insert(model::kinds::dataplane_insight::MEMORY_BYTES.to_owned(), bytes.to_string().into());
         let workers = if runtime.concurrency > 0 { runtime.concurrency } else { workers::cores() };
         dynamic_metadata.insert(model::kinds::dataplane_insight::WORKERS.to_owned(), workers.to_string().into());
+    }
+    if let Some(resource) = resource {
+        dynamic_metadata.insert(model::kinds::dataplane_insight::AGENT_ID.to_owned(), resource.agent_id.clone().into());
     }
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());

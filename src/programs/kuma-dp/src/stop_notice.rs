@@ -28,10 +28,10 @@ impl StopNotice {
     ///
     /// # Errors
     /// When there is no HTTP client.
-    pub(crate) fn new(settings: &Settings, token: Option<TokenFile>) -> Result<Self> {
+    pub(crate) fn new(settings: &Settings, token: Option<TokenFile>, agent_id: &str) -> Result<Self> {
         let mut url = endpoint(&settings.control_plane.url, "/stopping")?;
         let node = format!("{}.{}", settings.dataplane.mesh, settings.dataplane.name);
-        url.query_pairs_mut().append_pair("node", &node);
+        url.query_pairs_mut().append_pair("node", &node).append_pair("agent", agent_id);
         Ok(Self { client: client(settings)?, url, token })
     }
 

@@ -178,7 +178,11 @@ async fn a_dataplane_keeps_its_registration_and_loses_removed_labels() {
     let put = |txn: Txn, labels: Labels| {
         txn.put(key.clone(), labels, spec(DATAPLANE, json!({"networking": {"address": "10.0.0.1"}})))
     };
-    let registration = |token: &str| Registration { claimed_labels: ["app".into()].into(), token_id: token.into() };
+    let registration = |token: &str| Registration {
+        claimed_labels: ["app".into()].into(),
+        token_id: token.into(),
+        agent_id: token.into(),
+    };
     let register = |txn: Txn, token: &str| txn.put_status(key.clone(), Spec::of(registration(token)).unwrap());
     let read_by_another = async || fixture.open("other").await.snapshot().get(&key).unwrap().clone();
     let with_mesh = Txn::new().put(mesh, Labels::new(), Spec::of(Mesh::default()).unwrap());

@@ -14,6 +14,8 @@ use crate::codec::Codec;
 pub const MEMORY_BYTES: &str = "memoryBytes";
 /// The same for the number of worker threads of its Envoy.
 pub const WORKERS: &str = "workers";
+/// The same for a random id of the `kuma-dp` process. It distinguishes proxies with the same name and token.
+pub const AGENT_ID: &str = "agentId";
 
 /// Spec of a DataplaneInsight.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -245,6 +245,11 @@ impl ProxyMetadata {
         self.number(dataplane_insight::WORKERS).unwrap_or(0).clamp(2, 1024)
     }
 
+    /// The id of its `kuma-dp` process; empty if it has sent none, or one of more than 64 bytes.
+    pub fn agent_id(&self) -> &str {
+        self.dynamic_metadata.get(dataplane_insight::AGENT_ID).filter(|id| id.len() <= 64).map_or("", String::as_str)
+    }
+
     fn number(&self, key: &str) -> Option<usize> {
         self.dynamic_metadata.get(key)?.parse().ok()
     }

@@ -1,4 +1,4 @@
-//! `POST /stopping?node=<mesh>.<name>`: a proxy is about to stop. Its token is in the header `authorization`.
+//! `POST /stopping?node=<mesh>.<name>&agent=<id>`: a proxy is about to stop. Its token is in the header `authorization`.
 
 use actors::{ControlPlane, ProxyId};
 use axum::extract::{Query, State};
@@ -11,15 +11,17 @@ static REFUSALS: LogLimit = LogLimit::for_refusals();
 #[derive(Deserialize)]
 pub(super) struct Stopping {
     node: String,
+    #[serde(default)]
+    agent: String,
 }
 
 pub(super) async fn answer(
     State(proxies): State<ControlPlane>,
-    Query(Stopping { node }): Query<Stopping>,
+    Query(Stopping { node, agent }): Query<Stopping>,
     headers: HeaderMap,
 ) -> Result<StatusCode, (StatusCode, String)> {
     let id = ProxyId::parse(&node).map_err(|error| (StatusCode::BAD_REQUEST, format!("{error}\n")))?;
-    match proxies.stops(&headers, &id).await {
+    match proxies.stops(&headers, &id, &agent).await {
         Ok(()) => Ok(StatusCode::NO_CONTENT),
         Err(error) => {
             if REFUSALS.allows() {

@@ -15,6 +15,9 @@ pub struct Registration {
     pub claimed_labels: BTreeSet<String>,
     /// The id (`jti`) of that token. Empty without one, and after a user has written the Dataplane.
     pub token_id: String,
+    /// The id of the `kuma-dp` process. Empty for Kuma's, and after a user has written the Dataplane.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub agent_id: String,
 }
 
 impl Registration {
