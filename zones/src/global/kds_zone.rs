@@ -72,7 +72,7 @@ impl KdsZone {
                 Some(asked) = self.questions.recv() => {
                     let why = format!("zone {} runs Kuma, which cannot tell this", self.slot.zone);
                     // Who asked may have gone.
-                    drop(asked.reply.send(Err(QuestionError::Refused(why))));
+                    drop(asked.reply.send(Err(QuestionError::Unsupported(why))));
                 }
                 _ = writes.tick() => self.write().await,
                 _ = beats.tick() => self.subscription.beat(),

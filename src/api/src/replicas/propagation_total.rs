@@ -88,7 +88,7 @@ impl PropagationTotal {
                     total.impact.add_zone(&zone, told.impact);
                     zones += 1;
                 }
-                Err(why) => total.unknown.push(Silent::Zone { zone, why }),
+                Err(why) => total.unknown.push(Silent::Zone { zone, why, unsupported: false }),
             }
         }
         total.zones = Some(zones);

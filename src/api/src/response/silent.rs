@@ -16,7 +16,13 @@ pub(crate) enum Silent {
         why: String,
     },
     /// A whole zone.
-    Zone { zone: String, why: String },
+    Zone {
+        zone: String,
+        why: String,
+        /// Set by `/faults` if the zone is connected, but runs Kuma and cannot be asked.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        unsupported: bool,
+    },
 }
 
 /// Why an answer counts as none: it does not have the expected shape.
@@ -29,7 +35,7 @@ impl Silent {
     pub(crate) fn in_zone(self, of: &str) -> Self {
         match self {
             Self::Replica { id, address, why, .. } => Self::Replica { zone: of.to_owned(), id, address, why },
-            Self::Zone { why, .. } => Self::Zone { zone: of.to_owned(), why },
+            Self::Zone { why, unsupported, .. } => Self::Zone { zone: of.to_owned(), why, unsupported },
         }
     }
 }

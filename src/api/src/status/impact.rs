@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use xds::{MeshView, Touched};
 
 use super::list::UnappliedList;
+use super::outages::Outages;
 use super::written;
 use crate::control_plane::{RunningControlPlane, UnappliedStatus};
 use crate::settings::ApiState;
@@ -19,6 +20,8 @@ pub(crate) struct Impact {
     pub(crate) online: usize,
     /// Affected proxies that are not.
     pub(crate) offline: BTreeSet<ProxyName>,
+    #[serde(flatten)]
+    pub(crate) outages: Outages,
     /// Errors that keep the write from taking effect, or that it caused.
     pub(crate) unapplied: BTreeSet<UnappliedStatus>,
     /// The same for warnings.
@@ -70,18 +73,21 @@ impl Impact {
         let connected = running.proxies();
         let online = connected.iter().filter(|it| affected.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
         let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
-        Self { online, offline: affected, unapplied, warnings, unfiltered: keys.is_empty() }
+        let outages = Outages::of(&state, &connected.iter().map(|it| &*it.id.mesh).collect(), keys);
+        Self { online, offline: affected, outages, unapplied, warnings, unfiltered: keys.is_empty() }
     }
 
     /// Whether the write is in effect, apart from proxies that have not acknowledged it.
     pub(crate) fn is_applied(&self) -> bool {
-        self.unapplied.is_empty() && (self.online > 0 || self.offline.is_empty())
+        self.unapplied.is_empty()
+            && (self.online > 0 || self.offline.is_empty() && self.outages.offline_meshes.is_empty())
     }
 
     /// Adds the report of another replica. A proxy is offline if it is connected to none.
     pub(crate) fn add_replica(&mut self, other: Self) {
         self.online = self.online.saturating_add(other.online);
         self.offline.retain(|proxy| other.offline.contains(proxy));
+        self.outages.add_replica(&other.outages);
         self.unapplied.extend(other.unapplied);
         self.warnings.extend(other.warnings);
     }
@@ -91,6 +97,7 @@ impl Impact {
         let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
         self.online = self.online.saturating_add(other.online);
         self.offline.extend(other.offline.into_iter().map(|proxy| ProxyName { zone: zone.to_owned(), ..proxy }));
+        self.outages.add_zone(zone, other.outages);
         self.unapplied.extend(other.unapplied.into_iter().map(in_zone));
         self.warnings.extend(other.warnings.into_iter().map(in_zone));
     }
@@ -98,6 +105,7 @@ impl Impact {
     /// Keeps what concerns these resources, if a zone has reported on all of its own.
     pub(crate) fn narrow_to(&mut self, keys: &[Key]) {
         if self.unfiltered && !keys.is_empty() {
+            self.outages.narrow_to(keys);
             self.unapplied.retain(|item| names_any(item, keys) || obstructs(item, keys));
             self.warnings.retain(|item| names_any(item, keys));
         }

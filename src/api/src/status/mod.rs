@@ -2,6 +2,7 @@
 
 pub(crate) mod impact;
 pub(crate) mod list;
+mod outages;
 pub(crate) mod replicas;
 pub(crate) mod routes;
 pub(crate) mod written;

@@ -19,7 +19,7 @@ use crate::response::errors::Problem;
 use crate::response::json;
 use crate::response::silent::Silent;
 use crate::settings::ApiState;
-use crate::zones::ask_zone::ask;
+use crate::zones::ask_zone::{NoAnswer, ask};
 use crate::zones::zone_question::ZoneQuestion;
 
 /// How long a zone may take to answer.
@@ -50,6 +50,12 @@ async fn answer(call: Call, kind: Option<Kind>) -> Answer {
         Some(key) => list.retain(|item| item.origins.iter().any(|origin| origin.is(key))),
         None => {}
     }
+    // A resource that the store ignores, or that zone sync refused, has items although it is not stored.
+    if let Some(key) = key.filter(|key| state.get(key).is_none() && list.items.is_empty() && list.warnings.is_empty())
+        && call.state().await?.get(&key).is_none()
+    {
+        return Err(Problem::not_found_because("Could not retrieve faults", format!("{key} does not exist")));
+    }
     Ok(json::response(&list))
 }
 
@@ -76,7 +82,11 @@ async fn of_zone(api: &ApiState, zone: &str) -> UnappliedList {
     let mut list = UnappliedList::default();
     match ask::<UnappliedList>(api, zone, ZoneQuestion::Faults, ZONE_TIMEOUT).await {
         Ok(answer) => list = answer.unwrap_or_default(),
-        Err(why) => list.unknown.push(Silent::Zone { zone: zone.to_owned(), why: why.to_string() }),
+        Err(why) => list.unknown.push(Silent::Zone {
+            zone: zone.to_owned(),
+            why: why.to_string(),
+            unsupported: matches!(why, NoAnswer::Unsupported(_)),
+        }),
     }
     // The global control plane lists these itself.
     list.retain(|item| item.reason != UnappliedReason::RefusedByZoneSync);

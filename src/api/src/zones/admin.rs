@@ -66,6 +66,8 @@ pub(crate) async fn page(
         Err(NoAnswer::Offline(why)) => Err(EnvoyAdminError::Zone(format!(
             "couldn't execute {operation} operation, zone is offline (zone {zone}: {why})"
         ))),
-        Err(NoAnswer::Refused(why)) => Err(EnvoyAdminError::Zone(format!("could not send {message}: {why}"))),
+        Err(NoAnswer::Refused(why) | NoAnswer::Unsupported(why)) => {
+            Err(EnvoyAdminError::Zone(format!("could not send {message}: {why}")))
+        }
     }
 }

@@ -23,6 +23,9 @@ pub(crate) enum NoAnswer {
     /// What the zone says.
     #[error("{0}")]
     Refused(String),
+    /// It is connected, but runs Kuma, whose protocol does not have the question.
+    #[error("{0}")]
+    Unsupported(String),
 }
 
 /// Asks a zone for a list. `None` if the question is about a revision that has nothing for the zone.
@@ -86,6 +89,7 @@ fn outcome(reply: ZoneReply) -> Option<Result<Option<String>, NoAnswer>> {
         ZoneReply::Answer(answer) => Some(Ok(Some(answer))),
         ZoneReply::Unconcerned => Some(Ok(None)),
         ZoneReply::Refused(why) => Some(Err(NoAnswer::Refused(why))),
+        ZoneReply::Unsupported(why) => Some(Err(NoAnswer::Unsupported(why))),
         ZoneReply::NotConnected => None,
     }
 }

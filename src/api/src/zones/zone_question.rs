@@ -69,6 +69,8 @@ pub enum ZoneReply {
     NotConnected,
     /// Why the zone does not answer.
     Refused(String),
+    /// The zone is connected, but runs Kuma, whose protocol does not have the question.
+    Unsupported(String),
 }
 
 /// How a connected zone does. Revisions are those of the global control plane.

@@ -22,7 +22,11 @@ struct Zones(Vec<&'static str>);
 
 impl ZoneConnections for Zones {
     fn ask(&self, zone: &str, question: ZoneQuestion) -> BoxFuture<'static, ZoneReply> {
-        let reply = if self.0.contains(&zone) { reply(&question) } else { ZoneReply::NotConnected };
+        let reply = match zone {
+            "kuma" => ZoneReply::Unsupported("it runs Kuma".to_owned()),
+            _ if self.0.contains(&zone) => reply(&question),
+            _ => ZoneReply::NotConnected,
+        };
         async move { reply }.boxed()
     }
 
@@ -109,6 +113,23 @@ async fn a_proxy_is_inspected_through_the_replica_that_has_its_zone() {
     }
     let silent = json!([{"zone": "west", "why": "it has not been connected since 2026-01-02T00:00:00Z"}]);
     assert_eq!(server.local("GET /meshes/default/dataplanes/web-2/_faults", None).await.json()["unknown"], silent);
+}
+
+#[tokio::test]
+async fn faults_distinguish_a_zone_of_kuma_from_one_that_does_not_answer() {
+    let server = global().await;
+    put(&server.store, Key::global(ZONE, "kuma"), &[], json!({})).await;
+    let unknown = server.local("GET /faults", None).await.json()["unknown"].take();
+    assert_eq!(unknown[0], json!({"zone": "kuma", "why": "it runs Kuma", "unsupported": true}));
+    assert_eq!((&unknown[1]["zone"], &unknown[1]["unsupported"]), (&json!("west"), &Value::Null));
+}
+
+#[tokio::test]
+async fn faults_of_a_missing_resource_are_not_found() {
+    let server = global().await;
+    for path in ["default/dataplanes/nope", "default/meshtimeouts/nope", "nope/dataplanes/web-1"] {
+        assert_eq!(server.local(&format!("GET /meshes/{path}/_faults"), None).await.status, 404, "{path}");
+    }
 }
 
 #[tokio::test]

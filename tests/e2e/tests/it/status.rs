@@ -96,6 +96,22 @@ async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
 }
 
 #[tokio::test]
+async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let control_plane = &world.control_plane;
+    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    drop(world.backend);
+    let is_unavailable = |service: &Value| service["spec"]["state"] == "Unavailable";
+    control_plane.until("/meshes/default/meshservices/backend", 2 * SOON, is_unavailable).await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "no ready instance:\n           default/backend").await?;
+
+    drop(world.client);
+    control_plane.until("/meshes/default/dataplanes", 2 * SOON, |list| list["total"] == 0).await?;
+    expect(&kumactl, &["check"], &Value::Null, 1, "but no connected proxy").await?;
+    expect(&kumactl, &["wait", "-f", "-", "--timeout=2s"], &allow_all(), 3, "but no connected proxy").await
+}
+
+#[tokio::test]
 async fn stored_resources_without_effect_are_errors() -> Result<()> {
     let sandbox = Sandbox::of_control_planes()?;
     let variables = vec![("KUMA_IPAM_MESH_SERVICE_CIDR", "241.0.0.0/31".to_owned())];

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::kinds::int_or_string::IntOrString;
-use model::kinds::mesh_service::{MeshService, MeshServicePort, MeshServiceSelector};
+use model::kinds::mesh_service::{GENERATOR, MeshService, MeshServicePort, MeshServiceSelector};
 use model::kinds::selector::LabelSelector;
 use model::names::is_like_synced;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE};
@@ -18,8 +18,6 @@ use model::labels::{
 use super::super::pass::Pass;
 use super::super::selectors::workload;
 use super::super::settings::ControllerSettings;
-
-const GENERATOR: &str = "meshservice-generator";
 
 /// Creates, updates and deletes generated MeshServices. A service without dataplanes is kept for the
 /// grace period, so that its address survives a redeployment.

@@ -18,6 +18,9 @@ use crate::registry;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
+/// The value of `kuma.io/managed-by` on services that are generated from the Dataplanes of a Universal zone.
+pub const GENERATOR: &str = "meshservice-generator";
+
 text_enum! {
     /// Whether a service has a healthy endpoint.
     pub enum ServiceState {

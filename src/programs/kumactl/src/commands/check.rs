@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::client::{ApiError, Client};
 use crate::commands::unapplied::{SETTLE_TIME, list, summary};
-use crate::commands::wait::{lines, unheard};
+use crate::commands::wait::{lines, offline_meshes, unheard};
 use crate::config::ApiServer;
 use crate::version::VERSION;
 
@@ -71,7 +71,10 @@ const CHECKS: &[fn(&Facts) -> Option<Finding>] = &[
     volatile_store,
     resource_warnings,
     coverage,
+    unchecked_zones,
     proxies,
+    meshes,
+    services,
     unapplied,
 ];
 
@@ -203,11 +206,39 @@ fn volatile_store(facts: &Facts) -> Option<Finding> {
 
 fn coverage(facts: &Facts) -> Option<Finding> {
     let what = match facts.unapplied.as_ref()? {
-        Ok(report) if list(report, "unknown").is_empty() => return None,
-        Ok(report) => format!("these did not answer:\n{}", unheard(list(report, "unknown"))),
+        Ok(report) => format!("these did not answer:\n{}", unknown(report, false)?),
         Err(error) => format!("could not read what is applied: {error:?}"),
     };
     Some(Finding::Error { what, remedy: "the state of their proxies is unknown; check that they run and can connect" })
+}
+
+fn unchecked_zones(facts: &Facts) -> Option<Finding> {
+    let zones = unknown(facts.unapplied.as_ref()?.as_ref().ok()?, true)?;
+    let what = format!("proxies, services and whether resources are applied are not checked in these zones:\n{zones}");
+    warning(what, "see 'kumactl inspect dataplanes' and the logs of their control planes")
+}
+
+/// Those that cannot be asked (`unsupported`), or those that did not answer; `None` if there are none.
+fn unknown(report: &Value, unsupported: bool) -> Option<String> {
+    let mut found = list(report, "unknown").to_vec();
+    found.retain(|it| it["unsupported"].as_bool().unwrap_or(false) == unsupported);
+    (!found.is_empty()).then(|| unheard(&found))
+}
+
+fn meshes(facts: &Facts) -> Option<Finding> {
+    let remedy = "start the proxies, or delete the MeshServices that are no longer used";
+    match list(facts.propagation.as_ref()?.as_ref().ok()?, "offlineMeshes") {
+        [] => None,
+        meshes => Some(Finding::Error { what: offline_meshes(meshes), remedy }),
+    }
+}
+
+fn services(facts: &Facts) -> Option<Finding> {
+    let remedy = "requests to them fail; unless they are scaled to zero, see 'kumactl inspect dataplanes'";
+    match list(facts.propagation.as_ref()?.as_ref().ok()?, "unavailableServices") {
+        [] => None,
+        services => warning(format!("these services have no ready instance:\n{}", lines(services)), remedy),
+    }
 }
 
 fn proxies(facts: &Facts) -> Option<Finding> {
@@ -227,6 +258,7 @@ fn proxies(facts: &Facts) -> Option<Finding> {
         _ if !stuck.is_empty() => {
             error(format!("these proxies do not acknowledge their configuration:\n{}", lines(&stuck)))
         }
+        [] if !list(report, "offlineMeshes").is_empty() => None,
         [] => Some(Finding::Fine(format!("connected proxies: {}", report["online"]))),
         offline if report["online"] == 0 => error(format!("all proxies are offline:\n{}", lines(offline))),
         offline => warning(format!("these proxies are offline:\n{}", lines(offline)), REMEDY),
@@ -308,7 +340,7 @@ mod tests {
     fn unapplied_resources_and_missing_answers_are_errors() {
         let shown = |report: Option<Result<Value, String>>| -> String {
             let facts = Facts { unapplied: report, ..Facts::default() };
-            [coverage, unapplied, resource_warnings]
+            [coverage, unchecked_zones, unapplied, resource_warnings]
                 .iter()
                 .filter_map(|check| Some(check(&facts)?.to_string()))
                 .collect()
@@ -317,6 +349,10 @@ mod tests {
         assert!(shown(Some(Err("timeout".to_owned()))).starts_with("error"));
         let silent = shown(Some(Ok(json!({"items": [], "unknown": [{"zone": "east"}]}))));
         assert!(silent.starts_with("error") && !silent.contains("are applied"), "{silent}");
+        let kuma = json!({"zone": "west", "unsupported": true});
+        let unchecked = shown(Some(Ok(json!({"unknown": [kuma]}))));
+        assert!(unchecked.starts_with("warning") && unchecked.contains("not checked"), "{unchecked}");
+        assert!(shown(Some(Ok(json!({"unknown": [kuma, {"zone": "east"}]})))).starts_with("error"));
         let item = json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"});
         assert!(!shown(Some(Ok(json!({"items": [], "warnings": [item]})))).contains("error"));
         let errors = shown(Some(Ok(json!({"items": vec![item; 7]}))));

@@ -103,6 +103,7 @@ enum Verdict {
 
 fn verdict(revision: u64, report: &Value) -> Verdict {
     let (unapplied, offline, warnings) = (list(report, "unapplied"), list(report, "offline"), list(report, "warnings"));
+    let meshes = list(report, "offlineMeshes");
     match delivery(revision, report) {
         refused @ Verdict::Refused(_) => refused,
         // They wait for a new CA, which can take a while.
@@ -116,6 +117,9 @@ fn verdict(revision: u64, report: &Value) -> Verdict {
         }
         Verdict::Everywhere(_) if !offline.is_empty() && report["online"] == 0 => {
             Verdict::NotYet(format!("all proxies that revision {revision} affects are offline:\n{}", lines(offline)))
+        }
+        Verdict::Everywhere(_) if !meshes.is_empty() && report["online"] == 0 => {
+            Verdict::NotYet(format!("revision {revision} has reached no proxy; {}", offline_meshes(meshes)))
         }
         Verdict::Everywhere(mut text) => {
             if !offline.is_empty() {
@@ -209,7 +213,13 @@ async fn queries_of(file: &str, client: &Client) -> Result<Vec<String>> {
     Ok(queries)
 }
 
-/// Proxies, one per line.
+/// Names the meshes that have lost all proxies.
+pub(super) fn offline_meshes(meshes: &[Value]) -> String {
+    let lines = meshes.iter().map(|it| format!("  {}{}", text(it, "mesh"), of_zone(text(it, "zone"))));
+    format!("these meshes have services, but no connected proxy:\n{}", first_lines(lines))
+}
+
+/// Proxies or services, one per line.
 pub(super) fn lines(proxies: &[Value]) -> String {
     let line = |proxy: &Value| {
         let waited = proxy.get("forMs").and_then(Value::as_u64).map(|ms| format!(" for {ms} ms")).unwrap_or_default();
