@@ -10,7 +10,7 @@
 //!
 //! - Endpoints and secrets are not delayed: clusters warm until they have them. After a cluster its endpoints are
 //!   sent again, even if they have not changed.
-//! - More clusters can follow as soon as the proxy has read the last ones.
+//! - More clusters can follow as soon as the proxy has read the last ones. Many clusters are replaced in batches.
 //! - Listeners wait for the answer to clusters, so that no listener refers to a cluster that is not ready. Health
 //!   checks and DNS can delay that answer for long: the caller then ends the wait with [`Session::stop_waiting`].
 //! - If a listener takes over the address of another one, the same response first removes the other one.

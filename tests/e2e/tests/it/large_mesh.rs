@@ -127,13 +127,15 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_its_changes() -> Result<()> {
     expect(&sidecar, ports, endpoints, 0).await.context("at the start")?;
     sidecar.ready().await?;
 
-    // This change replaces the filter chain of every listener. The next ones arrive while the old chains drain.
-    let mut change = log_to("second.log");
-    change["name"] = json!("sidecar");
-    change["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "sidecar"}});
-    control_plane.apply(&change).await?;
+    // These replace every cluster, and the filter chain of every listener. The next changes arrive while the old chains drain.
     let kumactl = Kumactl::of(&sandbox, control_plane).await?;
-    kumactl.ok(&["wait", "-f", "-", "--timeout=240s"], &change.to_string()).await?;
+    let limit = for_all_calls("MeshCircuitBreaker", &json!({"connectionLimits": {"maxConnections": 2000}}));
+    for mut change in [limit, log_to("second.log")] {
+        change["name"] = json!("sidecar");
+        change["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "sidecar"}});
+        control_plane.apply(&change).await?;
+        kumactl.ok(&["wait", "-f", "-", "--timeout=240s"], &change.to_string()).await?;
+    }
 
     control_plane.apply(&instance(INSTANCES)).await?;
     let workload = RunningWorkload::start("new").await?;
@@ -142,7 +144,9 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_its_changes() -> Result<()> {
             .await?;
     // The new service is healthy only if the sidecar reaches it with mTLS.
     expect(&sidecar, ports + 1, endpoints + 3, 1).await.context("after the changes")?;
-    let modified = stats(&sidecar, "listener_manager.listener_modified").await?;
-    ensure!(modified.iter().any(|(_, count)| *count >= ports), "not all listeners log to the new file: {modified:?}");
+    for name in ["cluster_manager.cluster_modified", "listener_manager.listener_modified"] {
+        let modified = stats(&sidecar, name).await?;
+        ensure!(modified.iter().any(|(_, count)| *count >= ports), "not all were changed: {modified:?}");
+    }
     Ok(())
 }

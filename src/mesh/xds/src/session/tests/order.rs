@@ -74,6 +74,31 @@ fn clusters_that_take_long_hold_up_listeners_until_the_wait_is_ended() {
 }
 
 #[test]
+fn many_clusters_are_replaced_in_batches_even_while_one_is_warming() {
+    let all: Vec<_> = (0..500).map(|number| format!("c{number:03}")).collect();
+    let all: Vec<_> = all.iter().map(String::as_str).collect();
+    let with = |count: usize, text| {
+        let entries = all[..count].iter().flat_map(|name| [entry(Cluster, name, text), entry(Endpoint, name, "1")]);
+        with_entries(entries.collect())
+    };
+    let mut session = settled(&with(300, "1"), &all[..300]);
+    session.offer(2, with(500, "2"));
+    let mut unanswered = Vec::new();
+    for (new, replaced) in [(200, 128), (0, 128), (0, 44)] {
+        let mut sent = responses(&mut session);
+        let sizes: Vec<_> = sent.iter().map(|response| (response.ty, response.upserts.len())).collect();
+        assert_eq!(sizes, [(Cluster, new + replaced), (Endpoint, replaced)]);
+        ack(&mut session, &sent[1]);
+        unanswered.push(sent.remove(0));
+    }
+    for clusters in &unanswered {
+        assert_eq!(session.answered(), Some(1));
+        ack(&mut session, clusters);
+    }
+    assert_eq!(session.answered(), Some(2));
+}
+
+#[test]
 fn new_stream_that_begins_with_endpoints_is_sent_them_all() {
     let newest = config(&[(Cluster, "a", "1"), (Endpoint, "a", "1")]);
     let mut session = Session::new();

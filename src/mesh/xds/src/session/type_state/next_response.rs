@@ -11,6 +11,10 @@ use crate::session::in_flight::{Change, SentResponse};
 use crate::session::known_versions::ProxyHas;
 use crate::session::message::{Nonce, RevisionRange};
 
+/// Maximum number of clusters that one response replaces. Envoy keeps both versions until the new one has its endpoints,
+/// so replacing all clusters at once would nearly double its memory.
+const REPLACED_CLUSTERS_MAX: usize = 128;
+
 /// The part of the difference that a response contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::session) enum Part {
@@ -135,6 +139,9 @@ impl TypeState {
         if self.ty == ResourceType::Listener {
             self.delay_removals(&mut sent);
         }
+        if self.ty == ResourceType::Cluster && sent.upserts.len() > REPLACED_CLUSTERS_MAX {
+            self.keep_one_batch(&mut sent.upserts);
+        }
         if !displaced.is_empty() {
             sent.upserts.retain(|entry| !displaced.contains(&entry.resource.name));
             sent.removals.extend(displaced);
@@ -142,6 +149,14 @@ impl TypeState {
             self.difference = None;
         }
         sent
+    }
+
+    /// Keeps all new clusters, and the first replacements. The others follow as soon as the proxy has read these.
+    fn keep_one_batch(&mut self, clusters: &mut Vec<VersionedResource>) {
+        let mut slots = 0..REPLACED_CLUSTERS_MAX;
+        clusters
+            .retain(|cluster| self.known.get(&cluster.resource.name) == ProxyHas::Nothing || slots.next().is_some());
+        self.difference = None;
     }
 
     /// Calls to a removed listener go to the passthrough, whose new version may close them. Envoy removes first, so such removals wait for
