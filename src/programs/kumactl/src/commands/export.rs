@@ -93,6 +93,9 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     }
     let types: ResourceTypes =
         serde_json::from_str(&client.get("/_resources").await?).context("unexpected response to /_resources")?;
+    for omission in omissions(profile, flags.include_admin, &types.resources) {
+        eprintln!("WARNING: {omission}");
+    }
     let meshes = items(client, "/meshes").await.context("failed to list meshes")?;
     let mut resources = Vec::new();
     for kind in chosen(profile, flags.include_admin, &types.resources) {
@@ -126,6 +129,26 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// The kinds that users can write but the export leaves out, with the flags that include them.
+fn omissions(profile: Profile, include_admin: bool, types: &[ResourceType]) -> Vec<String> {
+    let mut omissions = Vec::new();
+    if profile == Profile::Federation {
+        omissions
+            .push("Policies are not exported: use --profile federation-with-policies or --profile all.".to_owned());
+    }
+    let writable = types.iter().filter_map(|ty| Some((ty, by_name(&ty.name).filter(|kind| !kind.read_only)?)));
+    let (names, flag): (Vec<_>, _) = if profile.is_federation() {
+        (writable.filter(|(ty, _)| !ty.include_in_federation).map(|(_, kind)| kind.name).collect(), "--profile all")
+    } else {
+        let omitted = writable.filter(|(_, kind)| kind.admin_only && !include_admin);
+        (omitted.map(|(_, kind)| kind.name).collect(), "--include-admin")
+    };
+    if !names.is_empty() {
+        omissions.push(format!("These types are not exported without {flag}: {}.", names.join(", ")));
+    }
+    omissions
 }
 
 fn name_of(document: &Value) -> &str {
@@ -208,6 +231,8 @@ async fn kubernetes(
     let mut object: Value = serde_json::from_str(&answer.body).context("the response is not JSON")?;
     let namespace = object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
     if profile != Profile::All && !namespace.is_empty() && namespace != flags.system_namespace {
+        let name = name_of(document);
+        eprintln!("WARNING: {kind} {name} is not exported without --profile all: it is outside the system namespace.");
         return Ok(None);
     }
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -227,4 +252,24 @@ async fn kubernetes(
         object["spec"] = spec;
     }
     Ok(Some(object))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn omitted_types_are_named_with_the_flag_that_exports_them() {
+        let types = [("Secret", true), ("Dataplane", false), ("DataplaneInsight", false)].map(
+            |(name, include_in_federation)| ResourceType { name: name.to_owned(), include_in_federation, policy: None },
+        );
+        let warnings = |profile, include_admin| omissions(profile, include_admin, &types).concat();
+        assert!(warnings(Profile::Federation, false).starts_with("Policies are not exported: use --profile"));
+        assert_eq!(
+            warnings(Profile::FederationWithPolicies, false),
+            "These types are not exported without --profile all: Dataplane."
+        );
+        assert_eq!(warnings(Profile::All, false), "These types are not exported without --include-admin: Secret.");
+        assert_eq!(warnings(Profile::All, true), "");
+    }
 }
