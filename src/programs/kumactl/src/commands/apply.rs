@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, anyhow, bail};
 use model::document::render;
-use model::{Document, Form, Resource};
+use model::{Document, Form, Resource, labels};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
@@ -63,7 +63,8 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
 fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
     let (mut resources, mut keys) = (Vec::new(), BTreeSet::new());
     for Manifest { resource, namespace, mut warnings } in manifests {
-        let is_system = resource.label(model::labels::POLICY_ROLE) == Some("system");
+        check_labels(&resource)?;
+        let is_system = resource.label(labels::POLICY_ROLE) == Some("system");
         if let Some(namespace) = namespace.filter(|namespace| namespace != manifests::SYSTEM_NAMESPACE && !is_system) {
             if resource.key.kind.is_policy {
                 bail!(
@@ -83,6 +84,15 @@ fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
         resources.push(resource);
     }
     Ok(resources)
+}
+
+/// Refuses the labels that every control plane refuses. Only the control plane knows the values of those that it computes.
+fn check_labels(resource: &Resource) -> Result<()> {
+    let given = &resource.meta.labels;
+    let mut violations = labels::check_known(given);
+    violations.append(labels::check_size(given));
+    violations.append(labels::check_owned(given, given, None));
+    violations.into_result().map_err(|violations| anyhow!("{}: {violations}", describe(resource)))
 }
 
 fn show(resource: &Resource) -> Result<String> {
@@ -150,6 +160,16 @@ mod tests {
              \"0001-01-01T00:00:00Z\"\nname: sample\ntype: Dataplane\nnetworking:\n  address: 2.2.2.2\n  inbound:\n  - \
              port: 80\n"
         );
+    }
+
+    #[test]
+    fn reserved_labels_are_checked_before_the_first_write() {
+        for (label, is_valid) in
+            [("effect: shadow", true), ("zone: a", true), ("efect: shadow", false), ("managed-by: a", false)]
+        {
+            let text = format!("{{type: Mesh, name: a, labels: {{kuma.io/{label}}}}}");
+            assert_eq!(to_apply(manifests::parse_all(&text, &[].into()).unwrap()).is_ok(), is_valid, "{label}");
+        }
     }
 
     #[test]
