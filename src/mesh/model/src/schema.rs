@@ -31,6 +31,8 @@ pub struct Schema {
     format: Option<&'static str>,
     /// Whether it is a number or a text.
     int_or_string: bool,
+    /// Whether it is a duration. CRDs do not show this.
+    is_duration: bool,
     /// The values that it may have; empty for any.
     choices: Vec<Value>,
     /// What it is when it is absent.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::de::{self, Deserialize, Deserializer};
 use serde::{Serialize, Serializer};
+use serde_json::Value;
 
 use super::proto_json::fraction_digits;
 
@@ -25,8 +26,15 @@ const SECOND: i64 = 1_000_000_000;
 
 /// Reads a field of a resource. The error also says how durations are written.
 fn read<'de, D: Deserializer<'de>, T: FromStr<Err = BadDuration>>(deserializer: D) -> Result<T, D::Error> {
-    let text = String::deserialize(deserializer)?;
-    text.parse().map_err(|error| de::Error::custom(format!("{error}; write it as 500ms, 30s or 1h30m")))
+    const REMEDY: &str = "write it as 500ms, 30s or 1h30m";
+    let parsed = match Value::deserialize(deserializer)? {
+        Value::String(text) => text.parse().map_err(|error| format!("{error}; {REMEDY}")),
+        Value::Number(number) => Err(format!("a duration needs a unit, such as {number}s or {number}ms")),
+        Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
+            Err(format!("expected a duration; {REMEDY}"))
+        }
+    };
+    parsed.map_err(de::Error::custom)
 }
 
 impl GoDuration {
@@ -170,7 +178,7 @@ impl Serialize for GoDuration {
     }
 }
 
-crate::schema::scalar_schema!(GoDuration, {"type": "string"});
+crate::schema::scalar_schema!(GoDuration, {"type": "string", "format": "duration"});
 
 impl<'de> Deserialize<'de> for GoDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

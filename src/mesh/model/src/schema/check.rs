@@ -78,7 +78,8 @@ impl Schema {
         let fits = match kind {
             JsonType::Object => value.is_object(),
             JsonType::Array => value.is_array(),
-            JsonType::String => value.is_string(),
+            // Decoding refuses a number as a duration, and suggests a unit.
+            JsonType::String => value.is_string() || self.is_duration && value.is_number(),
             JsonType::Boolean => value.is_boolean(),
             JsonType::Integer => is_whole(value),
         };

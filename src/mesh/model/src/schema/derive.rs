@@ -65,6 +65,7 @@ impl Schema {
             kind: types.into_iter().find(|kind| json["type"] == kind.name()),
             format: ["int32", "int64"].into_iter().find(|width| format.ends_with(width)),
             int_or_string: json["x-kubernetes-int-or-string"] == true,
+            is_duration: format == "duration",
             choices: list("enum").filter(|choice| !choice.is_null()).cloned().collect(),
             default: json.get("default").filter(is_default).cloned(),
             minimum: json["minimum"].as_f64().filter(|minimum| *minimum > 0.0 || !format.starts_with("uint")),

@@ -292,6 +292,11 @@ fn what_cannot_be_read_is_named() {
             format!(r#"spec.to[0].default.http.requestTimeout: time: invalid duration "soon"; {REMEDY}"#),
         ),
         (
+            "MeshTimeout",
+            to(json!({"http": {"requestTimeout": 5}})),
+            "spec.to[0].default.http.requestTimeout: a duration needs a unit, such as 5s or 5ms".to_owned(),
+        ),
+        (
             "MeshHealthCheck",
             to(json!({"interval": "10", "http": {}})),
             format!(r#"spec.to[0].default.interval: time: missing unit in duration "10"; {REMEDY}"#),
