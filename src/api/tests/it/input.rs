@@ -52,6 +52,8 @@ async fn a_policy_that_selects_nothing_gets_a_warning() {
     let scope = json!({"mode": "Matched", "refs": [named("MeshService", "web"), named("MeshService", "wbe")]});
     let found = warnings(&server, "MeshScope", json!({"default": scope})).await;
     assert_eq!(found, "spec.default.refs[1] selects no MeshService");
+    let scope = json!({"mode": "Matched", "refs": [{"kind": "MeshService", "labels": {"kuma.io/workload": "web"}}]});
+    assert!(warnings(&server, "MeshScope", json!({"default": scope})).await.contains("by kuma.io/display-name"));
 }
 
 #[tokio::test]

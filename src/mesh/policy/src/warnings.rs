@@ -1,5 +1,7 @@
 //! Warnings for the author of a policy that is valid, but has no effect on the mesh as it is now.
 
+mod trust_domains;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -7,7 +9,7 @@ use model::kinds::mesh_identity::{MeshIdentity, best_match};
 use model::kinds::mesh_scope::MeshScope;
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::kri::display_name;
-use model::labels::{DISPLAY_NAME, NAMESPACE};
+use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, WORKLOAD};
 use model::{Kind, Labels, Resource, VIOLATIONS_MAX, registry, shortened};
 
 use crate::backend::{self, Referrer};
@@ -16,6 +18,7 @@ use crate::outbound::selects_nothing;
 use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
+pub use trust_domains::KnownTrustDomains;
 
 /// The warnings for a policy that is being written. `in_mesh` lists the resources of a kind in its mesh.
 pub fn for_write<'a, I>(policy: Resource, in_mesh: impl Fn(Kind) -> I) -> Vec<String>
@@ -27,6 +30,10 @@ where
     if [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&policy.resource.key.kind) {
         let identities: Vec<_> = in_mesh(registry::MESH_IDENTITY).collect();
         warnings.extend(missing_identity(&policy, &identities, in_mesh(registry::DATAPLANE)));
+    }
+    // A global control plane does not know the trust domains of all zones.
+    if policy.resource.label(ORIGIN) != Some(ORIGIN_GLOBAL) {
+        warnings.extend(KnownTrustDomains::read(&in_mesh).iter().flat_map(|domains| domains.warnings(&policy)));
     }
     // A policy for a whole mesh cannot have a wrong selector, and is often written before the first proxy starts.
     let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
@@ -41,11 +48,17 @@ where
     for (i, reference) in scope.into_iter().flatten().enumerate() {
         let kind = reference.kind.as_str();
         if !registry::by_name(kind).into_iter().flat_map(&in_mesh).any(|one| has_labels(one, &reference.labels)) {
-            warnings.push(format!("spec.default.refs[{i}] selects no {kind}"));
+            warnings.push(format!("spec.default.refs[{i}] selects no {kind}{}", label_hint(&reference.labels)));
         }
     }
     warnings.extend(missing_destinations(&policy, &destinations(&policy, in_mesh)).take(VIOLATIONS_MAX));
     warnings
+}
+
+/// The end of a message about labels that select no service: the remedy, if they are meant for a Dataplane.
+pub fn label_hint(labels: &Labels) -> String {
+    let wrong = [WORKLOAD, "kuma.io/service"].into_iter().find(|key| labels.contains_key(*key));
+    wrong.map(|key| format!(" (select a service by {DISPLAY_NAME}, not by {key})")).unwrap_or_default()
 }
 
 /// The namespace to whose proxies a policy is restricted.
@@ -121,5 +134,7 @@ fn missing_destinations(policy: &Policy, destinations: &PolicyTargets) -> impl I
 fn describe(target: &TargetRef) -> String {
     let labels: String = target.labels.iter().flatten().map(|(key, value)| format!(", {key}={value}")).collect();
     let section = target.section().map(|name| format!(", sectionName {name}")).unwrap_or_default();
-    shortened(format!("kind {}{labels}{section}", target.kind))
+    let hint =
+        target.labels.as_ref().filter(|_| target.kind == RefKind::MeshService).map(label_hint).unwrap_or_default();
+    shortened(format!("kind {}{labels}{section}{hint}", target.kind))
 }

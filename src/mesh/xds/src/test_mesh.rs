@@ -151,6 +151,13 @@ impl World {
         metadata.dynamic_metadata.insert(model::kinds::dataplane_insight::MEMORY_BYTES.to_owned(), bytes.to_string());
     }
 
+    /// Makes a proxy announce a feature.
+    pub(crate) fn enable(&mut self, dataplane: &str, feature: crate::bootstrap::Feature) {
+        self.config(dataplane);
+        let metadata = Arc::make_mut(&mut self.caches.get_mut(dataplane).unwrap().0.metadata);
+        metadata.features.insert(feature.flag().to_owned());
+    }
+
     /// The inputs from the last call of `config`.
     pub(crate) fn inputs(&self, dataplane: &str) -> &ProxyInputs {
         &self.caches[dataplane].0

@@ -42,7 +42,7 @@ pub fn zone_listeners(dataplane: &Dataplane, kind: ListenerType) -> Vec<ZoneList
     networking.listeners.iter().filter(|listener| listener.kind == kind).filter_map(listener).collect()
 }
 
-/// The inbounds for direct access by other dataplanes; `service` is the label `kuma.io/service`.
+/// The inbounds for direct access by other dataplanes; `service` is the name by which they select it.
 pub fn peer_inbounds<'a>(dataplane: &'a Dataplane, service: Option<&'a str>) -> impl Iterator<Item = PeerInbound<'a>> {
     let networking = dataplane.networking.as_ref();
     networking.into_iter().flat_map(move |networking| {

@@ -13,7 +13,7 @@ use crate::resource_set::{Chain, ClusterResource, ListenerResource, NetworkFilte
 /// An inbound of another dataplane.
 #[derive(Clone, Copy, Debug)]
 pub struct PeerInbound<'a> {
-    /// Label `kuma.io/service` of the dataplane.
+    /// The name of the dataplane in `directAccessServices`.
     pub service: Option<&'a str>,
     /// Address of the inbound.
     pub address: &'a str,

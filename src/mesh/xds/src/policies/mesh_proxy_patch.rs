@@ -1,7 +1,7 @@
 //! MeshProxyPatch: changes of the Envoy configuration by users, after all other policies.
 //! Resource: Kuma `MeshProxyPatch`. Touches: any cluster, listener, filter or virtual host.
 //!
-//! A modification that fails is reported and ignored; the others are applied.
+//! A modification that fails is reported and ignored; the others are applied. One that matches nothing gets a warning.
 
 mod budget;
 mod check;
@@ -10,11 +10,13 @@ mod merge;
 mod patch;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::kinds::mesh_proxy_patch::{
     ClusterMod, FilterMatch, ListenerMod, ModOperation, Modification, ProxyPatchConf, VirtualHostMod,
 };
-use model::registry;
+use model::{Unapplied, UnappliedReason, registry, shortened};
+use policy::Policy;
 
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::cluster::Cluster;
@@ -41,23 +43,47 @@ fn edit(edit: &mut Edit<'_>) {
     let Some(rules) = &edit.rules.proxy else { return };
     let Some(conf) = edit.unapplied.read::<ProxyPatchConf>(&rules.conf, rules.origin.last()) else { return };
     let budget = Budget::of(edit.set.clusters.len() + edit.set.listeners.len());
-    for (i, modification) in conf.append_modifications.iter().flatten().enumerate().take_while(|_| !budget.is_spent()) {
+    let mut unmatched = BTreeMap::<_, Vec<_>>::new();
+    let modifications = conf.append_modifications.iter().flatten().zip(rules.origin.iter().flat_map(positions));
+    for (i, (modification, (policy, index))) in modifications.enumerate().take_while(|_| !budget.is_spent()) {
         if i == MODIFICATIONS_MAX {
             edit.unapplied
                 .blame(rules.origin.last(), &format!("only the first {i} modifications of a proxy are applied"));
             break;
         }
         if modification.is_patch() && !budget.begin_patch() {
+            if edit.unapplied.0.iter().all(|item| item.key != policy.resource.key) {
+                edit.unapplied.blame(Some(policy), "a Patch is skipped: the patches of this proxy change too much");
+            }
             continue;
         }
-        if let Err(why) = modify(modification, edit.set, &budget) {
-            edit.unapplied.blame(rules.origin.last(), &format!("could not apply {i} modification: {why}"));
+        match modify(modification, edit.set, &budget) {
+            Ok(true) => {}
+            Ok(false) => unmatched.entry(&policy.resource.key).or_default().push(index),
+            Err(why) => {
+                edit.unapplied.blame(Some(policy), &format!("could not apply {index} modification: {why}"));
+                let later = rules.origin.iter().skip_while(|other| !Arc::ptr_eq(other, policy)).skip(1);
+                for skipped in later.filter(|_| budget.is_spent()) {
+                    edit.unapplied.blame(Some(skipped), &format!("it is not applied: {why}"));
+                }
+            }
         }
     }
+    edit.unapplied.0.extend(unmatched.into_iter().map(|(key, indices)| {
+        let message =
+            format!("nothing in the proxy's configuration matches spec.default.appendModifications{indices:?}");
+        Unapplied::new(key, UnappliedReason::NoMatch, shortened(message))
+    }));
     edit.set.listeners.values_mut().flat_map(ListenerResource::hcms_mut).for_each(keep_last_upgrades);
     // A patch can remove a cluster, or give it another source of endpoints.
     let ResourceSet { clusters, endpoints, .. } = &mut *edit.set;
     endpoints.retain(|name, _| clusters.get(name).is_some_and(ClusterResource::needs_endpoints));
+}
+
+/// The policy and index of each of its modifications.
+fn positions(policy: &Arc<Policy>) -> impl Iterator<Item = (&Arc<Policy>, usize)> {
+    let modifications = policy.spec.default.as_ref().and_then(|conf| conf["appendModifications"].as_array());
+    (0..modifications.map_or(0, Vec::len)).map(move |index| (policy, index))
 }
 
 /// Envoy refuses two upgrades of one type. A patch that adds one which proxies allow by themselves (Kuma's
@@ -69,23 +95,25 @@ fn keep_last_upgrades(hcm: &mut HttpConnectionManager) {
     hcm.upgrade_configs.reverse();
 }
 
-fn modify(modification: &Modification, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+/// Returns whether the modification matched or added anything.
+fn modify(modification: &Modification, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
+    let mut found = false;
     if let Some(cluster) = &modification.cluster {
-        modify_clusters(cluster, set, budget)?;
+        found |= modify_clusters(cluster, set, budget)?;
     }
     if let Some(listener) = &modification.listener {
-        modify_listeners(listener, set, budget)?;
+        found |= modify_listeners(listener, set, budget)?;
     }
     if let Some(filter) = &modification.network_filter {
-        filters::modify_network(filter, set, budget)?;
+        found |= filters::modify_network(filter, set, budget)?;
     }
     if let Some(filter) = &modification.http_filter {
-        filters::modify_http(filter, set, budget)?;
+        found |= filters::modify_http(filter, set, budget)?;
     }
     if let Some(host) = &modification.virtual_host {
-        modify_virtual_hosts(host, set, budget)?;
+        found |= modify_virtual_hosts(host, set, budget)?;
     }
-    Ok(())
+    Ok(found)
 }
 
 /// Whether the wanted text is absent or equal.
@@ -97,13 +125,14 @@ fn unsupported<T>(operation: &ModOperation) -> Result<T, String> {
     Err(format!("operation {operation} is not supported here"))
 }
 
-fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
     let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let matched = conf.matched.as_ref();
     let matches = |cluster: &ClusterResource| {
         is(matched.and_then(|m| m.origin.as_deref()), cluster.origin.as_str())
             && is(matched.and_then(|m| m.name.as_deref()), cluster.name())
     };
+    let found = conf.operation == ModOperation::Add || set.clusters.values().any(matches);
     match &conf.operation {
         ModOperation::Add => {
             let cluster: Cluster = change.read()?;
@@ -122,10 +151,10 @@ fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet, budget: &Budget) ->
         }
         other => return unsupported(other),
     }
-    Ok(())
+    Ok(found)
 }
 
-fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
     let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let wanted = conf.matched.as_ref().map(|m| FilterMatch {
         origin: m.origin.clone(),
@@ -134,6 +163,7 @@ fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet, budget: &Budget) 
         listener_tags: m.tags.clone(),
     });
     let matches = |listener: &ListenerResource| listener_matches(wanted.as_ref(), listener);
+    let found = conf.operation == ModOperation::Add || set.listeners.values().any(matches);
     match &conf.operation {
         ModOperation::Add => {
             let listener: Listener = change.read()?;
@@ -153,18 +183,20 @@ fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet, budget: &Budget) 
         }
         other => return unsupported(other),
     }
-    Ok(())
+    Ok(found)
 }
 
-fn modify_virtual_hosts(conf: &VirtualHostMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+fn modify_virtual_hosts(conf: &VirtualHostMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
     let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let matched = &conf.matched;
     let matches = |host: &VirtualHost| is(matched.name.as_deref(), &host.name);
     let listeners = set.listeners.values_mut().filter(|l| is(matched.origin.as_deref(), l.origin.as_str()));
+    let mut found = false;
     for config in listeners.flat_map(ListenerResource::hcms_mut).filter_map(route_config_mut) {
         if !is(matched.route_configuration_name.as_deref(), &config.name) {
             continue;
         }
+        found |= conf.operation == ModOperation::Add || config.virtual_hosts.iter().any(matches);
         match &conf.operation {
             ModOperation::Add => config.virtual_hosts.push(change.read()?),
             ModOperation::Remove => config.virtual_hosts.retain(|host| !matches(host)),
@@ -176,7 +208,7 @@ fn modify_virtual_hosts(conf: &VirtualHostMod, set: &mut ResourceSet, budget: &B
             other => return unsupported(other),
         }
     }
-    Ok(())
+    Ok(found)
 }
 
 /// Whether a listener has the wanted origin, name and tags.

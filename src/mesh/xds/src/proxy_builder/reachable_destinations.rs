@@ -20,6 +20,12 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow,
     if !view.is_scoped(entry, shadow) {
         return view.vip_outbounds_without(&own);
     }
+    // The view reports the proxies that it knows to be transparent.
+    if !view.is_declared_transparent(entry)
+        && let Some(warning) = view.missing_scope(entry, shadow)
+    {
+        return Outbounds::new(Vec::new(), Vec::new(), vec![warning]);
+    }
     view.scoped_outbounds(entry, shadow).without(&own)
 }
 

@@ -9,6 +9,7 @@ mod outbounds;
 mod policies;
 mod routes;
 mod scopes;
+mod warnings;
 mod zones;
 
 use serde_json::{Value, json};

@@ -91,6 +91,14 @@ impl DataplaneEntry {
         let redirection = self.spec.networking.as_ref().and_then(|n| n.transparent_proxying.as_ref());
         redirection.is_some_and(|r| !r.direct_access_services.is_empty())
     }
+
+    /// The names by which `directAccessServices` selects it.
+    pub(crate) fn direct_access_names(&self) -> impl Iterator<Item = &str> {
+        [model::labels::WORKLOAD, "kuma.io/service"]
+            .into_iter()
+            .filter_map(|key| self.labels.get(key))
+            .map(String::as_str)
+    }
 }
 
 /// The labels of a resource, including its display name.

@@ -44,6 +44,8 @@ pub struct ReachableBackends {
     pub refs: Vec<BackendSelector>,
     /// It can also call the destinations that permit one of these SPIFFE IDs.
     pub spiffe_ids: Vec<String>,
+    /// Whether it can call nothing because it has no scope at all, rather than an empty one.
+    pub is_missing: bool,
 }
 
 impl ReachableBackends {
@@ -69,7 +71,8 @@ impl MeshView {
         let rules =
             self.policies.rules_for(registry::MESH_SCOPE).map(|kind_rules| kind_rules.rules(&entry.subject, shadow));
         let Some(conf) = rules.and_then(|rules| rules.proxy?.conf.typed::<ScopeConf>().ok()) else {
-            return ReachableBackends { all: !self.settings.restricts_outbound, ..ReachableBackends::default() };
+            let is_missing = self.settings.restricts_outbound;
+            return ReachableBackends { all: !is_missing, is_missing, ..ReachableBackends::default() };
         };
         let spiffe_ids = match conf.mode {
             Some(ScopeMode::All) => None,
@@ -79,7 +82,8 @@ impl MeshView {
         let Some(spiffe_ids) = spiffe_ids else {
             return ReachableBackends { all: true, ..ReachableBackends::default() };
         };
-        ReachableBackends { all: false, refs: distinct(conf.refs.iter().flatten().filter_map(of_scope)), spiffe_ids }
+        let refs = distinct(conf.refs.iter().flatten().filter_map(of_scope));
+        ReachableBackends { refs, spiffe_ids, ..ReachableBackends::default() }
     }
 
     /// The SPIFFE IDs that a proxy may present; `None` if they are unknown. There can be several, because a proxy keeps its

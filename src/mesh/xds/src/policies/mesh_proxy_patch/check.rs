@@ -1,7 +1,7 @@
-//! Finds invalid messages in a patch before it is stored.
+//! Finds invalid messages and unknown origins in a patch before it is stored.
 
 use model::Violations;
-use model::kinds::mesh_proxy_patch::{JsonPatch, MeshProxyPatch, ModOperation};
+use model::kinds::mesh_proxy_patch::{JsonPatch, MeshProxyPatch, ModOperation, Modification};
 use prost::{Message, Name};
 
 use super::budget::Budget;
@@ -12,6 +12,7 @@ use crate::envoy::hcm::HttpFilter;
 use crate::envoy::listener::{Filter, Listener};
 use crate::envoy::route::VirtualHost;
 use crate::json::from_json;
+use crate::resource_set::Origin;
 
 /// The values of a policy must fit into the budget of a proxy with so many clusters and listeners.
 const USUAL_RESOURCES: usize = 64;
@@ -26,6 +27,7 @@ pub fn faults(spec: &MeshProxyPatch) -> Violations {
     }
     let budget = Budget::of(USUAL_RESOURCES);
     for (i, modification) in spec.default.append_modifications.iter().flatten().enumerate() {
+        faults.nest(&format!("spec.default.appendModifications[{i}]"), unknown_origins(modification));
         let mut check = |name: &str, patches: &Option<Vec<JsonPatch>>, fault: Option<String>| {
             let path = format!("spec.default.appendModifications[{i}].{name}");
             if let Some(fault) = fault {
@@ -58,6 +60,25 @@ pub fn faults(spec: &MeshProxyPatch) -> Violations {
         }
     }
     faults
+}
+
+fn unknown_origins(modification: &Modification) -> Violations {
+    let Modification { cluster, listener, network_filter, http_filter, virtual_host } = modification;
+    let mut violations = Violations::new();
+    for (field, origin) in [
+        ("cluster", cluster.as_ref().and_then(|one| one.matched.as_ref()?.origin.as_deref())),
+        ("listener", listener.as_ref().and_then(|one| one.matched.as_ref()?.origin.as_deref())),
+        ("networkFilter", network_filter.as_ref().and_then(|one| one.matched.as_ref()?.origin.as_deref())),
+        ("httpFilter", http_filter.as_ref().and_then(|one| one.matched.as_ref()?.origin.as_deref())),
+        ("virtualHost", virtual_host.as_ref().and_then(|one| one.matched.origin.as_deref())),
+    ] {
+        let Some(origin) = origin.filter(|name| !name.is_empty() && Origin::parse(name).is_none()) else { continue };
+        let known: Vec<_> = Origin::ALL.iter().map(|origin| origin.as_str()).collect();
+        let hint = model::input::hint(origin, None, known.iter().copied());
+        let remedy = if hint.is_empty() { format!(": use one of {}", known.join(", ")) } else { hint };
+        violations.add(format!("{field}.match.origin"), format!("unknown origin{remedy}"));
+    }
+    violations
 }
 
 fn fault<T: Message + Name + Default>(
@@ -108,6 +129,16 @@ mod tests {
         }
         let unreadable = faults_of(json!({"cluster": {"operation": "Patch", "value": "{connectTimeout: soon}"}}));
         assert!(unreadable.starts_with(&format!("{PATH}connectTimeout: ")), "{unreadable}");
+    }
+
+    #[test]
+    fn an_unknown_origin_is_refused_with_the_nearest_name() {
+        for field in ["cluster", "listener", "networkFilter", "httpFilter", "virtualHost"] {
+            let found = |origin| faults_of(json!({field: {"operation": "Remove", "match": {"origin": origin}}}));
+            let path = format!("spec.default.appendModifications[0].{field}.match.origin");
+            assert_eq!(found("inbond"), format!(r#"{path}: unknown origin (did you mean "inbound"?)"#));
+            assert_eq!(found("inbound"), "");
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Modifications of network filters and HTTP filters.
+//! Modifications of network filters and HTTP filters. Each function returns whether anything matched.
 
 use model::kinds::mesh_proxy_patch::{FilterMod, ModOperation};
 
@@ -10,34 +10,41 @@ use crate::envoy::listener::Filter;
 use crate::resource_set::{ListenerResource, NetworkFilter, ResourceSet};
 
 /// Modifies the network filters of all matching listeners.
-pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
+    let mut found = false;
     for listener in matching(conf, set) {
         for chain in &mut listener.chains {
             let mut filters: Vec<Filter> =
                 std::mem::take(&mut chain.filters).into_iter().map(NetworkFilter::pack).collect();
             let outcome = modify(conf, budget, &mut filters, |filter| &filter.name);
             chain.filters = filters.into_iter().map(NetworkFilter::unpack).collect();
-            outcome?;
+            found |= outcome?;
         }
     }
-    Ok(())
+    Ok(found)
 }
 
 /// Modifies the HTTP filters of all matching listeners.
-pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<(), String> {
+pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
+    let mut found = false;
     for listener in matching(conf, set) {
         for hcm in listener.hcms_mut() {
-            modify(conf, budget, &mut hcm.http_filters, |filter: &HttpFilter| &filter.name)?;
+            found |= modify(conf, budget, &mut hcm.http_filters, |filter: &HttpFilter| &filter.name)?;
         }
     }
-    Ok(())
+    Ok(found)
 }
 
 fn matching<'a>(conf: &'a FilterMod, set: &'a mut ResourceSet) -> impl Iterator<Item = &'a mut ListenerResource> {
     set.listeners.values_mut().filter(|listener| listener_matches(conf.matched.as_ref(), listener))
 }
 
-fn modify<T>(conf: &FilterMod, budget: &Budget, filters: &mut Vec<T>, name_of: fn(&T) -> &String) -> Result<(), String>
+fn modify<T>(
+    conf: &FilterMod,
+    budget: &Budget,
+    filters: &mut Vec<T>,
+    name_of: fn(&T) -> &String,
+) -> Result<bool, String>
 where
     T: prost::Message + prost::Name + Default,
 {
@@ -45,6 +52,7 @@ where
     let name = conf.matched.as_ref().and_then(|matched| matched.name.as_deref());
     let matches = |filter: &T| is(name, name_of(filter));
     let position = |filters: &[T]| filters.iter().position(&matches);
+    let found = matches!(conf.operation, ModOperation::AddFirst | ModOperation::AddLast) || position(filters).is_some();
     match &conf.operation {
         ModOperation::AddFirst => filters.insert(0, change.read()?),
         ModOperation::AddLast => filters.push(change.read()?),
@@ -66,5 +74,5 @@ where
         }
         other @ (ModOperation::Add | ModOperation::Unknown(_)) => return unsupported(other),
     }
-    Ok(())
+    Ok(found)
 }

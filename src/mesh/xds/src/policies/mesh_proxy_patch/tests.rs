@@ -175,7 +175,9 @@ fn many_modifications_take_no_long_time() {
     let large =
         json!({"cluster": {"operation": "Add", "value": format!("{{name: a, altStatName: {}}}", "a".repeat(1 << 20))}});
     let patch = |name| json!({"cluster": {"operation": "Patch", "match": {"name": name}, "value": "{}"}});
-    for (name, texts) in [("a", &["change too much", "only the first 1000"][..]), ("none", &["only the first 1000"])] {
+    for (name, texts) in
+        [("a", &["change too much", "only the first 1000"][..]), ("none", &["only the first 1000", "nothing in"])]
+    {
         let (_, unapplied) = patched(json!([vec![large.clone()], vec![patch(name); 2000]].concat()));
         assert_eq!(unapplied.0.len(), texts.len(), "{unapplied:?}");
         assert!(unapplied.0.iter().zip(texts).all(|(fault, text)| fault.message.contains(text)), "{unapplied:?}");

@@ -1,5 +1,6 @@
 //! Chooses the inbounds of other proxies for which `directAccessServices` makes listeners.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use model::address::is_remote;
@@ -10,9 +11,6 @@ use crate::generators::direct_access::{self, PeerInbound};
 use crate::proxy_builder::context::ProxyContext;
 use crate::resource_set::ResourceSet;
 
-/// Label with the service of a dataplane.
-const SERVICE: &str = "kuma.io/service";
-
 impl ProxyContext<'_> {
     pub(super) fn direct_access(&self) -> ResourceSet {
         let redirection = self.entry.spec.networking.as_ref().and_then(|n| n.transparent_proxying.as_ref());
@@ -21,11 +19,11 @@ impl ProxyContext<'_> {
             return ResourceSet::new();
         }
         let taken = self.outbounds.list.iter().map(|outbound| (outbound.address.as_str(), outbound.port)).collect();
-        direct_access::generate(services, self.peers(), &taken)
+        direct_access::generate(services, self.peers(services), &taken)
     }
 
     /// The inbounds of other proxies that may get a listener.
-    fn peers(&self) -> Vec<PeerInbound<'_>> {
+    fn peers(&self, services: &[String]) -> Vec<PeerInbound<'_>> {
         // Peers choose their addresses. A listener for an address of this proxy would let plain text in.
         let own: Vec<_> = self.view.own_addresses(self.entry).into_iter().filter_map(canonical_ip).collect();
         // Clouds serve the credentials of a machine at an address that a MeshPassthrough may forbid.
@@ -33,8 +31,10 @@ impl ProxyContext<'_> {
         // The listener for an IPv4 address that is written as IPv6 would get no connection, and displace the one that does.
         let is_usable = |ip: IpAddr| ip == ip.to_canonical() && is_elsewhere(ip);
         let others = self.view.dataplanes().filter(|other| *other.name() != self.inputs.dataplane);
-        let inbounds =
-            others.flat_map(|other| peer_inbounds(&other.spec, other.labels.get(SERVICE).map(String::as_str)));
+        let wanted: BTreeSet<_> = services.iter().map(String::as_str).collect();
+        let inbounds = others.flat_map(|other| {
+            peer_inbounds(&other.spec, other.direct_access_names().find(|name| wanted.contains(name)))
+        });
         inbounds.filter(|peer| peer.address.parse().is_ok_and(is_usable)).collect()
     }
 }

@@ -245,7 +245,7 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
     let config = world.config("web").unwrap();
     let mut sets = config.of(ResourceType::Endpoint).iter();
     assert!(!sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("127.0.0.7")));
-    assert_eq!(config.unapplied.len(), 1);
+    assert_eq!(config.unapplied.iter().filter(|item| !item.reason.is_warning()).count(), 1);
 }
 
 #[test]

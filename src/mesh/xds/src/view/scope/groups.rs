@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
-use model::Labels;
+use model::{Labels, Unapplied, UnappliedReason};
 use policy::Shadow;
 use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
@@ -94,6 +94,22 @@ impl MeshView {
     /// Whether a dataplane can call only some destinations.
     pub(crate) fn is_scoped(&self, entry: &DataplaneEntry, shadow: Shadow) -> bool {
         !self.group_of(entry, shadow).scope.all
+    }
+
+    /// The warning for a proxy that needs a scope, if it has none.
+    pub(crate) fn missing_scope(&self, entry: &DataplaneEntry, shadow: Shadow) -> Option<Unapplied> {
+        const WHY: &str =
+            "it can call no service: select it with a MeshScope (spec.default.mode: All), or set its reachableBackends";
+        self.group_of(entry, shadow)
+            .scope
+            .is_missing
+            .then(|| Unapplied::new(&entry.resource.key, UnappliedReason::NoMatch, WHY))
+    }
+
+    /// Whether a proxy is known to need a scope before it connects. The metadata of other proxies can also ask for one.
+    pub(crate) fn is_declared_transparent(&self, entry: &DataplaneEntry) -> bool {
+        self.settings().kubernetes
+            || entry.spec.networking.as_ref().is_some_and(|networking| networking.transparent_proxying.is_some())
     }
 
     /// The outbounds at the virtual addresses in the scope of a dataplane.

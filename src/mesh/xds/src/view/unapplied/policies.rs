@@ -12,8 +12,9 @@ use policy::Policy;
 use policy::backend::{self, Unresolved};
 use policy::outbound::targets_of;
 use policy::selection::{Selection, select};
+use policy::warnings::{KnownTrustDomains, label_hint};
 
-use crate::view::{DataplaneEntry, MeshView, Touched};
+use crate::view::{DataplaneEntry, MeshView, Mode, Touched};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     let all = view.policies();
@@ -22,6 +23,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         !entry.spec.inbounds().is_empty() && !view.identity_of(entry).is_some_and(has_provider)
     };
     let plaintext: Vec<_> = view.dataplanes().filter(lacks_identity).collect();
+    let domains = KnownTrustDomains::read(|kind| view.of_kind(kind)).filter(|_| view.settings().mode == Mode::Zone);
     let policies = all.kinds().filter_map(|kind| all.of_kind(kind)).flat_map(|set| set.policies());
     for policy in policies.filter(|policy| !policy.shadow) {
         let key = &policy.resource.key;
@@ -42,6 +44,8 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         if policy.is_confined && !view.settings().trusts_producers {
             found.extend(unsafe_producer_field(policy));
         }
+        let unknown_ids = domains.iter().flat_map(|domains| domains.warnings(policy));
+        found.extend(unknown_ids.map(|message| Unapplied::new(key, NoMatch, message)));
         found.extend(missing_telemetry_backend(view, policy));
         check_targets(view, policy, found);
     }
@@ -84,7 +88,9 @@ fn check_targets(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) {
     for (index, item) in policy.spec.to.iter().enumerate() {
         let targets = targets_of(policy, &item.target_ref, view.policies().destinations());
         if targets.as_ref().is_some_and(Vec::is_empty) {
-            found.push(Unapplied::new(key, NoMatch, format!("spec.to[{index}].targetRef matches no resource or port")));
+            let hint = item.target_ref.labels.as_ref().map(label_hint).unwrap_or_default();
+            let message = format!("spec.to[{index}].targetRef matches no resource or port{hint}");
+            found.push(Unapplied::new(key, NoMatch, message));
         } else if [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind) {
             let called = targets.iter().flatten().next().map(|target| &target.kri);
             // A backend without traffic need not exist yet, as at the start of a canary release.
@@ -106,7 +112,7 @@ fn unresolved(view: &MeshView, route: &Policy, called: Option<&Kri>, backend: &B
         Ok(found) => Some(format!("{} has no port {:?}", found.destination.resource.key, found.kri.section)),
         Err(Unresolved::NoMatch) => {
             let labels = backend.target.labels.clone().unwrap_or_default();
-            Some(format!("no {} has the labels {labels:?}", backend.target.kind))
+            Some(format!("no {} has the labels {labels:?}{}", backend.target.kind, label_hint(&labels)))
         }
         // It depends on the called service, and is reported with the configuration of the proxy.
         Err(Unresolved::OnlyElsewhere) => None,

@@ -1,21 +1,26 @@
 //! All checks of a view, and those of Dataplanes and MeshIdentities.
 
+use std::collections::BTreeSet;
+
 use model::UnappliedReason::{IdentityNotReady, InvalidResource, NoMatch, NotGenerated, UnresolvedReference};
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::labels::{NAMESPACE, WORKLOAD};
-use model::{Key, Resource, Unapplied, names, registry};
+use model::{Key, Resource, Unapplied, names, registry, shortened};
 use policy::backend::Unresolved;
+use policy::warnings::label_hint;
 
 use super::{policies, scopes, services};
-use crate::view::{DataplaneEntry, MeshView, reachable_backends};
+use crate::view::{BackendSelector, DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
     /// The resources that are not in effect, sorted. It visits the whole mesh, so keep the result.
     pub fn unapplied(&self) -> Vec<Unapplied> {
         let mut found: Vec<_> = self.invalid().map(|(key, why)| Unapplied::new(key, InvalidResource, why)).collect();
         found.extend(self.identities().filter_map(|identity| failed_identity(identity)));
+        let peers = self.dataplanes().flat_map(|entry| entry.direct_access_names()).chain(["*"]).collect();
         for entry in self.dataplanes() {
+            found.extend(unmatched_direct_access(entry, &peers));
             found.extend(unresolved_outbounds(self, entry).chain(unmatched_backends(self, entry)));
             found.extend(missing_service(self, entry));
         }
@@ -43,7 +48,7 @@ fn unresolved_outbounds<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> im
         let why = match referrer.choose(reference.kind, &reference.labels, view.policies().destinations()) {
             Ok(found) if view.destination(&found.kri)?.port(section).is_some() => return None,
             Ok(found) => format!("{} has no port {section:?}", found.resource.key),
-            Err(Unresolved::NoMatch) => format!("no {} has the labels {:?}", reference.kind, reference.labels),
+            Err(Unresolved::NoMatch) => no_match(&reference),
             // It is reported with the configuration of the proxy.
             Err(Unresolved::OnlyElsewhere) => return None,
         };
@@ -57,8 +62,22 @@ fn unmatched_backends<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> impl
     // Outbounds are among these backends, and have their own check.
     let refs = entry.own_backends.iter().filter(|_| entry.spec.outbounds().is_empty()).flat_map(|own| &own.refs);
     refs.filter(|it| targets.select(it.kind, &it.labels).is_empty()).map(|reference| {
-        let message = format!("reachableBackends: no {} has the labels {:?}", reference.kind, reference.labels);
+        let message = format!("reachableBackends: {}", no_match(reference));
         Unapplied::new(&entry.resource.key, NoMatch, message)
+    })
+}
+
+fn no_match(BackendSelector { kind, labels, .. }: &BackendSelector) -> String {
+    format!("no {kind} has the labels {labels:?}{}", label_hint(labels))
+}
+
+fn unmatched_direct_access(entry: &DataplaneEntry, peers: &BTreeSet<&str>) -> Option<Unapplied> {
+    let names = &entry.spec.networking.as_ref()?.transparent_proxying.as_ref()?.direct_access_services;
+    let unknown: Vec<_> = names.iter().filter(|name| !peers.contains(name.as_str())).collect();
+    (!unknown.is_empty()).then(|| {
+        let message =
+            format!("directAccessServices: no Dataplane has the label {WORKLOAD} with a value in {unknown:?}");
+        Unapplied::new(&entry.resource.key, NoMatch, shortened(message))
     })
 }
 
