@@ -10,7 +10,8 @@
 //!
 //! - Endpoints and secrets are not delayed: clusters warm until they have them. After a cluster its endpoints are
 //!   sent again, even if they have not changed.
-//! - More clusters can follow as soon as the proxy has read the last ones. Many clusters are replaced in batches.
+//! - More clusters can follow as soon as the proxy has read the last ones.
+//! - Many clusters are replaced in batches, each after the answer to the previous one. New clusters do not wait for these.
 //! - Listeners wait for the answer to clusters, so that no listener refers to a cluster that is not ready. Health
 //!   checks and DNS can delay that answer for long: the caller then ends the wait with [`Session::stop_waiting`].
 //! - If a listener takes over the address of another one, the same response first removes the other one.
@@ -235,7 +236,7 @@ impl Session {
             let state = self.type_state(ty);
             let part = if state.tells_missing() || !is_referred_to(ty) { Part::All } else { Part::Additions };
             let is_due = state.has_additions(offer.of(ty)) || (part == Part::All && state.has_removals(offer.of(ty)));
-            if !is_due || !state.in_flight().has_room() {
+            if !is_due || !state.in_flight().has_room() || state.waits_for_batch(offer.of(ty)) {
                 continue;
             }
             if !is_referred_to(ty) && state.has_upserts(offer.of(ty)) && self.must_wait_for_clusters(offer) {

@@ -15,6 +15,10 @@ const UNREAD_LEN_MAX: usize = 4;
 /// Maximum number of unanswered responses.
 const LEN_MAX: usize = 256;
 
+/// After this many calls of [`InFlight::stop_waiting`], a cluster that never warms no longer blocks the next batch. With a
+/// call every half second, that is longer than the default timeout of a health check.
+pub(super) const BATCH_TIMEOUTS_MAX: u8 = 40;
+
 /// The change of one resource in a response.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
@@ -39,14 +43,21 @@ pub(super) struct SentResponse {
     pub(super) changes: Vec<Change>,
     /// The proxy has answered a later message, so it delays this answer on purpose.
     is_read: bool,
-    /// The answer takes so long that nothing waits for it any longer.
-    is_overdue: bool,
+    /// It replaces a batch of clusters, and the next batch waits for its answer.
+    pub(super) is_batch: bool,
+    /// How often the wait for its answer has timed out.
+    timeouts: u8,
 }
 
 impl SentResponse {
     pub(super) fn new(nonce: Nonce, span: RevisionRange, changes: Vec<Change>) -> Self {
         let covers = span.after;
-        Self { nonce, covers, span, again: Vec::new(), changes, is_read: false, is_overdue: false }
+        Self { nonce, covers, span, again: Vec::new(), changes, is_read: false, is_batch: false, timeouts: 0 }
+    }
+
+    /// The answer takes so long that nothing but the next batch waits for it.
+    fn is_overdue(&self) -> bool {
+        self.timeouts > 0
     }
 
     /// The new versions in the response.
@@ -80,7 +91,7 @@ impl InFlight {
     /// Whether another response may be sent.
     pub(super) fn has_room(&self) -> bool {
         let unread = self.0.iter().filter(|sent| !sent.is_read).count();
-        let is_waited_for = |sent: &SentResponse| !sent.is_read && !sent.is_overdue;
+        let is_waited_for = |sent: &SentResponse| !sent.is_read && !sent.is_overdue();
         !self.0.iter().any(is_waited_for) && unread < UNREAD_LEN_MAX && self.0.len() < LEN_MAX
     }
 
@@ -102,12 +113,17 @@ impl InFlight {
 
     /// Whether a response with new resources is unanswered and not overdue.
     pub(super) fn is_waited_for(&self) -> bool {
-        self.0.iter().any(|sent| !sent.is_overdue && sent.upserts().next().is_some())
+        self.0.iter().any(|sent| !sent.is_overdue() && sent.upserts().next().is_some())
     }
 
     /// Whether [`Self::stop_waiting`] would change anything.
     pub(super) fn may_become_overdue(&self) -> bool {
-        self.0.iter().any(|sent| !sent.is_overdue)
+        self.0.iter().any(|sent| !sent.is_overdue()) || self.has_warming_batch()
+    }
+
+    /// Whether further replacements of clusters must wait for an answer.
+    pub(super) fn has_warming_batch(&self) -> bool {
+        self.0.iter().any(|sent| sent.is_batch && sent.timeouts < BATCH_TIMEOUTS_MAX)
     }
 
     pub(super) fn push(&mut self, sent: SentResponse) {
@@ -152,10 +168,10 @@ impl InFlight {
         }
     }
 
-    /// Nothing waits any longer for the answers to the responses sent so far.
+    /// The wait for the answers to the responses sent so far has timed out.
     pub(super) fn stop_waiting(&mut self) {
         for sent in &mut self.0 {
-            sent.is_overdue = true;
+            sent.timeouts = sent.timeouts.saturating_add(1);
         }
     }
 }

@@ -73,29 +73,45 @@ fn clusters_that_take_long_hold_up_listeners_until_the_wait_is_ended() {
     assert_eq!(session.answered(), Some(3));
 }
 
+/// This many clusters and a listener, all with this text.
+fn many_clusters(count: usize, text: &str) -> Arc<ProxyConfig> {
+    let clusters = (0..count).map(|number| entry(Cluster, &format!("c{number:03}"), text));
+    with_entries(clusters.chain([entry(Listener, "l", text)]).collect())
+}
+
+fn sizes(log: &[(ResourceType, Vec<String>)]) -> Vec<(ResourceType, usize)> {
+    log.iter().map(|(ty, words)| (*ty, words.len())).collect()
+}
+
 #[test]
-fn many_clusters_are_replaced_in_batches_even_while_one_is_warming() {
-    let all: Vec<_> = (0..500).map(|number| format!("c{number:03}")).collect();
-    let all: Vec<_> = all.iter().map(String::as_str).collect();
-    let with = |count: usize, text| {
-        let entries = all[..count].iter().flat_map(|name| [entry(Cluster, name, text), entry(Endpoint, name, "1")]);
-        with_entries(entries.collect())
-    };
-    let mut session = settled(&with(300, "1"), &all[..300]);
-    session.offer(2, with(500, "2"));
-    let mut unanswered = Vec::new();
-    for (new, replaced) in [(200, 128), (0, 128), (0, 44)] {
-        let mut sent = responses(&mut session);
-        let sizes: Vec<_> = sent.iter().map(|response| (response.ty, response.upserts.len())).collect();
-        assert_eq!(sizes, [(Cluster, new + replaced), (Endpoint, replaced)]);
-        ack(&mut session, &sent[1]);
-        unanswered.push(sent.remove(0));
-    }
-    for clusters in &unanswered {
+fn many_clusters_are_replaced_in_batches() {
+    let mut session = settled(&many_clusters(300, "1"), &[]);
+    session.offer(2, many_clusters(500, "2"));
+    for size in [200 + 128, 128, 44, 1] {
         assert_eq!(session.answered(), Some(1));
-        ack(&mut session, clusters);
+        let sent = responses(&mut session);
+        assert_eq!(sent.iter().map(|response| response.upserts.len()).collect::<Vec<_>>(), [size]);
+        ack(&mut session, &sent[0]);
     }
     assert_eq!(session.answered(), Some(2));
+}
+
+#[test]
+fn a_batch_that_never_warms_delays_only_the_next_one_and_not_forever() {
+    let mut session = settled(&many_clusters(200, "1"), &[]);
+    session.offer(2, many_clusters(200, "2"));
+    assert_eq!(sizes(&said(&mut session)), [(Cluster, 128)]);
+    session.stop_waiting();
+    assert_eq!(sizes(&accept_all(&mut session)), [(Listener, 1)]);
+    session.offer(3, many_clusters(201, "2"));
+    assert_eq!(said(&mut session), [(Cluster, list(&["+c200=2"]))]);
+    for _ in 1..in_flight::BATCH_TIMEOUTS_MAX {
+        assert_eq!(said(&mut session), []);
+        assert!(session.waits_for_clusters());
+        session.stop_waiting();
+    }
+    assert_eq!(sizes(&said(&mut session)), [(Cluster, 72)]);
+    assert_eq!(session.answered(), Some(1));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::session::in_flight::{Change, SentResponse};
 use crate::session::known_versions::ProxyHas;
 use crate::session::message::{Nonce, RevisionRange};
 
-/// Maximum number of clusters that one response replaces. Envoy keeps both versions until the new one has its endpoints,
+/// Maximum number of clusters that one response replaces. Envoy keeps both versions until the new one is warm,
 /// so replacing all clusters at once would nearly double its memory.
 const REPLACED_CLUSTERS_MAX: usize = 128;
 
@@ -99,6 +99,7 @@ impl TypeState {
         nonce: Nonce,
         revision: u64,
     ) -> Difference {
+        let is_partial = self.ty == ResourceType::Cluster && part != Part::Removals && self.keep_one_batch(config);
         let mut sent = if self.refused_removals.is_empty() {
             self.take_due(config, part)
         } else {
@@ -119,7 +120,12 @@ impl TypeState {
         if self.ty == ResourceType::Listener && !sent.removals.is_empty() {
             successors_first(&mut sent.upserts, &changes);
         }
-        self.in_flight.push(SentResponse::new(nonce, self.unanswered(revision), changes));
+        let mut response = SentResponse::new(nonce, self.unanswered(revision), changes);
+        if is_partial {
+            self.difference = None;
+            response.is_batch = !self.in_flight.has_warming_batch();
+        }
+        self.in_flight.push(response);
         sent
     }
 
@@ -139,9 +145,6 @@ impl TypeState {
         if self.ty == ResourceType::Listener {
             self.delay_removals(&mut sent);
         }
-        if self.ty == ResourceType::Cluster && sent.upserts.len() > REPLACED_CLUSTERS_MAX {
-            self.keep_one_batch(&mut sent.upserts);
-        }
         if !displaced.is_empty() {
             sent.upserts.retain(|entry| !displaced.contains(&entry.resource.name));
             sent.removals.extend(displaced);
@@ -151,12 +154,25 @@ impl TypeState {
         sent
     }
 
-    /// Keeps all new clusters, and the first replacements. The others follow as soon as the proxy has read these.
-    fn keep_one_batch(&mut self, clusters: &mut Vec<VersionedResource>) {
-        let mut slots = 0..REPLACED_CLUSTERS_MAX;
-        clusters
-            .retain(|cluster| self.known.get(&cluster.resource.name) == ProxyHas::Nothing || slots.next().is_some());
-        self.difference = None;
+    /// Whether all clusters to send are replacements that wait for the previous batch.
+    pub(in crate::session) fn waits_for_batch(&mut self, config: &TypeConfig) -> bool {
+        if self.owes_answer || !self.in_flight.has_warming_batch() {
+            return false;
+        }
+        self.difference(config);
+        self.difference
+            .iter()
+            .flat_map(|due| &due.upserts)
+            .all(|e| self.known.get(&e.resource.name) != ProxyHas::Nothing)
+    }
+
+    /// Keeps all new clusters in the difference, and at most one batch of replacements. Returns whether it left any out.
+    fn keep_one_batch(&mut self, config: &TypeConfig) -> bool {
+        let all = self.difference(config).upserts.len();
+        let mut slots = 0..if self.in_flight.has_warming_batch() { 0 } else { REPLACED_CLUSTERS_MAX };
+        let due = &mut self.difference.get_or_insert_default().upserts;
+        due.retain(|cluster| self.known.get(&cluster.resource.name) == ProxyHas::Nothing || slots.next().is_some());
+        due.len() < all
     }
 
     /// Calls to a removed listener go to the passthrough, whose new version may close them. Envoy removes first, so such removals wait for
