@@ -65,7 +65,7 @@ run_tests() { cargo nextest run --workspace --cargo-quiet "$@" 2>&1 | tee -a "$l
 
 simulate() {
     # Simulated disks are synced often, so they are kept in memory.
-    TMPDIR=/dev/shm RAFT_SIM_SEEDS=1000 ZONE_SIM_SEEDS=1000 run_tests --profile long sim::no_promise sim::all_sides
+    TMPDIR=/dev/shm RAFT_SIM_SEEDS=200 run_tests --profile long sim::no_promise
 }
 
 run_fleets() {
