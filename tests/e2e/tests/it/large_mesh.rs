@@ -105,17 +105,24 @@ async fn expect(sidecar: &Proxy, ports: usize, endpoints: usize, healthy_endpoin
 }
 
 #[tokio::test]
-async fn a_sidecar_gets_all_of_a_large_mesh_and_its_changes() -> Result<()> {
+async fn a_sidecar_gets_all_of_a_large_mesh_and_a_change_of_every_listener() -> Result<()> {
+    let log = json!({"backends": [{"type": "File", "file": {"path": "/dev/stdout"}}]});
+    check(for_all_calls("MeshAccessLog", &log), "listener_manager.listener_modified").await
+}
+
+#[tokio::test]
+async fn a_sidecar_gets_all_of_a_large_mesh_and_a_change_of_every_cluster() -> Result<()> {
+    let limit = json!({"connectionLimits": {"maxConnections": 2000}});
+    check(for_all_calls("MeshCircuitBreaker", &limit), "cluster_manager.cluster_modified").await
+}
+
+/// Starts the mesh, and applies a policy that must raise Envoy's `counter` once for each port.
+async fn check(mut change: Value, counter: &str) -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let control_plane = &ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    let log_to = |file: &str| {
-        for_all_calls(
-            "MeshAccessLog",
-            &json!({"backends": [{"type": "File", "file": {"path": sandbox.dir().join(file)}}]}),
-        )
-    };
+    let log = json!({"backends": [{"type": "File", "file": {"path": sandbox.dir().join("access.log")}}]});
     let checks = for_all_calls("MeshHealthCheck", &json!({"healthyThreshold": 1, "http": {"path": "/health"}}));
-    for resource in [identity("24h"), allow_all(), checks, log_to("first.log")] {
+    for resource in [identity("24h"), allow_all(), checks, for_all_calls("MeshAccessLog", &log)] {
         control_plane.apply(&resource).await?;
     }
     let writes = stream::iter(0..INSTANCES).map(|number| async move { control_plane.apply(&instance(number)).await });
@@ -127,15 +134,12 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_its_changes() -> Result<()> {
     expect(&sidecar, ports, endpoints, 0).await.context("at the start")?;
     sidecar.ready().await?;
 
-    // These replace every cluster, and the filter chain of every listener. The next changes arrive while the old chains drain.
+    // The next changes arrive while replaced listeners still drain.
     let kumactl = Kumactl::of(&sandbox, control_plane).await?;
-    let limit = for_all_calls("MeshCircuitBreaker", &json!({"connectionLimits": {"maxConnections": 2000}}));
-    for mut change in [limit, log_to("second.log")] {
-        change["name"] = json!("sidecar");
-        change["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "sidecar"}});
-        control_plane.apply(&change).await?;
-        kumactl.ok(&["wait", "-f", "-", "--timeout=240s"], &change.to_string()).await?;
-    }
+    change["name"] = json!("sidecar");
+    change["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "sidecar"}});
+    control_plane.apply(&change).await?;
+    kumactl.ok(&["wait", "-f", "-", "--timeout=240s"], &change.to_string()).await?;
 
     control_plane.apply(&instance(INSTANCES)).await?;
     let workload = RunningWorkload::start("new").await?;
@@ -144,9 +148,7 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_its_changes() -> Result<()> {
             .await?;
     // The new service is healthy only if the sidecar reaches it with mTLS.
     expect(&sidecar, ports + 1, endpoints + 3, 1).await.context("after the changes")?;
-    for name in ["cluster_manager.cluster_modified", "listener_manager.listener_modified"] {
-        let modified = stats(&sidecar, name).await?;
-        ensure!(modified.iter().any(|(_, count)| *count >= ports), "not all were changed: {modified:?}");
-    }
+    let modified = stats(&sidecar, counter).await?;
+    ensure!(modified.iter().any(|(_, count)| *count >= ports), "not all were changed: {modified:?}");
     Ok(())
 }
