@@ -35,6 +35,8 @@ pub struct ActorSettings {
     pub resolves_backends_anywhere: bool,
     /// `policies.allowLocalEndpoints`: whether endpoints may have loopback, link-local and virtual addresses, as in Kuma.
     pub allows_local_endpoints: bool,
+    /// `policies.resumeTls12Sessions`: whether proxies resume sessions where TLS is limited to version 1.2.
+    pub resumes_tls12_sessions: bool,
     pub authentication: Authentication,
     /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
     /// its identity, and its roles.
@@ -90,6 +92,7 @@ impl Default for ActorSettings {
             trusts_producers: false,
             resolves_backends_anywhere: false,
             allows_local_endpoints: false,
+            resumes_tls12_sessions: false,
             spire_socket_path: view.spire_socket_path,
             authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
             trust_inline_dataplanes: false,

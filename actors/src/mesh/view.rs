@@ -25,6 +25,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
         trusts_producers: settings.trusts_producers,
         resolves_backends_anywhere: settings.resolves_backends_anywhere,
         allows_local_endpoints: settings.allows_local_endpoints,
+        resumes_tls12_sessions: settings.resumes_tls12_sessions,
         spire_socket_path: settings.spire_socket_path.clone(),
     })
 }

@@ -42,6 +42,10 @@ pub struct ProxySettings {
     pub name: String,
     /// Its workload, which names its service and its identity.
     pub workload: String,
+    /// Its address, one of loopback.
+    pub address: &'static str,
+    /// Its labels beside that of the workload.
+    pub labels: Vec<(&'static str, &'static str)>,
     /// Protocol of its inbound.
     pub protocol: &'static str,
     /// Port of the workload behind its inbound; `None` for a client without inbound.
@@ -59,6 +63,8 @@ impl ProxySettings {
             mesh: mesh.to_owned(),
             name: name.to_owned(),
             workload: workload.to_owned(),
+            address: "127.0.0.1",
+            labels: Vec::new(),
             protocol: "http",
             workload_port: Some(workload_port),
             is_probed: false,
@@ -79,6 +85,15 @@ pub enum ZoneProxyKind {
     Ingress,
     /// Requests to external services.
     Egress,
+}
+
+/// Counts of the TLS handshakes of a proxy with the services that it calls.
+#[derive(Clone, Copy, Debug)]
+pub struct HandshakeCounts {
+    /// All that succeeded.
+    pub total: u32,
+    /// Those that resumed a session.
+    pub resumed: u32,
 }
 
 /// What an agent is started with.
@@ -285,6 +300,25 @@ impl Proxy {
         Ok(http.get(format!("http://localhost{path}")).send().await?.text().await?)
     }
 
+    /// The process id of its Envoy.
+    ///
+    /// # Errors
+    /// When Envoy does not run.
+    pub async fn envoy_pid(&self) -> Result<i32> {
+        let admin = tokio::net::UnixStream::connect(&self.admin_socket).await.context("could not reach Envoy")?;
+        admin.peer_cred()?.pid().context("the system names no process")
+    }
+
+    /// Its TLS handshakes as a client so far.
+    ///
+    /// # Errors
+    /// When Envoy does not answer.
+    pub async fn handshakes(&self) -> Result<HandshakeCounts> {
+        let counters = self.admin("/stats?filter=^cluster.kri_.*ssl").await?;
+        let sum = |name: &str| counters.lines().filter_map(|line| line.split_once(name)?.1.parse::<u32>().ok()).sum();
+        Ok(HandshakeCounts { total: sum(".ssl.handshake: "), resumed: sum(".ssl.session_reused: ") })
+    }
+
     /// The serial number of its certificate.
     ///
     /// # Errors
@@ -324,6 +358,7 @@ fn dataplane(settings: &ProxySettings, inbound_port: u16, outbound_ports: &[u16]
         .map(|port| {
             let protocol = settings.protocol;
             let mut inbound = json!({"name": INBOUND, "port": inbound_port, "servicePort": port, "protocol": protocol});
+            inbound["serviceAddress"] = json!("127.0.0.1");
             if settings.is_probed {
                 inbound["serviceProbe"] = json!({"tcp": {}, "interval": "200ms"});
             }
@@ -337,12 +372,13 @@ fn dataplane(settings: &ProxySettings, inbound_port: u16, outbound_ports: &[u16]
         .zip(outbound_ports)
         .map(|(to, port)| json!({"port": port, "backendRef": backend_ref(to)}))
         .collect();
+    let labels: Value = settings.labels.iter().copied().chain([("kuma.io/workload", &*settings.workload)]).collect();
     json!({
         "type": "Dataplane",
         "mesh": settings.mesh,
         "name": settings.name,
-        "labels": {"kuma.io/workload": settings.workload},
-        "networking": {"address": "127.0.0.1", "inbound": inbound, "outbound": outbound},
+        "labels": labels,
+        "networking": {"address": settings.address, "inbound": inbound, "outbound": outbound},
     })
 }
 

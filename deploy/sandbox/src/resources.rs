@@ -22,6 +22,19 @@ pub fn identity(expiry: &str) -> Value {
     })
 }
 
+/// A service at port 80 for the inbounds of the proxies with these labels.
+pub fn service(name: &str, protocol: &str, labels: &Value) -> Value {
+    json!({
+        "type": "MeshService",
+        "mesh": "default",
+        "name": name,
+        "spec": {
+            "selector": {"dataplaneLabels": {"matchLabels": labels}},
+            "ports": [{"port": 80, "targetPort": crate::INBOUND, "appProtocol": protocol}],
+        },
+    })
+}
+
 /// One service out of the services of this name in all zones.
 pub fn multi_zone_service(name: &str, port: u16) -> Value {
     json!({

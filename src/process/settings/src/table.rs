@@ -3,7 +3,7 @@
 //! `quotas`,
 //! `multizone.global.kds.sendAllSecrets`,
 //! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,
-//! `runtime.kubernetes.namespaceAllowList`,
+//! `policies.resumeTls12Sessions`, `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 
 mod access;

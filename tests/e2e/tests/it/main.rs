@@ -2,10 +2,12 @@
 
 mod application;
 mod bad_input;
+mod collector;
 mod grpc_health;
 mod hostile_peers;
 mod kumactl;
 mod large_mesh;
+mod mesh_wide_policies;
 mod nack;
 mod observe;
 mod permission;
@@ -17,10 +19,12 @@ mod routes;
 mod services;
 mod spread;
 mod stateful_set;
+mod statistics;
 mod status;
 mod status_on_kubernetes;
 mod timeout;
 mod tls;
+mod tls_sessions;
 mod upgrades;
 mod warming;
 mod world;

@@ -31,8 +31,17 @@ impl Services {
 
     /// The same for any workloads on these ports. The first must answer a request of HTTP.
     pub(crate) async fn with_protocol(protocol: &'static str, applications: &[(&str, u16)]) -> Result<Self> {
+        Self::with_settings(ControlPlaneSettings::default(), protocol, applications).await
+    }
+
+    /// The same with settings for the control plane.
+    pub(crate) async fn with_settings(
+        settings: ControlPlaneSettings,
+        protocol: &'static str,
+        applications: &[(&str, u16)],
+    ) -> Result<Self> {
         let sandbox = Sandbox::new().await?;
-        let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+        let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", settings).await?;
         control_plane.apply(&identity("24h")).await?;
         control_plane.apply(&allow_all()).await?;
         let mut proxies = Vec::new();
@@ -60,13 +69,7 @@ impl Services {
     /// Writes a resource of the mesh and waits until every proxy works by it and by nothing older.
     pub(crate) async fn apply(&self, kind: &str, name: &str, spec: Value) -> Result<()> {
         let resource = json!({"type": kind, "mesh": "default", "name": name, "spec": spec});
-        let revision = self.control_plane.write(&resource).await?;
-        let has_arrived = |propagation: &Value| propagation["complete"] == true;
-        self.control_plane.until(&format!("/propagation?revision={revision}"), SOON, has_arrived).await?;
-        for proxy in self.proxies.iter().chain([&self.client]) {
-            until_settled(proxy).await?;
-        }
-        Ok(())
+        apply(&self.control_plane, self.proxies.iter().chain([&self.client]), &resource).await
     }
 
     /// The control plane.
@@ -83,6 +86,21 @@ impl Services {
     pub(crate) async fn ask(&self, method: &str, path: &str, headers: &str) -> Result<String> {
         exchange(self.port(0)?, &request(method, path, headers)).await
     }
+}
+
+/// Writes a resource and waits until these proxies work by it and by nothing older.
+pub(crate) async fn apply(
+    control_plane: &ControlPlaneProcess,
+    proxies: impl IntoIterator<Item = &Proxy>,
+    resource: &Value,
+) -> Result<()> {
+    let revision = control_plane.write(resource).await?;
+    let has_arrived = |propagation: &Value| propagation["complete"] == true;
+    control_plane.until(&format!("/propagation?revision={revision}"), SOON, has_arrived).await?;
+    for proxy in proxies {
+        until_settled(proxy).await?;
+    }
+    Ok(())
 }
 
 /// Waits until no listener is about to take over from another: the connections of the former one end.

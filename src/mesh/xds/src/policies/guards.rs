@@ -5,6 +5,7 @@ pub(crate) mod duplicate_endpoints;
 pub(crate) mod health_checks;
 pub(crate) mod other_zones;
 pub(crate) mod out_of_scope;
+pub(crate) mod tls_sessions;
 
 use std::sync::LazyLock;
 
@@ -23,15 +24,13 @@ use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::address::Address;
 use crate::envoy::core::socket_option::{self, SocketState};
-use crate::envoy::core::{SocketOption, TrafficDirection, TypedExtensionConfig, transport_socket};
+use crate::envoy::core::{SocketOption, TrafficDirection, TypedExtensionConfig};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_connection_manager::ForwardClientCertDetails;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
-use crate::envoy::tls::downstream_tls_context::SessionTicketKeysType;
-use crate::envoy::tls::{DownstreamTlsContext, UpstreamTlsContext};
-use crate::envoy::{UInt32Value, matcher, pack, seconds, unpack};
+use crate::envoy::{UInt32Value, matcher, pack, seconds};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
 use crate::generators::tls::MESH_ALPN;
 use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};
@@ -182,43 +181,6 @@ pub(crate) fn wait_for_handshakes(set: &mut ResourceSet) {
     }
 }
 
-/// Envoy does not check the certificate of a resumed TLS session, so a client could connect for hours after it has expired.
-pub(crate) fn refuse_resumption(set: &mut ResourceSet) {
-    let listeners = set
-        .listeners
-        .values_mut()
-        .filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress | Origin::Prometheus));
-    for socket in
-        listeners.flat_map(|listener| &mut listener.chains).flat_map(|chain| &mut chain.chain.transport_socket)
-    {
-        if let Some(transport_socket::ConfigType::TypedConfig(config)) = &mut socket.config_type
-            && let Some(mut context) = unpack::<DownstreamTlsContext>(config)
-            && context.session_ticket_keys_type.is_none()
-        {
-            context.session_ticket_keys_type = Some(SessionTicketKeysType::DisableStatelessSessionResumption(true));
-            context.disable_stateful_session_resumption = true;
-            *config = pack(&context);
-        }
-    }
-}
-
-/// Envoy sends the session ticket of one endpoint, unencrypted, to the next endpoint of that cluster. A server chooses both the ticket and
-/// that address, and could so have Envoy write commands to any port.
-pub(crate) fn keep_no_session_tickets(set: &mut ResourceSet) {
-    for resource in set.clusters.values_mut().filter(|cluster| cluster.origin != Origin::ProxyTemplateModifications) {
-        let Cluster { transport_socket: own, transport_socket_matches: matches, .. } = &mut resource.cluster;
-        for socket in own.iter_mut().chain(matches.iter_mut().flat_map(|matched| &mut matched.transport_socket)) {
-            if let Some(transport_socket::ConfigType::TypedConfig(config)) = &mut socket.config_type
-                && let Some(mut context) = unpack::<UpstreamTlsContext>(config)
-                && context.max_session_keys.is_none()
-            {
-                context.max_session_keys = Some(UInt32Value { value: 0 });
-                *config = pack(&context);
-            }
-        }
-    }
-}
-
 /// A zone ingress cannot authenticate. So it passes on only TLS that even a permissive inbound terminates, and has no low
 /// limit that anonymous clients could use up.
 pub(crate) fn protect_ingress(set: &mut ResourceSet) {
@@ -294,33 +256,5 @@ pub(crate) fn remove_generic_upgrades(set: &mut ResourceSet) {
     let [_websocket, generic @ ..] = UPGRADES;
     for hcm in set.listeners.values_mut().flat_map(ListenerResource::hcms_mut) {
         hcm.upgrade_configs.retain(|upgrade| !generic.contains(&upgrade.upgrade_type.as_str()));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::envoy::listener::{FilterChain, Listener};
-    use crate::generators::tls::{self, TlsIdentity};
-    use crate::protocol::Protocol;
-
-    #[test]
-    fn no_tls_session_outlasts_the_certificate_of_its_client() {
-        let socket = tls::transport_socket(&TlsIdentity::issued("all").downstream([], None));
-        let chain = FilterChain { transport_socket: Some(socket), ..Default::default() };
-        for origin in [Origin::Inbound, Origin::Egress] {
-            let listener = Listener { filter_chains: vec![chain.clone()], ..Default::default() };
-            let mut set = ResourceSet::new();
-            set.listeners.insert("in".into(), ListenerResource::unpack(origin, None, Protocol::Tcp, listener));
-            refuse_resumption(&mut set);
-            let socket = set.listeners["in"].chains[0].chain.transport_socket.clone().unwrap();
-            let Some(transport_socket::ConfigType::TypedConfig(config)) = socket.config_type else { panic!("no TLS") };
-            let context = unpack::<DownstreamTlsContext>(&config).unwrap();
-            let no_tickets = Some(SessionTicketKeysType::DisableStatelessSessionResumption(true));
-            assert_eq!(
-                (context.session_ticket_keys_type, context.disable_stateful_session_resumption),
-                (no_tickets, true)
-            );
-        }
     }
 }

@@ -26,13 +26,12 @@ impl ProxyContext<'_> {
         policies::apply(part, &self.rules, traits, set, &mut found);
         unapplied.extend(found.0);
         guards::wait_for_handshakes(set);
-        guards::refuse_resumption(set);
         guards::protect_ingress(set);
         guards::limit_open_ports(set);
         guards::pace_accepts(set);
         guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
         guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);
-        guards::keep_no_session_tickets(set);
+        guards::tls_sessions::restrict(self.view.settings().resumes_tls12_sessions, set);
         guards::health_checks::read_in_turns(set);
         guards::health_checks::forget_removed_endpoints(set);
         if self.inputs.metadata.has_old_envoy() {

@@ -44,6 +44,8 @@ pub struct ViewSettings {
     pub resolves_backends_anywhere: bool,
     /// `policies.allowLocalEndpoints`: whether endpoints may have loopback, link-local and virtual addresses, as in Kuma.
     pub allows_local_endpoints: bool,
+    /// `policies.resumeTls12Sessions`: whether proxies resume sessions where TLS is limited to version 1.2.
+    pub resumes_tls12_sessions: bool,
 }
 
 impl ViewSettings {
@@ -76,6 +78,7 @@ impl Default for ViewSettings {
             trusts_producers: false,
             resolves_backends_anywhere: false,
             allows_local_endpoints: false,
+            resumes_tls12_sessions: false,
             spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
         }
     }

@@ -10,6 +10,7 @@ pub(super) const KEYS: &[Entry] = &[
     flag("defaults.skipHostnameGenerators", "DEFAULTS_SKIP_HOSTNAME_GENERATORS", false),
     flag("policies.trustProducers", "POLICIES_TRUST_PRODUCERS", false),
     flag("policies.allowLocalEndpoints", "POLICIES_ALLOW_LOCAL_ENDPOINTS", false),
+    flag("policies.resumeTls12Sessions", "POLICIES_RESUME_TLS12_SESSIONS", false),
     flag("policies.resolveBackendsAnywhere", "POLICIES_RESOLVE_BACKENDS_ANYWHERE", false),
     list("policies.pluginPoliciesEnabled", "PLUGIN_POLICIES_ENABLED", &["meshaccesslogs", "meshcircuitbreakers", "meshfaultinjections", "meshhealthchecks", "meshhttproutes", "meshloadbalancingstrategies", "meshmetrics", "meshpassthroughs", "meshproxypatches", "meshratelimits", "meshretries", "meshtcproutes", "meshtimeouts", "meshtlses", "meshtraces", "meshtrafficpermissions"]),
     list("coreResources.enabled", "CORE_RESOURCES_ENABLED", &["hostnamegenerators", "meshexternalservices", "meshidentities", "meshmultizoneservices", "meshopentelemetrybackends", "meshservices", "meshtrusts", "meshzoneaddresses", "workloads"]),

@@ -107,6 +107,7 @@ impl Settings {
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
             allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
+            resumes_tls12_sessions: self.tree.flag("policies.resumeTls12Sessions"),
             authentication: self.authentication(reviewer)?,
             trust_inline_dataplanes: self.dp_server.trust_inline_dataplanes,
             expired_token_grace_period: Some(time("dpServer.authn.dpProxy.expiredTokenGracePeriod"))
@@ -169,6 +170,7 @@ impl Settings {
             trusts_producers: self.tree.flag("policies.trustProducers"),
             resolves_backends_anywhere: self.tree.flag("policies.resolveBackendsAnywhere"),
             allows_local_endpoints: self.tree.flag("policies.allowLocalEndpoints"),
+            resumes_tls12_sessions: self.tree.flag("policies.resumeTls12Sessions"),
             ..base.clone()
         }
     }

@@ -1,6 +1,8 @@
 //! Measures a group of replicas: how quickly it writes beside what the disk can do in the same run,
 //! how long it is without a leader, whether snapshots are felt, and what much content costs.
+//! Also measures new connections through sidecars.
 
+mod connections;
 mod content;
 mod group;
 mod handover;
@@ -11,7 +13,7 @@ mod writes;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 
-/// Measures a group of replicas. Results are JSON on standard output.
+/// Measures a group of replicas, or connections through sidecars. Results are JSON on standard output.
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 struct Cli {
@@ -31,6 +33,8 @@ enum What {
     Handover(handover::Flags),
     /// Restart and memory with 100,000 resources, and with 100,000 Dataplanes and 10,000 policies
     Content(content::Flags),
+    /// New TCP connections through two sidecars with mTLS, with and without resumed TLS sessions
+    Connections(connections::Flags),
 }
 
 #[tokio::main]
@@ -41,6 +45,7 @@ async fn main() -> Result<()> {
         What::Failover(flags) => handover::run(&flags, handover::End::Killed).await?,
         What::Handover(flags) => handover::run(&flags, handover::End::HandedOver).await?,
         What::Content(flags) => content::run(&flags).await?,
+        What::Connections(flags) => connections::run(&flags).await?,
     };
     println!("{}", serde_json::to_string_pretty(&figures)?);
     Ok(())
