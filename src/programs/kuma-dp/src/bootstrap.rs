@@ -74,6 +74,7 @@ pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
         ("feature-spire", runtime.spire_supported),
         ("feature-strict-inbound-ports", true),
         ("feature-reuse-port", true),
+        ("feature-drop-empty-tags", true),
         ("feature-connection-limit", settings.connection_limit().is_some()),
     ]
     .into_iter()
@@ -246,7 +247,8 @@ mod tests {
                 "feature-otel-via-kuma-dp",
                 "feature-bind-outbounds",
                 "feature-strict-inbound-ports",
-                "feature-reuse-port"
+                "feature-reuse-port",
+                "feature-drop-empty-tags"
             ]
         );
     }

@@ -13,6 +13,8 @@ pub enum Feature {
     ReadinessUnixSocket,
     /// Envoy runs on Linux, and limits the connections that it accepts (not with Kuma's `kuma-dp`).
     ConnectionLimit,
+    /// `kuma-dp` removes the labels `listener` and `worker` from Envoy's metrics where they are empty (Kuma's does not).
+    DropEmptyTags,
 }
 
 impl Feature {
@@ -22,6 +24,7 @@ impl Feature {
             Self::Spire => "feature-spire",
             Self::ReadinessUnixSocket => "feature-readiness-unix-socket",
             Self::ConnectionLimit => "feature-connection-limit",
+            Self::DropEmptyTags => "feature-drop-empty-tags",
         }
     }
 }

@@ -9,6 +9,7 @@ use super::params::{BootstrapDataplane, BootstrapParams};
 use super::request::BootstrapRequest;
 use super::socket_path::socket_path;
 use super::static_clusters::{clusters, grpc_service, validation_secret};
+use super::stats_tags::stats_tags;
 
 /// Generates the bootstrap of a proxy.
 pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, params: &BootstrapParams) -> Value {
@@ -33,7 +34,7 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
             "name": "kuma",
             "staticLayer": {"re2.max_program_size.error_level": 4_294_967_295_u32, "re2.max_program_size.warn_level": 1000},
         }]},
-        "statsConfig": {"statsTags": stats_tags()},
+        "statsConfig": {"statsTags": stats_tags(request)},
         "staticResources": {
             "secrets": [validation_secret(params)],
             "clusters": clusters(request, params),
@@ -48,24 +49,15 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
             "address": address,
         });
     }
+    // A proxy calls few of its clusters. Their traffic statistics and their state in each worker are made at the first call.
+    if !request.version.envoy.is_old() {
+        bootstrap["deferredStatOptions"] = json!({"enableDeferredCreationStats": true});
+        bootstrap["clusterManager"] = json!({"enableDeferredClusterCreation": true});
+    }
     if params.hds_enabled {
         bootstrap["hdsConfig"] = api_config("GRPC", &grpc);
     }
     bootstrap
-}
-
-/// The tags of statistics, as Kuma defines them, but limited to the statistics that have them.
-///
-/// Envoy tries each expression on each statistic of a new or changed cluster, which was most of the time that a change took.
-/// It skips only expressions that begin with `^`, another first word, and `\.` or `(?=\.)`.
-fn stats_tags() -> Vec<Value> {
-    let tag = |name, regex: &str| json!({"tagName": name, "regex": regex});
-    let mut tags = vec![tag("name", r"^grpc\.((.+)\.)"), tag("status", r"^grpc\..*streams_closed(_([0-9]+))")];
-    for word in ["listener", "listener_manager", "server", "thread_local_cluster_manager"] {
-        tags.push(tag("worker", &format!(r"^{word}\..*?(worker_([0-9]+)\.)")));
-    }
-    tags.push(tag("listener", r"^(?!cluster\.)((.+?)\.)rbac\."));
-    tags
 }
 
 /// Envoy's admin interface.

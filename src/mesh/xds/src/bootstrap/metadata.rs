@@ -266,9 +266,7 @@ impl ProxyMetadata {
     /// workload has agreed, so a caller can send a request with the identity of somebody else (CVE-2026-73548).
     /// It may also reject listeners that remove headers by an expression, or set the filter state.
     pub fn has_old_envoy(&self) -> bool {
-        let version = self.version.as_ref().map_or("", |version| &version.envoy.version);
-        let numbers = version.split(['.', '-', '+']).take(3).map(|number| number.parse().unwrap_or(0_u32));
-        !version.is_empty() && numbers.lt([1, 39, 1])
+        self.version.as_ref().is_some_and(|version| version.envoy.is_old())
     }
 
     /// Moves pairs named `version.dependencies.*` to the versions, if these list dependencies.

@@ -8,6 +8,7 @@ mod params;
 mod request;
 mod socket_path;
 mod static_clusters;
+mod stats_tags;
 mod transparent_proxy;
 mod version;
 

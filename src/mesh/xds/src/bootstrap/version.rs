@@ -36,6 +36,14 @@ pub struct ReportedEnvoy {
     pub kuma_dp_compatible: bool,
 }
 
+impl ReportedEnvoy {
+    /// Whether it is known to be older than 1.39.1, the first version that this control plane is made for.
+    pub(super) fn is_old(&self) -> bool {
+        let numbers = self.version.split(['.', '-', '+']).take(3).map(|number| number.parse().unwrap_or(0_u32));
+        !self.version.is_empty() && numbers.lt([1, 39, 1])
+    }
+}
+
 /// Both versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

@@ -24,6 +24,8 @@ const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const WORKLOAD_MAX: Limits = Limits { bytes: 32 << 20, lines: 200_000, labels: 1_000_000 };
 /// The formats that workloads may answer in; the older one first, as it needs no rewriting.
 const FORMATS: &str = "text/plain;version=0.0.4;q=0.9,application/openmetrics-text;version=1.0.0;q=0.8,*/*;q=0.1";
+/// Envoy reports these labels as empty where they do not apply, because it starts much faster then (`feature-drop-empty-tags`).
+const OPTIONAL_TAGS: [&str; 2] = ["listener", "worker"];
 /// The source that transparent proxying does not redirect.
 const UNREDIRECTED: (IpAddr, IpAddr) =
     (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 6)), IpAddr::V6(Ipv6Addr::new(0, 0, 0, 0, 0, 0, 0, 6)));
@@ -116,7 +118,11 @@ impl Scraper {
     async fn of_envoy(&self, path: &str) -> Result<Vec<Family>> {
         let Some(envoy) = &self.envoy else { return Ok(Vec::new()) };
         let answer = tokio::time::timeout(TARGET_TIMEOUT, envoy.get(path)).await??;
-        families(answer, Limits::NONE).await
+        let mut families = families(answer, Limits::NONE).await?;
+        for sample in families.iter_mut().flat_map(|family| &mut family.samples) {
+            sample.labels.retain(|(name, value)| !(value.is_empty() && OPTIONAL_TAGS.contains(&name.as_str())));
+        }
+        Ok(families)
     }
 
     /// Asks a workload in a task of its own.
