@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::ads::write_permits::WritePermits;
 use crate::arbiters::Arbiters;
 use crate::health::Watchers;
 use crate::identities::CertificateIssuer;
@@ -50,6 +51,7 @@ pub(crate) struct SharedContext {
     /// Limits the first configurations of newly connected proxies to two per actor thread, so that a
     /// change never waits for many of them.
     pub(crate) first_configurations: Arc<Semaphore>,
+    pub(crate) write_permits: WritePermits,
     /// Counts the changes of signing keys and of lists of revoked tokens.
     pub(crate) token_secrets: watch::Sender<u64>,
     /// Differences found between incremental and full computation, see [`ActorSettings::verify_views`].
@@ -68,6 +70,7 @@ impl SharedContext {
             settings,
             store,
             runtime: Handle::current(),
+            write_permits: WritePermits::new(arbiters.count()),
             arbiters,
             insights: InsightRecorder::default(),
             certificate_issuer,
@@ -109,6 +112,14 @@ impl SharedContext {
         match &self.arbiters {
             Arbiters::Threads { .. } => drop(self.runtime.spawn(task)),
             Arbiters::Local => drop(tokio::task::spawn_local(task)),
+        }
+    }
+
+    /// The same on the runtime of the caller.
+    pub(crate) fn spawn_nearby(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match &self.arbiters {
+            Arbiters::Threads { .. } => drop(tokio::spawn(task)),
+            Arbiters::Local => self.spawn(task),
         }
     }
 

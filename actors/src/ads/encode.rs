@@ -1,27 +1,24 @@
-//! Encodes `DeltaDiscoveryResponse` by hand: each resource is encoded once for all proxies, and large
-//! resources are sent without a copy.
+//! Encodes `DeltaDiscoveryResponse` by hand, in chunks, as the connection takes them. So the responses for many proxies are never
+//! in memory at once.
 //!
 //! Field numbers: `DeltaDiscoveryResponse` {system_version_info 1, resources 2, type_url 4, nonce 5,
 //! removed_resources 6, control_plane 7}, `Resource` {version 1, resource 2, name 3}, `Any`
 //! {type_url 1, value 2}, `ControlPlane` {identifier 1}.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use xds::proxy_config::Body;
+use xds::proxy_config::BodySink;
 use xds::session::DeltaResponse;
-use xds::{ResourceType, VersionedResource};
+use xds::{ProxyValues, VersionedResource};
 
-/// Resources of at least this size in bytes are shared. Copying a smaller one is cheaper than an HTTP
-/// frame of its own.
-const SHARE_LEN_MIN: usize = 8 * 1024;
+/// The size of a chunk in bytes. With the header of its HTTP/2 frame it fills one TLS record.
+const CHUNK_LEN: usize = 16 * 1024 - 9;
 
-/// A list of endpoint sets of at least this size in bytes is shared as a whole.
-const SHARE_LIST_LEN_MIN: usize = 64 * 1024;
-
-/// The last such list. Proxies that connect together get the same one, and it is most of their configuration.
-static LAST_LIST: Mutex<Option<Arc<EncodedList>>> = Mutex::new(None);
+/// Room for the end of the resource that fills a chunk, in bytes.
+const SPARE_LEN: usize = 4 * 1024;
 
 /// Protobuf wire type of strings, bytes and messages.
 const LENGTH_DELIMITED: u64 = 2;
@@ -29,72 +26,73 @@ const LENGTH_DELIMITED: u64 = 2;
 /// Length of the prefix of a gRPC message.
 pub(super) const PREFIX_LEN: usize = 5;
 
-/// A response as one gRPC message, in consecutive pieces.
-pub(crate) fn encode(response: &DeltaResponse, control_plane: &str) -> VecDeque<Bytes> {
-    let type_url = response.ty.type_url();
-    let version = response.revision.to_string();
-    let nonce = response.nonce.to_string();
-    let list_len: usize =
-        response.upserts.iter().map(|entry| field_len(ResourceLens::of(entry, type_url).resource)).sum();
+/// A response as one gRPC message. It yields consecutive chunks.
+pub(super) struct Encoder {
+    response: DeltaResponse,
+    control_plane: Arc<str>,
+    /// The number of resources that are written; `None` when the end of the message is written too.
+    written: Option<usize>,
+    /// The number of bytes that it has not yielded yet.
+    remaining_len: usize,
+    chunks: Chunks,
+}
 
-    let len = field_len(version.len())
-        + list_len
-        + field_len(type_url.len())
-        + field_len(nonce.len())
-        + response.removals.iter().map(|name| field_len(name.len())).sum::<usize>()
-        + field_len(field_len(control_plane.len()));
-
-    let is_shared = response.ty == ResourceType::Endpoint && list_len >= SHARE_LIST_LEN_MIN;
-    let list = is_shared.then(|| EncodedList::shared(&response.upserts, list_len));
-    let shared_len = if is_shared { list_len } else { shared_len(&response.upserts) };
-    let mut pieces = Pieces::with_capacity(PREFIX_LEN + len - shared_len);
-    pieces.buffer.put_u8(0);
-    pieces.buffer.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
-    pieces.text(1, &version);
-    match list {
-        Some(list) => pieces.append(list.pieces.iter().cloned()),
-        None => response.upserts.iter().for_each(|entry| pieces.resource(entry, type_url)),
+impl Encoder {
+    pub(super) fn new(response: DeltaResponse, control_plane: Arc<str>) -> Self {
+        let resources = response
+            .upserts
+            .iter()
+            .map(|entry| field_len(ResourceLens::of(entry, response.ty.type_url(), &response.values).resource));
+        let len = field_len(decimal_len(response.revision))
+            + resources.sum::<usize>()
+            + field_len(response.ty.type_url().len())
+            + field_len(decimal_len(response.nonce.0))
+            + response.removals.iter().map(|name| field_len(name.len())).sum::<usize>()
+            + field_len(field_len(control_plane.len()));
+        let mut chunks = Chunks::default();
+        chunks.reserve(PREFIX_LEN + len);
+        chunks.buffer.put_u8(0);
+        chunks.buffer.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
+        chunks.text(1, &response.revision.to_string());
+        Self { response, control_plane, written: Some(0), remaining_len: PREFIX_LEN + len, chunks }
     }
-    pieces.text(4, type_url);
-    pieces.text(5, &nonce);
-    for name in &response.removals {
-        pieces.text(6, name);
+
+    /// The number of bytes that it has not yielded yet.
+    pub(super) fn remaining_len(&self) -> usize {
+        self.remaining_len
     }
-    pieces.head(7, field_len(control_plane.len()));
-    pieces.text(1, control_plane);
-    pieces.finish()
-}
 
-/// The size of those resources that are not copied, in bytes.
-fn shared_len(entries: &[VersionedResource]) -> usize {
-    entries
-        .iter()
-        .flat_map(|entry| entry.resource.body.pieces())
-        .map(Bytes::len)
-        .filter(|len| *len >= SHARE_LEN_MIN)
-        .sum()
-}
-
-/// Endpoint sets as the field `resources`.
-struct EncodedList {
-    entries: Vec<VersionedResource>,
-    pieces: VecDeque<Bytes>,
-}
-
-impl EncodedList {
-    /// The last list if it has the very same resources; otherwise a new one of `len` bytes.
-    fn shared(entries: &[VersionedResource], len: usize) -> Arc<Self> {
-        let last = || LAST_LIST.lock().unwrap_or_else(PoisonError::into_inner);
-        let id = |entry: &VersionedResource| (Arc::as_ptr(&entry.resource), entry.version);
-        let known = last().clone();
-        if let Some(known) = known.filter(|known| known.entries.iter().map(id).eq(entries.iter().map(id))) {
-            return known;
+    fn write_end(&mut self) {
+        self.chunks.text(4, self.response.ty.type_url());
+        self.chunks.text(5, &self.response.nonce.to_string());
+        for name in &self.response.removals {
+            self.chunks.text(6, name);
         }
-        let mut pieces = Pieces::with_capacity(len - shared_len(entries));
-        entries.iter().for_each(|entry| pieces.resource(entry, ResourceType::Endpoint.type_url()));
-        let list = Arc::new(Self { entries: entries.to_vec(), pieces: pieces.finish() });
-        *last() = Some(Arc::clone(&list));
-        list
+        self.chunks.head(7, field_len(self.control_plane.len()));
+        self.chunks.text(1, &self.control_plane);
+        self.chunks.flush();
+    }
+}
+
+impl Iterator for Encoder {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
+        loop {
+            if let Some(chunk) = self.chunks.take() {
+                self.remaining_len -= chunk.len();
+                return Some(chunk);
+            }
+            let written = self.written.take()?;
+            self.chunks.reserve(self.remaining_len);
+            match self.response.upserts.get(written) {
+                Some(entry) => {
+                    self.chunks.resource(entry, self.response.ty.type_url(), &self.response.values);
+                    self.written = Some(written + 1);
+                }
+                None => self.write_end(),
+            }
+        }
     }
 }
 
@@ -103,13 +101,15 @@ impl EncodedList {
 struct ResourceLens {
     resource: usize,
     any: usize,
+    body: usize,
 }
 
 impl ResourceLens {
-    fn of(entry: &VersionedResource, type_url: &str) -> Self {
-        let any = field_len(type_url.len()) + field_len(entry.resource.body.len());
+    fn of(entry: &VersionedResource, type_url: &str, values: &ProxyValues) -> Self {
+        let body = entry.resource.body.len(values);
+        let any = field_len(type_url.len()) + field_len(body);
         let resource = field_len(VERSION_LEN) + field_len(any) + field_len(entry.resource.name.len());
-        Self { resource, any }
+        Self { resource, any, body }
     }
 }
 
@@ -126,19 +126,32 @@ fn varint_len(value: usize) -> usize {
     bits.div_ceil(7)
 }
 
-struct Pieces {
+fn decimal_len(value: u64) -> usize {
+    value.max(1).ilog10() as usize + 1
+}
+
+/// Bytes that are written and not yet taken.
+#[derive(Default)]
+struct Chunks {
     done: VecDeque<Bytes>,
+    /// What follows them.
     buffer: BytesMut,
 }
 
-impl Pieces {
-    fn with_capacity(len: usize) -> Self {
-        Self { done: VecDeque::new(), buffer: BytesMut::with_capacity(len) }
+impl Chunks {
+    /// Makes room for the next chunk of so many remaining bytes.
+    fn reserve(&mut self, remaining_len: usize) {
+        self.buffer.reserve(remaining_len.min(CHUNK_LEN + SPARE_LEN).saturating_sub(self.buffer.len()));
     }
 
-    fn append(&mut self, shared: impl IntoIterator<Item = Bytes>) {
-        self.done.push_back(self.buffer.split().freeze());
-        self.done.extend(shared);
+    /// The next chunk, if it is complete.
+    fn take(&mut self) -> Option<Bytes> {
+        let is_full = self.buffer.len() >= CHUNK_LEN;
+        self.done.pop_front().or_else(|| is_full.then(|| self.buffer.split_to(CHUNK_LEN).freeze()))
+    }
+
+    fn flush(&mut self) {
+        self.done.push_back(std::mem::take(&mut self.buffer).freeze());
     }
 
     fn head(&mut self, field: u64, len: usize) {
@@ -159,33 +172,31 @@ impl Pieces {
         self.buffer.put_slice(text.as_bytes());
     }
 
-    fn resource(&mut self, entry: &VersionedResource, type_url: &str) {
-        let lens = ResourceLens::of(entry, type_url);
+    fn resource(&mut self, entry: &VersionedResource, type_url: &str, values: &ProxyValues) {
+        let lens = ResourceLens::of(entry, type_url, values);
         self.head(2, lens.resource);
         self.head(1, VERSION_LEN);
         self.buffer.put_slice(&entry.version.hex_digits());
         self.head(2, lens.any);
         self.text(1, type_url);
-        self.shared(2, &entry.resource.body);
+        self.head(2, lens.body);
+        entry.resource.body.write(values, self);
         self.text(3, &entry.resource.name);
     }
+}
 
-    fn shared(&mut self, field: u64, body: &Body) {
-        self.head(field, body.len());
-        for piece in body.pieces() {
-            if piece.len() < SHARE_LEN_MIN {
-                self.buffer.put_slice(piece);
-            } else {
-                self.append([piece.clone()]);
-            }
-        }
+impl BodySink for Chunks {
+    fn copy(&mut self, bytes: &[u8]) {
+        self.buffer.put_slice(bytes);
     }
 
-    fn finish(mut self) -> VecDeque<Bytes> {
-        if !self.buffer.is_empty() {
-            self.done.push_back(self.buffer.freeze());
+    fn share(&mut self, bytes: &Bytes, range: Range<usize>) {
+        if range.len() < CHUNK_LEN {
+            self.copy(&bytes[range]);
+        } else {
+            self.flush();
+            self.done.push_back(bytes.slice(range));
         }
-        self.done
     }
 }
 
@@ -194,7 +205,7 @@ mod tests {
     use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryResponse;
     use prost::Message;
     use xds::session::Nonce;
-    use xds::{ContentHash, EncodedResource};
+    use xds::{ContentHash, EncodedResource, ResourceType};
 
     use super::*;
 
@@ -212,10 +223,11 @@ mod tests {
             ty: ResourceType::Cluster,
             nonce: Nonce(300),
             revision: 77,
+            values: Arc::default(),
             upserts: vec![entry("tiny", 1), entry("small", 200), entry("large", 20_000), entry("last", 9_000)],
             removals: vec!["gone".into(), "x".repeat(200).into()],
         };
-        let pieces = encode(&response, "cp-1");
+        let pieces: Vec<_> = Encoder::new(response.clone(), "cp-1".into()).collect();
         assert!(
             pieces.iter().any(|piece| piece.as_ptr() == response.upserts[2].resource.body.bytes().as_ptr()),
             "shared"
@@ -241,24 +253,24 @@ mod tests {
     }
 
     #[test]
-    fn only_the_very_same_endpoints_are_shared() {
-        let list = |len| (0..100).map(|n| entry(&n.to_string(), len)).collect::<Vec<_>>();
-        let (first, mut forged) = (list(1000), list(1001));
-        forged.iter_mut().zip(&first).for_each(|(forged, first)| forged.version = first.version);
-        let encoded = [(1, &first), (2, &first), (3, &forged)].map(|(nonce, upserts)| {
-            let (ty, removals) = (ResourceType::Endpoint, vec!["gone".into()]);
-            let pieces = encode(
-                &DeltaResponse { ty, nonce: Nonce(nonce), revision: 1, upserts: upserts.clone(), removals },
-                "cp",
-            );
-            let wire: Vec<u8> = pieces.iter().flatten().copied().collect();
-            let decoded = DeltaDiscoveryResponse::decode(&wire[PREFIX_LEN..]).unwrap();
-            assert_eq!(wire[1..PREFIX_LEN], u32::try_from(decoded.encoded_len()).unwrap().to_be_bytes());
-            assert_eq!((decoded.nonce, decoded.removed_resources.len()), (nonce.to_string(), 1));
-            let bodies = decoded.resources.iter().map(|read| &read.resource.as_ref().unwrap().value[..]);
-            assert!(bodies.eq(upserts.iter().map(|entry| entry.resource.body.bytes().to_vec())));
-            pieces
-        });
-        assert_eq!(encoded[0][1].as_ptr(), encoded[1][1].as_ptr());
+    fn a_large_response_is_encoded_only_as_far_as_it_is_taken() {
+        let upserts = (0..500).map(|n| entry(&n.to_string(), 10 * n)).collect();
+        let response = DeltaResponse {
+            ty: ResourceType::Cluster,
+            nonce: Nonce(10),
+            revision: 0,
+            values: Arc::default(),
+            upserts,
+            removals: Vec::new(),
+        };
+        let (mut encoder, mut wire) = (Encoder::new(response, "cp".into()), Vec::new());
+        let len = encoder.remaining_len();
+        while let Some(chunk) = encoder.next() {
+            assert!(chunk.len() == CHUNK_LEN || encoder.remaining_len() == 0);
+            assert!(encoder.chunks.done.is_empty() && encoder.chunks.buffer.len() < CHUNK_LEN);
+            wire.extend(chunk);
+        }
+        let decoded = DeltaDiscoveryResponse::decode(&wire[PREFIX_LEN..]).unwrap();
+        assert_eq!((wire.len(), decoded.resources.len()), (len, 500));
     }
 }

@@ -1,6 +1,5 @@
 //! The outgoing half of a stream. Responses are encoded when the connection can take them.
 
-use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -14,7 +13,8 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::Status;
 use xds::session::DeltaResponse;
 
-use super::encode::encode;
+use super::encode::Encoder;
+use super::write_permits::WritePermit;
 use crate::when_woken::WhenWoken;
 
 /// The status with a short message. It can quote a long request, and is kept until the proxy reads it.
@@ -26,8 +26,8 @@ pub(crate) fn short_status(status: Status) -> Status {
 /// A message on the stream.
 #[derive(Debug)]
 pub(crate) enum Outgoing {
-    /// A response, and when it was queued.
-    Response(DeltaResponse, Instant),
+    /// A response, when it was queued, and the permit to keep until it is written.
+    Response(DeltaResponse, Instant, Option<WritePermit>),
     /// The end of the stream, with the reason.
     End(Status),
 }
@@ -40,7 +40,7 @@ pub(crate) struct OutgoingBody {
     responses: mpsc::Receiver<Box<Outgoing>>,
     control_plane: Arc<str>,
     /// What remains of the current response.
-    pieces: VecDeque<Bytes>,
+    current: Option<(Encoder, Option<WritePermit>)>,
     /// Cancelled when this side closes the connection.
     closing: WhenWoken<Once<WaitForCancellationFutureOwned>>,
     ended: bool,
@@ -54,7 +54,7 @@ impl OutgoingBody {
         closing: CancellationToken,
     ) -> Self {
         let closing = WhenWoken::new(once(closing.cancelled_owned()));
-        Self { responses, control_plane, pieces: VecDeque::new(), closing, ended: false }
+        Self { responses, control_plane, current: None, closing, ended: false }
     }
 
     fn end(&mut self, status: &Status) -> Frame<Bytes> {
@@ -74,9 +74,10 @@ impl Body for OutgoingBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         loop {
-            if let Some(piece) = self.pieces.pop_front() {
-                return Poll::Ready(Some(Ok(Frame::data(piece))));
+            if let Some(chunk) = self.current.as_mut().and_then(|(encoder, _)| encoder.next()) {
+                return Poll::Ready(Some(Ok(Frame::data(chunk))));
             }
+            self.current = None;
             if self.ended {
                 return Poll::Ready(None);
             }
@@ -86,12 +87,12 @@ impl Body for OutgoingBody {
             }
             match self.responses.poll_recv(cx).map(|message| message.map(|boxed| *boxed)) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(Outgoing::Response(response, since))) => {
-                    let pieces = encode(&response, &self.control_plane);
-                    let len: usize = pieces.iter().map(Bytes::len).sum();
-                    crate::metrics::RESPONSES_SENT_BYTES.increment(response.ty, len as u64);
+                Poll::Ready(Some(Outgoing::Response(response, since, permit))) => {
+                    let ty = response.ty;
+                    let encoder = Encoder::new(response, Arc::clone(&self.control_plane));
+                    crate::metrics::RESPONSES_SENT_BYTES.increment(ty, encoder.remaining_len() as u64);
                     crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
-                    self.pieces = pieces;
+                    self.current = Some((encoder, permit));
                 }
                 Poll::Ready(Some(Outgoing::End(status))) => return Poll::Ready(Some(Ok(self.end(&status)))),
                 // The actor ended without a status, so the proxy must reconnect.

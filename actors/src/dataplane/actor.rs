@@ -4,16 +4,16 @@
 mod busy_addresses;
 mod certificates;
 mod rejections;
+mod responses;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use actix::prelude::*;
 use futures::stream::{StreamExt, once};
 use model::{Timestamp, Unapplied, UnappliedReason};
 use server::limits::rate_limited;
 use store::Revision;
-use tokio::sync::mpsc;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
 use tracing::{debug, error, info};
@@ -39,10 +39,6 @@ use crate::insights::StreamInsight;
 use crate::mesh::publisher::PublishedView;
 use crate::when_woken::WhenWoken;
 
-/// How long listeners and further clusters wait for warming clusters. Clusters that only need endpoints and secrets
-/// are ready much sooner. Health checks and DNS can take many seconds.
-const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
-
 /// The newest view that affects this proxy.
 struct Offered(Option<Arc<PublishedView>>);
 
@@ -54,6 +50,8 @@ pub(crate) struct DataplaneActor {
     session: Session,
     /// Ends the session's wait for clusters that warm.
     warming_timer: Option<SpawnHandle>,
+    /// Whether it is in the queue for a permit to send large responses.
+    awaits_write_permit: bool,
     address_retries: AddressRetries,
     out: OutgoingSender,
     inputs: ProxyInputs,
@@ -98,7 +96,7 @@ impl DataplaneActor {
         counted: StreamCounts,
     ) {
         let actor_shared = Arc::clone(shared);
-        shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
+        shared.arbiters.spawn_nearby(move |ctx: &mut Context<Self>| {
             // First, so that a token that was revoked just now gets nothing.
             ctx.add_stream(WhenWoken::new(once(ended(Arc::clone(&actor_shared), admitted.token.clone()))));
             let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));
@@ -112,6 +110,7 @@ impl DataplaneActor {
                 shared: actor_shared,
                 session: Session::new(),
                 warming_timer: None,
+                awaits_write_permit: false,
                 address_retries: AddressRetries::default(),
                 out,
                 inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
@@ -218,45 +217,6 @@ impl DataplaneActor {
         for difference in [anew, untouched].into_iter().flatten() {
             self.shared.found_difference(difference.of);
             error!(proxy = %self.slot.id, of = difference.of, resource = difference.resource, "the incremental configuration is wrong");
-        }
-    }
-
-    /// Sends all responses that may be sent now, and reports the state of the proxy.
-    fn pump(&mut self, ctx: &mut Context<Self>) {
-        // Unless debug logging is on, this costs nothing for each proxy.
-        let revision = self.newest.as_ref().map(|published| published.revision.0);
-        let _span = tracing::debug_span!("push", proxy = %self.slot.id, revision).entered();
-        while let Some(response) = self.session.next_response() {
-            debug!(type_url = response.ty.type_url(), "sending a response");
-            let ty = response.ty;
-            match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now()))) {
-                Ok(()) => {
-                    self.log.sent(ty, Timestamp::now());
-                    crate::metrics::RESPONSES_SENT.increment(ty, 1);
-                }
-                Err(mpsc::error::TrySendError::Full(_)) => {
-                    let status = Status::resource_exhausted("the proxy does not read its responses");
-                    return self.end(status, ctx);
-                }
-                Err(mpsc::error::TrySendError::Closed(_)) => return ctx.stop(),
-            }
-        }
-        self.limit_wait_for_clusters(ctx);
-        self.report();
-    }
-
-    fn limit_wait_for_clusters(&mut self, ctx: &mut Context<Self>) {
-        if !self.session.waits_for_clusters() {
-            if let Some(timer) = self.warming_timer.take() {
-                ctx.cancel_future(timer);
-            }
-        } else if self.warming_timer.is_none() {
-            self.warming_timer = Some(ctx.run_later(WARMING_TIMEOUT, |actor, ctx| {
-                actor.warming_timer = None;
-                debug!(proxy = %actor.slot.id, "clusters take long to get ready, the rest is sent");
-                actor.session.stop_waiting();
-                actor.pump(ctx);
-            }));
         }
     }
 

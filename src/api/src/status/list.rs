@@ -66,8 +66,9 @@ impl UnappliedList {
 fn without_mesh(state: &State) -> impl Iterator<Item = Unapplied> {
     let kinds =
         registry::KINDS.iter().filter(|kind| kind.scope == Scope::Mesh && (kind.is_policy || kind.is_destination));
-    let keys = kinds.flat_map(|kind| state.of_kind(*kind)).map(|resource| &resource.key);
-    keys.filter(|key| state.get(&Key::global(registry::MESH, &key.mesh)).is_none()).map(|key| {
+    let has_no_mesh = |key: &&Key| state.get(&Key::global(registry::MESH, &key.mesh)).is_none();
+    let first = kinds.flat_map(|kind| state.first_in_each_mesh(*kind)).filter(has_no_mesh);
+    first.flat_map(|key| state.in_mesh(key.kind, &key.mesh)).map(|resource| &resource.key).map(|key| {
         Unapplied::new(key, UnappliedReason::UnresolvedReference, format!("the mesh {:?} does not exist", key.mesh))
     })
 }

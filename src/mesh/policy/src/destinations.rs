@@ -132,6 +132,16 @@ impl PolicyTargets {
         destinations
     }
 
+    /// Whether it has a version of this service or route that policies and backends cannot tell from this one.
+    pub fn has_equivalent(&self, resource: &Arc<Resource>) -> bool {
+        self.by_key.get(&resource.key).is_some_and(|known| {
+            let Resource { meta, spec, .. } = &*known.resource;
+            meta.labels == resource.meta.labels
+                && meta.creation_time == resource.meta.creation_time
+                && (*spec == resource.spec || known.ports == PolicyTarget::read(Arc::clone(resource)).ports)
+        })
+    }
+
     /// Adds or replaces a resource. Other kinds are ignored.
     pub fn put(&mut self, resource: &Arc<Resource>) {
         if resource.key.kind == registry::MESH {

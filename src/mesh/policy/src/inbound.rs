@@ -1,11 +1,11 @@
 //! Rules for incoming traffic.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use model::kinds::matches::{Match, SpiffeMatchType};
 
 use crate::conf::{Conf, memory_of};
-use crate::merge::{merge, strategy};
+use crate::merge::{Strategy, merge, strategy};
 use crate::policy::Policy;
 use crate::set::PolicySet;
 
@@ -38,8 +38,8 @@ pub struct InboundRules {
     /// The most specific match is first. Rules with the same specificity are in order of precedence, lowest
     /// first.
     pub rules: Vec<InboundRule>,
-    /// The merged rules for all clients; empty if there are none.
-    pub catch_all: Conf,
+    catch_all: OnceLock<Conf>,
+    digest: OnceLock<u128>,
     memory: usize,
 }
 
@@ -61,11 +61,10 @@ impl InboundRules {
         for index in policies {
             let Some(policy) = set.policies().get(*index as usize) else { continue };
             for (rule_index, item) in policy.spec.rules.iter().enumerate() {
-                memory += memory_of(&item.conf) + item.matches.len() * RULE_LEN;
-                let conf = Arc::new(Conf::new(item.conf.clone()));
+                memory += memory_of(item.conf.value()) + item.matches.len() * RULE_LEN;
                 let rule = |matched| InboundRule {
                     matched,
-                    conf: Arc::clone(&conf),
+                    conf: Arc::clone(&item.conf),
                     origin: RuleOrigin { policy: Arc::clone(policy), rule_index },
                 };
                 if item.matches.is_empty() {
@@ -76,9 +75,21 @@ impl InboundRules {
             }
         }
         rules.sort_by_key(|rule| specificity(rule.matched.as_ref()));
-        let all = rules.iter().filter(|rule| rule.matched.is_none()).map(|rule| rule.conf.value());
-        let catch_all = Conf::new(merge(strategy(set.kind()), all));
-        Self { rules, catch_all, memory }
+        Self { rules, memory, ..Self::default() }
+    }
+
+    /// The merged rules for all clients; empty if there are none. They are merged on first use, which permissions never need.
+    pub fn catch_all(&self) -> &Conf {
+        self.catch_all.get_or_init(|| {
+            let strategy = self.rules.first().map_or(Strategy::Patch, |rule| strategy(rule.origin.policy.kri.kind));
+            let all = self.rules.iter().filter(|rule| rule.matched.is_none());
+            Conf::new(merge(strategy, all.map(|rule| rule.conf.value())))
+        })
+    }
+
+    /// A hash of the rules. Only the first call computes it.
+    pub fn digest(&self, compute: impl FnOnce(&[InboundRule]) -> u128) -> u128 {
+        *self.digest.get_or_init(|| compute(&self.rules))
     }
 
     /// About its bytes.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use model::Kind;
+use model::{Kind, Resource};
 
 use crate::conf::{Conf, memory_of};
 use crate::destinations::PolicyTargets;
@@ -21,6 +21,14 @@ pub struct ProxyConf {
     pub conf: Conf,
     /// The policies it comes from, lowest precedence first.
     pub origin: Vec<Arc<Policy>>,
+    digest: OnceLock<u128>,
+}
+
+impl ProxyConf {
+    /// A hash of the configuration. `compute` is called only once.
+    pub fn digest(&self, compute: impl FnOnce() -> u128) -> u128 {
+        *self.digest.get_or_init(compute)
+    }
 }
 
 /// The rules of one kind of policy for one dataplane. Dataplanes that are selected by the same policies
@@ -54,7 +62,10 @@ impl Rules {
     /// it has no inbound.
     pub fn without_inbound(&self) -> Conf {
         let rules = self.policies.iter().flat_map(|policy| &policy.spec.rules);
-        Conf::new(merge(strategy(self.kind), rules.filter(|rule| rule.matches.is_empty()).map(|rule| &rule.conf)))
+        Conf::new(merge(
+            strategy(self.kind),
+            rules.filter(|rule| rule.matches.is_empty()).map(|rule| rule.conf.value()),
+        ))
     }
 }
 
@@ -66,22 +77,36 @@ struct Parts {
     proxy: Option<Arc<ProxyConf>>,
 }
 
+/// About the bytes of an entry in a map.
+const ENTRY_BYTES: usize = 256;
+
 impl Parts {
-    /// About its bytes.
+    /// About its bytes, without `to`.
     fn memory(&self) -> usize {
-        const ENTRY_BYTES: usize = 256;
-        let proxy = self.proxy.as_ref().map_or(0, |proxy| memory_of(proxy.conf.value()));
-        (1 + self.to.iter().count()) * ENTRY_BYTES + self.policies.len() * 16 + self.to.own_memory + proxy
+        ENTRY_BYTES + self.policies.len() * 16 + self.proxy.as_ref().map_or(0, |proxy| memory_of(proxy.conf.value()))
     }
 }
 
-/// Computes [`Rules`] and caches them. It belongs to one version of a mesh and is used by several threads.
+fn memory_of_rules(rules: &ResourceRules) -> usize {
+    rules.iter().count() * ENTRY_BYTES + rules.own_memory
+}
+
+#[derive(Debug, Default)]
+struct KnownParts {
+    /// By the policies that select a dataplane.
+    parts: BTreeMap<Vec<u32>, Parts>,
+    /// By those of them that have items in `to`.
+    to: BTreeMap<Vec<u32>, Arc<ResourceRules>>,
+    built: BuiltRules,
+}
+
+/// Computes [`Rules`] and caches them. It is valid until a policy changes, or a target that one refers to.
 #[derive(Debug)]
 pub struct MeshRules {
     set: Arc<PolicySet>,
-    destinations: Arc<PolicyTargets>,
+    mesh: Option<Arc<Resource>>,
     resolved: ResolvedSet,
-    parts: Mutex<(BTreeMap<Vec<u32>, Parts>, BuiltRules)>,
+    parts: Mutex<KnownParts>,
     inbound: Mutex<BTreeMap<Vec<u32>, Arc<InboundRules>>>,
     /// About the bytes of all rules that it has built.
     memory: AtomicUsize,
@@ -92,7 +117,7 @@ impl MeshRules {
         let resolved = ResolvedSet::new(&set, &destinations);
         Self {
             set,
-            destinations,
+            mesh: destinations.mesh().cloned(),
             resolved,
             parts: Mutex::default(),
             inbound: Mutex::default(),
@@ -109,10 +134,10 @@ impl MeshRules {
         }
         // Nobody waits for a thread that builds rules.
         let (Ok(parts), Ok(inbound)) = (self.parts.try_lock(), self.inbound.try_lock()) else { return false };
-        let to = parts.0.values().filter(|parts| Arc::strong_count(&parts.policies) > 1).map(Parts::memory);
-        // Users may keep one more reference as long as they keep this, to know rules by their address.
-        let inbound = inbound.values().filter(|rules| Arc::strong_count(rules) > 2).map(|rules| rules.memory());
-        let used: usize = to.chain(inbound).sum();
+        let parts = parts.parts.values().filter(|parts| Arc::strong_count(&parts.policies) > 1);
+        let to: BTreeMap<_, _> = parts.clone().map(|parts| (Arc::as_ptr(&parts.to), &*parts.to)).collect();
+        let inbound = inbound.values().filter(|rules| Arc::strong_count(rules) > 1).map(|rules| rules.memory());
+        let used: usize = parts.map(Parts::memory).chain(to.into_values().map(memory_of_rules)).chain(inbound).sum();
         memory >= UNUSED_BYTES_MAX + 2 * used
     }
 
@@ -135,24 +160,21 @@ impl MeshRules {
         Rules { kind: self.set.kind(), policies, inbound: Arc::new(inbound), to, proxy }
     }
 
-    /// The same for a dataplane that had the rules `former` when only the destinations were others. Nothing is matched again.
-    pub fn renewed(&self, former: &Rules) -> Rules {
-        let mut selecting = former.policies.iter().peekable();
-        let all = (0..).zip(self.set.policies());
-        let matched = all.filter(|(_, policy)| selecting.next_if(|own| Arc::ptr_eq(own, policy)).is_some());
-        let Parts { policies, to, .. } = self.parts(matched.map(|(index, _)| index).collect());
-        Rules { policies, to, ..former.clone() }
-    }
-
     fn parts(&self, matched: Vec<u32>) -> Parts {
-        let (parts, built) = &mut *self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        let KnownParts { parts, to, built } = &mut *self.parts.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = parts.get(&matched) {
             return known.clone();
         }
         let policies: Vec<_> =
             matched.iter().filter_map(|index| self.set.policies().get(*index as usize)).cloned().collect();
+        let with_to = matched.iter().zip(&policies).filter(|(_, policy)| !policy.spec.to.is_empty());
+        let to = to.entry(with_to.map(|(index, _)| *index).collect()).or_insert_with(|| {
+            let rules = self.resolved.rules(&self.set, self.mesh.as_ref(), &matched, built);
+            self.memory.fetch_add(memory_of_rules(&rules), Ordering::Relaxed);
+            Arc::new(rules)
+        });
         let made = Parts {
-            to: Arc::new(self.resolved.rules(&self.set, &self.destinations, &matched, built)),
+            to: Arc::clone(to),
             proxy: proxy_conf(self.set.kind(), &policies).map(Arc::new),
             policies: Arc::new(policies),
         };
@@ -184,5 +206,5 @@ fn proxy_conf(kind: Kind, policies: &[Arc<Policy>]) -> Option<ProxyConf> {
         return None;
     }
     let confs = origin.iter().filter_map(|policy| policy.spec.default.as_ref());
-    Some(ProxyConf { conf: Conf::new(merge(strategy(kind), confs)), origin })
+    Some(ProxyConf { conf: Conf::new(merge(strategy(kind), confs)), origin, digest: OnceLock::new() })
 }

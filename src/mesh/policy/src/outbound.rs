@@ -2,19 +2,19 @@
 
 mod authors;
 pub mod matches_hash;
+pub mod merged;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock};
 
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::{Labels, Resource, registry};
-use serde_json::Value;
 
-use self::matches_hash::matches_hash;
-use crate::conf::{Conf, memory_of};
+use self::merged::MergedItems;
 use crate::destinations::{PolicyTarget, PolicyTargets};
 use crate::inbound::RuleOrigin;
-use crate::merge::{Strategy, merge, strategy};
+use crate::merge::{Strategy, strategy};
 use crate::policy::{Policy, PolicyRole};
 use crate::set::{PolicySet, ToEntry};
 use crate::target_ref::service_kind;
@@ -27,15 +27,17 @@ pub struct ResourceRule {
     pub resource: Arc<Resource>,
     /// The section name of the port; empty for the whole destination.
     pub section: Arc<str>,
-    /// The merged conf.
-    pub conf: Conf,
-    /// The items it comes from, lowest precedence first.
-    pub origin: Vec<RuleOrigin>,
-    /// For HTTP routes: by the hash of the matches, the item with the highest precedence that has a rule
-    /// with these matches.
-    pub origin_by_matches: BTreeMap<String, RuleOrigin>,
+    merged: Arc<MergedItems>,
     /// The place of each item of `origin` in the order of precedence of all items.
     ranks: Vec<Rank>,
+}
+
+impl Deref for ResourceRule {
+    type Target = MergedItems;
+
+    fn deref(&self) -> &MergedItems {
+        &self.merged
+    }
 }
 
 impl ResourceRule {
@@ -44,7 +46,7 @@ impl ResourceRule {
         let is_his = |item: &RuleOrigin| item.policy.producer().is_some_and(|(_, own)| own == namespace);
         self.origin.iter().find(|item| is_his(item))?;
         let others = self.ranks.iter().copied().zip(self.origin.iter().cloned()).filter(|(_, item)| !is_his(item));
-        Some(build(Strategy::Patch, &self.resource, Arc::clone(&self.section), others.collect()))
+        Some(self.of_items(others))
     }
 
     /// This rule and another one of the same policies as one: every item of both, in their order.
@@ -54,7 +56,14 @@ impl ResourceRule {
         all.extend(items(other));
         all.sort_by_key(|(rank, _)| *rank);
         all.dedup_by_key(|(rank, _)| *rank);
-        build(Strategy::Patch, &self.resource, Arc::clone(&self.section), all)
+        self.of_items(all.into_iter())
+    }
+
+    /// A rule for the same destination.
+    fn of_items(&self, items: impl Iterator<Item = (Rank, RuleOrigin)>) -> Self {
+        let (ranks, origin) = items.unzip();
+        let merged = MergedItems::new(Strategy::Patch, origin);
+        Self { resource: Arc::clone(&self.resource), section: Arc::clone(&self.section), merged, ranks }
     }
 }
 
@@ -64,6 +73,8 @@ pub struct ResourceRules {
     rules: BTreeMap<Kri, Arc<ResourceRule>>,
     /// About the bytes of the rules that were built for these, and not for earlier ones.
     pub(crate) own_memory: usize,
+    digests: OnceLock<Arc<BTreeMap<Kri, u128>>>,
+    digest: OnceLock<u128>,
 }
 
 impl ResourceRules {
@@ -71,20 +82,20 @@ impl ResourceRules {
         self.rules.iter()
     }
 
+    /// A hash of the items of each rule. `compute` is called only for items that have none yet.
+    pub fn digests(&self, mut compute: impl FnMut(&[RuleOrigin]) -> u128) -> &Arc<BTreeMap<Kri, u128>> {
+        let mut digest = |rule: &ResourceRule| *rule.digest.get_or_init(|| compute(&rule.origin));
+        self.digests.get_or_init(|| Arc::new(self.iter().map(|(kri, rule)| (kri.clone(), digest(rule))).collect()))
+    }
+
+    /// A hash of all rules. `compute` is called only once.
+    pub fn digest(&self, compute: impl FnOnce() -> u128) -> u128 {
+        *self.digest.get_or_init(compute)
+    }
+
     /// Whether there are no rules.
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
-    }
-
-    /// Whether both are made of the same items of the very same policies, in the same order, for the same destinations.
-    pub fn has_same_origin(&self, other: &Self) -> bool {
-        fn items(rule: &ResourceRule) -> impl Iterator<Item = (*const Policy, usize)> {
-            rule.origin.iter().map(|item| (Arc::as_ptr(&item.policy), item.rule_index))
-        }
-        let is_same = |(own, other): (&Arc<ResourceRule>, &Arc<ResourceRule>)| {
-            Arc::ptr_eq(&own.resource, &other.resource) && own.ranks == other.ranks && items(own).eq(items(other))
-        };
-        self.rules.keys().eq(other.rules.keys()) && self.rules.values().zip(other.rules.values()).all(is_same)
     }
 
     /// The rule with exactly this identifier.
@@ -151,7 +162,7 @@ impl ResolvedSet {
     pub(crate) fn rules(
         &self,
         set: &PolicySet,
-        destinations: &PolicyTargets,
+        mesh: Option<&Arc<Resource>>,
         policies: &[u32],
         built: &mut BuiltRules,
     ) -> ResourceRules {
@@ -170,19 +181,20 @@ impl ResolvedSet {
             };
             entries.filter_map(item).collect()
         };
-        let mut add = |kri: Kri, resource, items: Vec<(Rank, RuleOrigin)>| {
+        let mut add = |kri: Kri, resource: &Arc<Resource>, items: Vec<(Rank, RuleOrigin)>| {
             if !items.is_empty() {
-                let ranks = items.iter().map(|(rank, _)| *rank).collect();
-                let rule = built.entry((kri.clone(), ranks)).or_insert_with(|| {
-                    let rule = build(strategy(set.kind()), resource, Arc::clone(&kri.section), items);
-                    made.own_memory += memory_of(rule.conf.value()) + rule.ranks.len() * ITEM_BYTES;
-                    Arc::new(rule)
+                let (ranks, origin): (Vec<_>, _) = items.into_iter().unzip();
+                let rule = built.entry((kri.clone(), ranks.clone())).or_insert_with(|| {
+                    let merged = set.merges.get_or_merge(strategy(set.kind()), origin);
+                    made.own_memory += merged.memory + ranks.len() * ITEM_BYTES;
+                    let (resource, section) = (Arc::clone(resource), Arc::clone(&kri.section));
+                    Arc::new(ResourceRule { resource, section, merged, ranks })
                 });
                 made.rules.insert(kri, Arc::clone(rule));
             }
         };
         let mut for_mesh = Vec::new();
-        if let Some(mesh) = destinations.mesh() {
+        if let Some(mesh) = mesh {
             for_mesh = items(&mut named.mesh.iter().copied());
             add(Kri::mesh(&mesh.key.name), mesh, for_mesh.clone());
         }
@@ -276,22 +288,4 @@ fn wanted_labels(policy: &Policy, target: &TargetRef) -> Labels {
         labels.insert("k8s.kuma.io/namespace".to_owned(), policy.kri.namespace.to_string());
     }
     labels
-}
-
-fn build(
-    strategy: Strategy,
-    resource: &Arc<Resource>,
-    section: Arc<str>,
-    items: Vec<(Rank, RuleOrigin)>,
-) -> ResourceRule {
-    let (ranks, origin): (Vec<_>, Vec<_>) = items.into_iter().unzip();
-    let confs = authors::confs(&origin);
-    let conf = Conf::new(merge(strategy, confs.iter().map(AsRef::as_ref)));
-    let mut origin_by_matches = BTreeMap::new();
-    for (item, conf) in origin.iter().zip(confs).filter(|_| strategy == Strategy::RulesByMatches) {
-        for rule in conf.get("rules").and_then(Value::as_array).into_iter().flatten() {
-            origin_by_matches.insert(matches_hash(&rule["matches"]), item.clone());
-        }
-    }
-    ResourceRule { resource: Arc::clone(resource), section, conf, origin, origin_by_matches, ranks }
 }

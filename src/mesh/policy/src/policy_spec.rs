@@ -1,10 +1,14 @@
 //! The fields that all policies have in common. Their configurations stay JSON.
 
+use std::sync::Arc;
+
 use model::kinds::matches::Match;
 use model::kinds::target_ref::TargetRef;
 use model::{Kind, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+use crate::conf::Conf;
 
 /// The spec of a policy.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +37,8 @@ pub struct ToItem {
 pub struct RuleItem {
     /// The clients; none means all.
     pub matches: Vec<Match>,
-    pub conf: Value,
+    /// The configuration. The rules of all inbounds share it.
+    pub conf: Arc<Conf>,
 }
 
 /// An invalid spec.
@@ -90,7 +95,7 @@ impl PolicySpec {
     pub(crate) fn unreadable(json: &str) -> Self {
         let spec: Value = serde_json::from_str(json).unwrap_or_default();
         let target = spec.get("targetRef").and_then(|target| TargetRef::deserialize(target).ok());
-        let rule = RuleItem { matches: Vec::new(), conf: Value::from("cannot read the spec") };
+        let rule = RuleItem { matches: Vec::new(), conf: Arc::new(Conf::new("cannot read the spec".into())) };
         Self { target_ref: target.unwrap_or_else(TargetRef::mesh), to: Vec::new(), rules: vec![rule], default: None }
     }
 }
@@ -116,7 +121,7 @@ fn backend_of(target: &TargetRef) -> Value {
 
 fn rule_item(rule: RawRule) -> RuleItem {
     let conf = rule.default.filter(|conf| !conf.is_null()).unwrap_or_else(|| json!({}));
-    RuleItem { matches: rule.matches.unwrap_or_default(), conf: without_nulls(conf) }
+    RuleItem { matches: rule.matches.unwrap_or_default(), conf: Arc::new(Conf::new(without_nulls(conf))) }
 }
 
 /// Null means that a field is not set. It never removes the value of another policy.

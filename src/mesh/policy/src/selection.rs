@@ -1,13 +1,17 @@
 //! Which policies select a dataplane, and which of its inbounds.
 
+pub(crate) mod index;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use model::kinds::target_ref::RefKind;
+use model::labels::NAMESPACE;
 use model::{Labels, Resource};
 use serde::Deserialize;
 
+use self::index::{LabelHash, label_hash};
 use crate::policy::{Policy, PolicyOrigin, PolicyRole};
 use crate::policy_spec::PolicySpecError;
 use crate::target_ref::includes;
@@ -31,6 +35,7 @@ impl fmt::Display for InboundKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProxySubject {
     labels: Labels,
+    label_hashes: Box<[LabelHash]>,
     zone_origin: bool,
     /// Section names of inbounds and listeners.
     inbounds: BTreeMap<InboundKey, Arc<str>>,
@@ -75,6 +80,7 @@ impl ProxySubject {
         let mut labels = dataplane.meta.labels.clone();
         labels.insert("kuma.io/display-name".to_owned(), display_name(dataplane).to_owned());
         Ok(Self {
+            label_hashes: labels.iter().map(|(key, value)| label_hash((key, value))).collect(),
             labels,
             zone_origin: PolicyOrigin::of(dataplane) == PolicyOrigin::Zone,
             inbounds: inbounds.collect(),
@@ -148,6 +154,15 @@ pub fn select(policy: &Policy, subject: &ProxySubject) -> Selection {
         | RefKind::MeshHttpRoute
         | RefKind::Unknown(_) => Selection::None,
     }
+}
+
+/// Labels that every dataplane has which the policy selects.
+pub fn required_labels(policy: &Policy) -> impl Iterator<Item = (&str, &str)> {
+    let target = &policy.spec.target_ref;
+    let of_target = target.labels.iter().filter(|_| target.kind == RefKind::Dataplane).flatten();
+    let is_namespaced = matches!(policy.role, PolicyRole::Consumer | PolicyRole::WorkloadOwner);
+    let namespace = is_namespaced.then(|| policy.resource.label(NAMESPACE)).flatten();
+    of_target.map(|(key, value)| (key.as_str(), value.as_str())).chain(namespace.map(|name| (NAMESPACE, name)))
 }
 
 /// Whether a policy is for clients in all namespaces and zones.

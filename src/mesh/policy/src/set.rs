@@ -1,11 +1,15 @@
 //! All policies of one kind in a mesh, decoded and sorted.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use model::{Key, Kind, Resource};
 
+use crate::destinations::PolicyTargets;
+use crate::outbound::merged::SharedMerges;
+use crate::outbound::targets_of;
 use crate::policy::{InvalidPolicy, Policy};
+use crate::selection::index::PolicyIndex;
 use crate::selection::{InboundKey, ProxySubject, Selection, rules_apply, select};
 
 /// Whether to include policies that are only evaluated (label `kuma.io/effect: shadow`).
@@ -33,6 +37,10 @@ pub struct PolicySet {
     policies: Vec<Arc<Policy>>,
     to: Vec<ToEntry>,
     invalid: Vec<InvalidPolicy>,
+    /// Built on first use.
+    index: OnceLock<PolicyIndex>,
+    /// Shared by all versions of the set.
+    pub(crate) merges: Arc<SharedMerges>,
 }
 
 /// The policies that select a dataplane, as indexes into the set, lowest precedence first.
@@ -64,7 +72,7 @@ impl PolicySet {
         for after in changes.values().flatten() {
             add(after, &mut policies, &mut invalid);
         }
-        Self::sorted(self.kind, policies, invalid)
+        Self { merges: Arc::clone(&self.merges), ..Self::sorted(self.kind, policies, invalid) }
     }
 
     fn sorted(kind: Kind, mut policies: Vec<Arc<Policy>>, invalid: Vec<InvalidPolicy>) -> Self {
@@ -79,7 +87,7 @@ impl PolicySet {
             let (policy, other) = (&policies[a.policy as usize], &policies[b.policy as usize]);
             policy.to_precedence(a.item as usize, other, b.item as usize)
         });
-        Self { kind, policies, to, invalid }
+        Self { kind, policies, to, invalid, index: OnceLock::new(), merges: Arc::default() }
     }
 
     /// The kind of the policies.
@@ -107,10 +115,19 @@ impl PolicySet {
         &self.to
     }
 
+    /// Whether an item of `to` refers to one of these targets. Otherwise the rules are the same with and without them.
+    pub fn refers_to(&self, targets: &PolicyTargets) -> bool {
+        self.to_items().any(|(policy, item)| {
+            let found = targets_of(policy, &policy.spec.to[item].target_ref, targets);
+            found.map_or(targets.mesh().is_some(), |found| !found.is_empty())
+        })
+    }
+
     /// The policies that select a dataplane, and each of its inbounds.
     pub fn match_dataplane(&self, subject: &ProxySubject, shadow: Shadow) -> Matched {
         let mut matched = Matched::default();
-        for (index, policy) in (0_u32..).zip(&self.policies) {
+        for index in self.index.get_or_init(|| PolicyIndex::new(&self.policies)).candidates(subject) {
+            let policy = &self.policies[index as usize];
             if policy.shadow && shadow == Shadow::Excluded {
                 continue;
             }

@@ -91,6 +91,10 @@ fn missing_identity<'a>(
             "this {kind} has no effect until mesh {mesh:?} has a MeshIdentity with a provider: {EFFECT}"
         ));
     }
+    // An identity that requires no label selects all, and one with a provider takes precedence.
+    if best_match(identities.iter().copied(), &Labels::new()).is_some_and(issues) {
+        return None;
+    }
     let has_identity =
         |dataplane: &Resource| best_match(identities.iter().copied(), &dataplane.meta.labels).is_some_and(issues);
     let name = &dataplanes.find(|dataplane| !has_identity(dataplane) && selects(policy, dataplane))?.key.name;

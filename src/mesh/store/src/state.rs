@@ -98,6 +98,15 @@ impl State {
             .take_while(move |r| r.key.kind == kind && &*r.key.mesh == mesh)
     }
 
+    /// The first key of a kind in each mesh that has one. The other resources are not visited.
+    pub fn first_in_each_mesh(&self, kind: Kind) -> impl Iterator<Item = &Key> {
+        let first_from = move |mesh: &str| {
+            let start = Key { kind, mesh: mesh.into(), name: "".into() };
+            self.resources.range(start..).next().map(|(key, _)| key).filter(|key| key.kind == kind)
+        };
+        std::iter::successors(first_from(""), move |key| first_from(&format!("{}\0", key.mesh)))
+    }
+
     pub fn count(&self, kind: Kind) -> usize {
         self.counts.get(&kind).copied().unwrap_or(0)
     }

@@ -4,22 +4,67 @@ mod canonical;
 mod tables;
 mod template;
 
-use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use prost::{Message, Name};
 
 pub use canonical::canonicalize;
-pub use template::{OwnFields, Template};
 
+use crate::envoy::cluster::Cluster;
 use crate::envoy::listener::{FilterChain, Listener};
 use crate::proxy_config::{ContentHash, EncodedResource, ResourceType};
 
-/// Encodes one resource.
+/// Encodes one resource. A listener may have placeholders for the values of proxies.
 pub fn encode<T: Message + Name>(ty: ResourceType, name: &str, message: &T) -> EncodedResource {
-    let mut body = message.encode_to_vec();
-    canonicalize(&T::full_name(), &mut body);
-    EncodedResource { ty, name: Arc::from(name), hash: hash(ty, &body), body: body.into() }
+    let bytes = canonical(message);
+    let hash = hash(ty, &bytes);
+    let body = if ty == ResourceType::Listener { template::compile(&T::full_name(), bytes) } else { bytes.into() };
+    EncodedResource { ty, name: Arc::from(name), hash, body }
+}
+
+fn canonical<T: Message + Name>(message: &T) -> Vec<u8> {
+    let mut bytes = message.encode_to_vec();
+    canonicalize(&T::full_name(), &mut bytes);
+    bytes
+}
+
+/// The encoded top-level fields that one proxy adds to a shared resource.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnFields {
+    bytes: Bytes,
+    hash: ContentHash,
+}
+
+impl OwnFields {
+    /// They must include the address.
+    pub(crate) fn of_listener(own: &Listener) -> Self {
+        Self::new(ResourceType::Listener, canonical(own))
+    }
+
+    pub(crate) fn of_cluster(own: &Cluster) -> Self {
+        Self::new(ResourceType::Cluster, canonical(own))
+    }
+
+    fn new(ty: ResourceType, bytes: Vec<u8>) -> Self {
+        Self { hash: hash(ty, &bytes), bytes: bytes.into() }
+    }
+
+    /// The resource with these fields, which it must not have yet.
+    pub(crate) fn complete(&self, shared: &EncodedResource) -> EncodedResource {
+        let (hash, body) = (self.hash.with_content(shared.hash), shared.body.with_fields(self.bytes.clone()));
+        EncodedResource { ty: shared.ty, name: Arc::clone(&shared.name), hash, body }
+    }
+}
+
+/// Splits an encoded message into the top-level fields with the wanted numbers, and the others.
+pub(crate) fn partition_fields(message: &[u8], is_wanted: impl Fn(u32) -> bool) -> (Vec<u8>, Vec<u8>) {
+    let (mut wanted, mut others) = (Vec::new(), Vec::new());
+    for field in canonical::fields(message) {
+        let side = if is_wanted(field.number) { &mut wanted } else { &mut others };
+        side.extend_from_slice(&message[field.start..field.end]);
+    }
+    (wanted, others)
 }
 
 /// Number of the field `address` of a listener.
@@ -29,10 +74,9 @@ const LISTENER_CHAINS: [u32; 3] = [3, 25, 32];
 
 /// An encoded listener with one empty filter chain instead of its own. These can be large, so they are not decoded.
 pub(crate) fn without_filters(listener: &[u8]) -> Vec<u8> {
-    let others = canonical::fields(listener).filter(|field| !LISTENER_CHAINS.contains(&field.number));
-    let others: Vec<_> = others.map(|field| &listener[field.start..field.end]).collect();
+    let (_, others) = partition_fields(listener, |number| LISTENER_CHAINS.contains(&number));
     let empty_chain = Listener { filter_chains: vec![FilterChain::default()], ..Listener::default() };
-    template::in_order(&others.concat(), &empty_chain.encode_to_vec())
+    [others, empty_chain.encode_to_vec()].concat()
 }
 
 /// The encoded address of an encoded listener.
@@ -44,16 +88,6 @@ fn listener_address(body: &[u8]) -> &[u8] {
 pub(crate) fn has_health_checks(cluster: &[u8]) -> bool {
     const HEALTH_CHECKS: u32 = 8;
     !canonical::outermost(cluster, HEALTH_CHECKS).is_empty()
-}
-
-/// Where the routes of an encoded listener are: its largest virtual host. Without HTTP it is some other field, or `None`.
-pub(crate) fn listener_routes(body: &[u8]) -> Option<Range<usize>> {
-    /// `filter_chains`, `filters`, `typed_config`, `value`, `route_config`, `virtual_hosts`.
-    const PATH: [u32; 6] = [3, 3, 4, 2, 4, 2];
-    PATH.into_iter().try_fold(0..body.len(), |outer, number| {
-        let named = canonical::fields(&body[outer.clone()]).filter(|field| field.number == number);
-        named.map(|field| outer.start + field.payload..outer.start + field.end).max_by_key(Range::len)
-    })
 }
 
 /// The hash of a resource in its canonical encoding.

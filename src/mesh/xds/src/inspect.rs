@@ -46,9 +46,10 @@ pub(crate) fn to_json(
     let mut types = Map::new();
     for ty in ResourceType::ALL.into_iter().filter(|ty| !config.of(*ty).is_empty()) {
         let full_name = full_name(ty);
-        let shown = config.of(ty).iter().map(|entry| {
-            Ok((entry.resource.name.to_string(), json::bytes_to_json(full_name, &entry.resource.body.bytes())?))
-        });
+        let shown = config
+            .of(ty)
+            .iter()
+            .map(|entry| Ok((entry.resource.name.to_string(), json::bytes_to_json(full_name, &entry.bytes())?)));
         let shown = shown.collect::<Result<Map<_, _>, JsonError>>()?;
         types.insert(ty.type_url().to_owned(), Value::Object(shown));
     }

@@ -28,7 +28,9 @@ pub use excluded_policies::ExcludedPolicies;
 pub use model::Kri;
 pub use model::kinds::protocol::{self, Protocol};
 pub use proxy_builder::{Counters, IdentitySource, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
-pub use proxy_config::{ContentHash, EncodedResource, ProxyConfig, ResourceType, VersionedResource};
+pub use proxy_config::{
+    ContentHash, EncodedResource, ProxyConfig, ProxyResource, ProxyValues, ResourceType, VersionedResource,
+};
 pub use redact::Redactor;
 pub use resource_set::{Messages, Origin, ResourceSet};
 pub use session::Session;

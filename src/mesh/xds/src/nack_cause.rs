@@ -125,7 +125,7 @@ pub fn older_cause(
 pub fn causes_of_address(view: &MeshView, inputs: &ProxyInputs, listener: &str) -> Vec<Key> {
     let address = |view: &MeshView| {
         let config = generate(view, inputs, &mut ProxyCache::default())?;
-        Listener::decode(&config.get(ResourceType::Listener, listener)?.resource.body.bytes()[..]).ok()?.address
+        Listener::decode(&config.get(ResourceType::Listener, listener)?.bytes()[..]).ok()?.address
     };
     let mut policies = in_force(view, inputs);
     policies.retain(|policy| OPEN_PORTS.contains(&policy.resource.key.kind));

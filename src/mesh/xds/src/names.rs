@@ -22,6 +22,10 @@ pub(crate) const PASSTHROUGH_INBOUND: &str = "self_transparentproxy_passthrough_
 pub(crate) const PASSTHROUGH_OUTBOUND: &str = "self_transparentproxy_passthrough_outbound_ipv";
 /// The start of the name of each listener of a zone ingress.
 pub(crate) const ZONE_INGRESS: &str = "self_zoneingress_dp_";
+/// The same for a zone egress.
+const ZONE_EGRESS: &str = "self_zoneegress_dp_";
+/// The same for inbounds.
+const INBOUND: &str = "self_inbound_dp_";
 
 /// Listener and cluster of redirected inbound connections that match no inbound.
 pub fn passthrough_inbound(ip_version: u8) -> String {
@@ -35,7 +39,7 @@ pub fn passthrough_outbound(ip_version: u8) -> String {
 
 /// Listener, cluster and routes of an inbound; the section is its name or port number.
 pub fn inbound(section: &str) -> String {
-    format!("self_inbound_dp_{section}")
+    format!("{INBOUND}{section}")
 }
 
 /// Listener of a zone ingress; the section is its name or port number.
@@ -45,7 +49,7 @@ pub fn zone_ingress(section: &str) -> String {
 
 /// Listener of a zone egress; the section is its name or port number.
 pub fn zone_egress(section: &str) -> String {
-    format!("self_zoneegress_dp_{section}")
+    format!("{ZONE_EGRESS}{section}")
 }
 
 /// Whether the resource decides who may call the proxy, or where its workload may call: its inbounds, the passthrough, and the trust
@@ -56,7 +60,7 @@ pub fn controls_access(name: &str) -> bool {
 
 /// Whether permissions decide who may use this listener.
 pub fn has_permissions(listener: &str) -> bool {
-    listener.starts_with(&inbound("")) || listener.starts_with(&zone_egress(""))
+    listener.starts_with(INBOUND) || listener.starts_with(ZONE_EGRESS)
 }
 
 /// Makes a name valid in statistics: characters outside `[a-zA-Z0-9_-]` become `_`.

@@ -4,16 +4,20 @@ mod body;
 pub(crate) mod digest;
 mod layers;
 mod memory;
+mod values;
 
+use std::borrow::Cow;
 use std::fmt;
 use std::hash::Hasher;
 use std::sync::Arc;
 
 use model::Unapplied;
 
-pub use body::Body;
-pub(crate) use layers::LayerData;
-pub use layers::{LAYERS, Layer, TypeConfig};
+pub(crate) use body::Segment;
+pub use body::{Body, BodySink};
+pub use layers::{Layer, TypeConfig};
+pub(crate) use values::{PLACEHOLDER_PREFIX, Placeholder};
+pub use values::{ProxyValues, ProxyVariable};
 
 use crate::{encode, names};
 
@@ -72,6 +76,11 @@ impl ContentHash {
         Self(Self::of(address).0 << ADDRESS_SHIFT | Self::of(body).0 & ((1 << ADDRESS_SHIFT) - 1))
     }
 
+    /// Includes the hash of further content. The hash of the address of a listener stays.
+    pub(crate) fn with_content(self, content: Self) -> Self {
+        Self(self.0 ^ (content.0 & ((1 << ADDRESS_SHIFT) - 1)))
+    }
+
     /// The hash of the address in the version of a listener.
     pub(crate) fn address_mark(self) -> AddressMark {
         AddressMark(self.0 >> ADDRESS_SHIFT)
@@ -128,32 +137,74 @@ pub struct EncodedResource {
 /// Does not print the body, because it may contain a private key.
 impl fmt::Debug for EncodedResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {} {} ({} bytes)", self.ty, self.name, self.hash, self.body.len())
+        write!(f, "{:?} {} {} ({} bytes)", self.ty, self.name, self.hash, self.body.bytes().len())
     }
 }
 
-/// A resource in the configuration of one proxy.
+/// A shared resource with a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionedResource {
     /// The shared resource.
     pub resource: Arc<EncodedResource>,
-    /// The xDS version: the hash of the content. For endpoints it includes the hash of their cluster, so
-    /// that endpoints are sent again after a change of the cluster.
+    /// In a [`Layer`], the hash of the content with its placeholders. In a response, the version that the proxy gets.
     pub version: ContentHash,
 }
 
 impl VersionedResource {
-    /// The endpoints of a cluster.
-    pub(crate) fn endpoints(resource: Arc<EncodedResource>, cluster: &EncodedResource) -> Self {
-        Self { version: resource.hash.mix(cluster.hash), resource }
+    pub(crate) fn new(resource: Arc<EncodedResource>) -> Self {
+        Self { version: resource.hash, resource }
+    }
+
+    fn for_proxy<'a>(&'a self, values: &'a ProxyValues) -> ProxyResource<'a> {
+        let version = self.version.with_content(values.hash(self.resource.body.variables()));
+        ProxyResource { resource: &self.resource, version, values }
+    }
+}
+
+/// A resource as one proxy gets it.
+#[derive(Clone, Copy)]
+pub struct ProxyResource<'a> {
+    /// The shared resource.
+    pub resource: &'a Arc<EncodedResource>,
+    /// The xDS version: a hash of the shared content, and of the values for its placeholders.
+    pub version: ContentHash,
+    values: &'a ProxyValues,
+}
+
+impl<'a> ProxyResource<'a> {
+    /// The encoded message, with the values of the proxy.
+    pub fn bytes(self) -> Cow<'a, [u8]> {
+        let body = &self.resource.body;
+        if body.variables().is_empty() {
+            return body.bytes();
+        }
+        let mut bytes = Vec::with_capacity(body.len(self.values));
+        body.write(self.values, &mut bytes);
+        Cow::Owned(bytes)
+    }
+
+    /// The resource and its version for a response.
+    pub fn versioned(self) -> VersionedResource {
+        VersionedResource { resource: Arc::clone(self.resource), version: self.version }
     }
 
     /// A listener with the same name and address that closes each connection.
-    fn closed_listener(&self) -> Self {
-        let body = encode::without_filters(&self.resource.body.bytes());
+    fn closed_listener(self) -> Arc<EncodedResource> {
+        let body = encode::without_filters(&self.bytes());
         let (ty, name) = (self.resource.ty, Arc::clone(&self.resource.name));
-        let hash = encode::hash(ty, &body);
-        Self { resource: Arc::new(EncodedResource { ty, name, hash, body: body.into() }), version: hash }
+        Arc::new(EncodedResource { ty, name, hash: encode::hash(ty, &body), body: body.into() })
+    }
+}
+
+impl PartialEq for ProxyResource<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.version == other.version && self.resource == other.resource
+    }
+}
+
+impl fmt::Debug for ProxyResource<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}, version {}", self.resource, self.version)
     }
 }
 
@@ -180,12 +231,19 @@ impl ProxyConfig {
         &self.types[ty as usize]
     }
 
+    /// The same with other resources of one type.
+    pub(crate) fn with(&self, ty: ResourceType, resources: TypeConfig) -> Self {
+        let mut config = self.clone();
+        config.types[ty as usize] = resources;
+        config
+    }
+
     /// Whether both configurations have equal content and share all lists of resources.
     pub(crate) fn shares_all(&self, other: &Self) -> bool {
         self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b)) && self.unapplied == other.unapplied
     }
 
-    pub fn get(&self, ty: ResourceType, name: &str) -> Option<&VersionedResource> {
+    pub fn get(&self, ty: ResourceType, name: &str) -> Option<ProxyResource<'_>> {
         self.of(ty).get(name)
     }
 
@@ -193,16 +251,17 @@ impl ProxyConfig {
     /// program takes these.
     #[must_use]
     pub fn closed_to_callers(&self) -> Self {
-        let close = |open: &VersionedResource| {
-            if names::has_permissions(&open.resource.name) { open.closed_listener() } else { open.clone() }
+        let listeners = self.of(ResourceType::Listener);
+        let close = |open: ProxyResource<'_>| {
+            let is_closed = names::has_permissions(&open.resource.name);
+            VersionedResource::new(if is_closed { open.closed_listener() } else { Arc::clone(open.resource) })
         };
-        let mut closed = self.clone();
-        closed.types[ResourceType::Listener as usize] = self.of(ResourceType::Listener).iter().map(close).collect();
-        closed
+        let closed: TypeConfig = listeners.iter().map(close).collect();
+        self.with(ResourceType::Listener, closed.with_values(listeners.values()))
     }
 
     /// All resources, ordered by type and name.
-    pub fn iter(&self) -> impl Iterator<Item = &VersionedResource> {
+    pub fn iter(&self) -> impl Iterator<Item = ProxyResource<'_>> {
         self.types.iter().flat_map(TypeConfig::iter)
     }
 }

@@ -11,12 +11,14 @@
 //! - Endpoints and secrets are not delayed: clusters warm until they have them. After a cluster its endpoints are
 //!   sent again, even if they have not changed.
 //! - More clusters can follow as soon as the proxy has read the last ones.
-//! - Many clusters are replaced in batches, each after the answer to the previous one. New clusters do not wait for these.
+//! - Many clusters or listeners are replaced in batches, each after the answer to the previous one. New ones do not wait for these.
 //! - Listeners wait for the answer to clusters, so that no listener refers to a cluster that is not ready. Health
 //!   checks and DNS can delay that answer for long: the caller then ends the wait with [`Session::stop_waiting`].
+//! - Changed permissions wait only for clusters of which the proxy has no version yet.
 //! - If a listener takes over the address of another one, the same response first removes the other one.
 
 mod addresses;
+mod due;
 mod in_flight;
 mod known_versions;
 mod message;
@@ -26,6 +28,7 @@ mod suspects;
 mod tests;
 mod type_state;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -33,7 +36,7 @@ pub use message::{
     CloseReason, DeltaRequest, DeltaResponse, MESSAGE_LEN_MAX, Nonce, Rejection, RequestKind, RevisionRange,
 };
 
-use crate::proxy_config::{ProxyConfig, ResourceType, TypeConfig};
+use crate::proxy_config::{ContentHash, ProxyConfig, ResourceType, TypeConfig};
 use ResourceType::{Cluster, Endpoint, Listener, Route, Secret};
 use type_state::{Part, TypeState};
 
@@ -46,6 +49,9 @@ const NAME_BYTES_MAX: usize = 8 << 20;
 /// How many resources of a type are kept for the last good versions of rejected ones. Then all are removed: others can cause a
 /// rejection, and make new clusters without end.
 const WITHHELD_REMOVALS_MAX: usize = 256;
+
+/// A response with more clusters or listeners than this is large.
+const SMALL_LEN_MAX: usize = 16;
 
 /// The order in which new and changed resources are sent.
 const ADDITION_ORDER: [ResourceType; 5] = [Cluster, Endpoint, Secret, Listener, Route];
@@ -135,8 +141,9 @@ impl Session {
             request.ty == Endpoint && !self.type_state(Cluster).is_opened() && !self.type_state(Endpoint).is_opened();
         let opens_clusters = request.ty == Cluster && !self.type_state(Cluster).is_opened();
         let brings_clusters = request.ty == Cluster && self.brings_clusters(request);
+        let translated = self.with_own_versions(request);
         let type_state = self.type_state(request.ty);
-        let kind = type_state.hear(request);
+        let kind = type_state.hear(&translated);
         if named > 0 && type_state.has_more_names_than(NAMES_LEN_MAX, NAME_BYTES_MAX) {
             return Err(CloseReason::TooManyNames);
         }
@@ -157,6 +164,23 @@ impl Session {
         self.send_stale_endpoints_again();
         self.settle();
         Ok(kind)
+    }
+
+    /// Converts a version of endpoints to the one on the wire, or back. That one depends on the cluster that the proxy has. So if
+    /// a stream ends between a cluster and its endpoints, the next stream finds that the endpoints differ.
+    fn toggle_cluster(&self, name: &str, endpoints: ContentHash) -> ContentHash {
+        ContentHash(endpoints.0 ^ self.type_states[Cluster as usize].version(name).unwrap_or_default().0)
+    }
+
+    /// The request with versions of endpoints as configurations have them.
+    fn with_own_versions<'a>(&self, request: &'a DeltaRequest) -> Cow<'a, DeltaRequest> {
+        let mut request = Cow::Borrowed(request);
+        if request.ty == Endpoint && !request.initial_versions.is_empty() {
+            for (name, version) in &mut request.to_mut().initial_versions {
+                *version = version.map(|version| self.toggle_cluster(name, version));
+            }
+        }
+        request
     }
 
     /// Whether an answer says that the proxy has new clusters. Listeners that it rejected may have needed them.
@@ -205,8 +229,31 @@ impl Session {
     /// The next response to send; `None` when nothing can be sent until the proxy answers or subscribes, or the
     /// configuration changes.
     pub fn next_response(&mut self) -> Option<DeltaResponse> {
+        self.next_up_to(usize::MAX)
+    }
+
+    /// The same, but without responses of many clusters or listeners. Endpoints, secrets and permissions overtake these.
+    pub fn next_small_response(&mut self) -> Option<DeltaResponse> {
+        self.next_up_to(SMALL_LEN_MAX)
+    }
+
+    /// Whether a response can be sent that [`Self::next_small_response`] leaves out.
+    pub fn has_large_response(&mut self) -> bool {
+        let Some(offer) = self.offer.clone() else { return false };
+        [Cluster, Listener]
+            .into_iter()
+            .any(|ty| self.next_part(ty, &offer, SMALL_LEN_MAX) != self.next_part(ty, &offer, usize::MAX))
+    }
+
+    fn next_up_to(&mut self, len_max: usize) -> Option<DeltaResponse> {
         let offer = self.offer.clone()?;
-        let response = self.next_additions(&offer).or_else(|| self.next_removals(&offer))?;
+        let response = match ADDITION_ORDER.into_iter().find_map(|ty| Some((ty, self.next_part(ty, &offer, len_max)?)))
+        {
+            Some((ty, part)) => self.send(ty, part, &offer),
+            // The old versions of unsent clusters may use what would be removed.
+            None if self.type_state(Cluster).sendable_len(offer.of(Cluster)) > len_max => return None,
+            None => self.next_removals(&offer)?,
+        };
         self.settle();
         Some(response)
     }
@@ -217,9 +264,9 @@ impl Session {
         self.type_states.iter().map(TypeState::answered).min().filter(|revision| *revision > 0)
     }
 
-    /// Whether the proxy still has to answer a response.
+    /// Whether the proxy still has to get new versions, or to answer a response.
     pub fn is_busy(&self) -> bool {
-        self.type_states.iter().any(TypeState::is_in_flight)
+        self.type_states.iter().any(TypeState::is_busy)
     }
 
     /// Resources that the proxy rejected and still needs, ordered by type and name.
@@ -231,20 +278,22 @@ impl Session {
         &mut self.type_states[ty as usize]
     }
 
-    fn next_additions(&mut self, offer: &Offer) -> Option<DeltaResponse> {
-        for ty in ADDITION_ORDER {
-            let state = self.type_state(ty);
-            let part = if state.tells_missing() || !is_referred_to(ty) { Part::All } else { Part::Additions };
-            let is_due = state.has_additions(offer.of(ty)) || (part == Part::All && state.has_removals(offer.of(ty)));
-            if !is_due || !state.in_flight().has_room() || state.waits_for_batch(offer.of(ty)) {
-                continue;
-            }
-            if !is_referred_to(ty) && state.has_upserts(offer.of(ty)) && self.must_wait_for_clusters(offer) {
-                continue;
-            }
-            return Some(self.send(ty, part, offer));
+    /// What can be sent of a type before the last removals, if a response may have `len_max` clusters or listeners.
+    fn next_part(&mut self, ty: ResourceType, offer: &Offer, len_max: usize) -> Option<Part> {
+        let (state, config) = (self.type_state(ty), offer.of(ty));
+        let part = if state.tells_missing() || !is_referred_to(ty) { Part::All } else { Part::Additions };
+        let is_due = state.has_additions(config) || (part == Part::All && state.has_removals(config));
+        if !is_due || !state.in_flight().has_room() || state.waits_for_batch(config) {
+            return None;
         }
-        None
+        let is_too_large = matches!(ty, Cluster | Listener) && state.sendable_len(config) > len_max;
+        let has_permissions = !state.difference(config).permissions.is_empty();
+        let waits = !is_referred_to(ty) && state.has_upserts(config) && self.must_wait_for_clusters(offer);
+        if !waits && !is_too_large {
+            return Some(part);
+        }
+        (has_permissions && (!waits || self.type_state(Cluster).lacks_none(offer.of(Cluster))))
+            .then_some(Part::Permissions)
     }
 
     /// Whether listeners would refer to clusters that are not ready.
@@ -280,13 +329,20 @@ impl Session {
     fn send(&mut self, ty: ResourceType, part: Part, offer: &Offer) -> DeltaResponse {
         self.last_nonce += 1;
         let nonce = Nonce(self.last_nonce);
-        let sent = self.type_state(ty).send(offer.of(ty), part, nonce, offer.revision);
-        self.hurries_listeners &= is_referred_to(ty);
+        let mut sent = self.type_state(ty).send(offer.of(ty), part, nonce, offer.revision);
+        self.hurries_listeners &=
+            is_referred_to(ty) || (part == Part::Permissions && self.type_state(ty).has_upserts(offer.of(ty)));
         if ty == Cluster {
-            self.stale_endpoints.extend(sent.upserts.iter().map(|cluster| Arc::clone(&cluster.resource.name)));
+            let mut names = sent.upserts.iter().map(|cluster| Arc::clone(&cluster.resource.name)).collect();
+            self.stale_endpoints.append(&mut names);
             self.send_stale_endpoints_again();
+        } else if ty == Endpoint {
+            for entry in &mut sent.upserts {
+                entry.version = self.toggle_cluster(&entry.resource.name, entry.version);
+            }
         }
-        DeltaResponse { ty, nonce, revision: offer.revision, upserts: sent.upserts, removals: sent.removals }
+        let values = Arc::clone(offer.of(ty).values());
+        DeltaResponse { ty, nonce, values, revision: offer.revision, upserts: sent.upserts, removals: sent.removals }
     }
 
     /// A cluster warms until its endpoints arrive. If there are none, the proxy is told that they do not exist. In

@@ -174,8 +174,13 @@ impl World {
             Some((self.view.identity_of(entry)?.key.name.to_string(), self.view.spiffe_id_of(entry)?))
         });
         let (inputs, cache) = self.caches.entry(dataplane.to_owned()).or_insert_with(|| {
-            let metadata =
-                ProxyMetadata { admin_port: 9901, readiness_port: 9902, dns_port: 15053, ..Default::default() };
+            let metadata = ProxyMetadata {
+                admin_port: 9901,
+                readiness_port: 9902,
+                dns_port: 15053,
+                work_dir: format!("/tmp/{dataplane}"),
+                ..Default::default()
+            };
             (ProxyInputs::new(dataplane, Arc::new(metadata)), ProxyCache::default())
         });
         let current = inputs.identity.as_ref().map(|i| (i.mesh_identity.name.to_string(), i.spiffe_id.clone()));

@@ -49,8 +49,16 @@ fn edited(mut config: Value) -> Value {
     let types = config.as_object_mut().into_iter().flatten();
     for (name, resource) in types.filter_map(|(_, resources)| resources.as_object_mut()).flatten() {
         differences.iter().for_each(|difference| apply(*difference, name, resource));
+        without_endpoint_labels(resource);
     }
     config
+}
+
+/// Endpoint sets have only the labels that the proxy reads. No case reads any.
+fn without_endpoint_labels(resource: &mut Value) {
+    for endpoint in items(resource, "/endpoints").iter_mut().flat_map(|group| items(group, "/lbEndpoints")) {
+        endpoint.as_object_mut().and_then(|fields| fields.remove("metadata"));
+    }
 }
 
 /// Undoes the changes of a golden file, and checks that our diff finds the same ones.

@@ -105,19 +105,7 @@ async fn expect(sidecar: &Proxy, ports: usize, endpoints: usize, healthy_endpoin
 }
 
 #[tokio::test]
-async fn a_sidecar_gets_all_of_a_large_mesh_and_a_change_of_every_listener() -> Result<()> {
-    let log = json!({"backends": [{"type": "File", "file": {"path": "/dev/stdout"}}]});
-    check(for_all_calls("MeshAccessLog", &log), "listener_manager.listener_modified").await
-}
-
-#[tokio::test]
-async fn a_sidecar_gets_all_of_a_large_mesh_and_a_change_of_every_cluster() -> Result<()> {
-    let limit = json!({"connectionLimits": {"maxConnections": 2000}});
-    check(for_all_calls("MeshCircuitBreaker", &limit), "cluster_manager.cluster_modified").await
-}
-
-/// Starts the mesh, and applies a policy that must raise Envoy's `counter` once for each port.
-async fn check(mut change: Value, counter: &str) -> Result<()> {
+async fn a_sidecar_gets_all_of_a_large_mesh_and_changes_of_every_listener_and_cluster() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let control_plane = &ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
     let log = json!({"backends": [{"type": "File", "file": {"path": sandbox.dir().join("access.log")}}]});
@@ -136,10 +124,14 @@ async fn check(mut change: Value, counter: &str) -> Result<()> {
 
     // The next changes arrive while replaced listeners still drain.
     let kumactl = Kumactl::of(&sandbox, control_plane).await?;
-    change["name"] = json!("sidecar");
-    change["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "sidecar"}});
-    control_plane.apply(&change).await?;
-    kumactl.ok(&["wait", "-f", "-", "--timeout=240s"], &change.to_string()).await?;
+    let log = json!({"backends": [{"type": "File", "file": {"path": "/dev/stdout"}}]});
+    let limit = json!({"connectionLimits": {"maxConnections": 2000}});
+    for mut change in [for_all_calls("MeshAccessLog", &log), for_all_calls("MeshCircuitBreaker", &limit)] {
+        change["name"] = json!("sidecar");
+        change["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "sidecar"}});
+        control_plane.apply(&change).await?;
+        kumactl.ok(&["wait", "-f", "-", "--timeout=240s"], &change.to_string()).await?;
+    }
 
     control_plane.apply(&instance(INSTANCES)).await?;
     let workload = RunningWorkload::start("new").await?;
@@ -148,7 +140,7 @@ async fn check(mut change: Value, counter: &str) -> Result<()> {
             .await?;
     // The new service is healthy only if the sidecar reaches it with mTLS.
     expect(&sidecar, ports + 1, endpoints + 3, 1).await.context("after the changes")?;
-    let modified = stats(&sidecar, counter).await?;
-    ensure!(modified.iter().any(|(_, count)| *count >= ports), "not all were changed: {modified:?}");
+    let modified = stats(&sidecar, "manager.(listener|cluster)_modified").await?;
+    ensure!(modified.iter().filter(|(_, count)| *count >= ports).count() == 2, "not all were changed: {modified:?}");
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::message::{Response, XdsResource};
+use crate::references::References;
 
 /// A cluster that is not in use yet.
 #[derive(Debug)]
@@ -34,34 +35,34 @@ impl Cluster {
 pub(crate) struct Clusters {
     by_name: BTreeMap<Arc<str>, Cluster>,
     warming: BTreeSet<Arc<str>>,
-    interest_changed: bool,
 }
 
 impl Clusters {
-    pub(crate) fn apply(&mut self, response: &Response) -> Result<(), String> {
+    pub(crate) fn apply(&mut self, references: &mut References, response: &Response) -> Result<(), String> {
         let mut complaints = Vec::new();
         for resource in &response.resources {
             if resource.content.fault.is_some() {
                 complaints.push(format!("{}: {}", resource.name, resource.content.complaint));
             } else {
-                self.put(resource);
+                self.put(references, resource);
             }
         }
         for name in &response.removed {
-            self.interest_changed |= self.by_name.remove(name).is_some();
+            references.remove(self.by_name.remove(name).iter().flat_map(Cluster::instances));
             self.warming.remove(name);
         }
         let refusal = || Err(format!("Error adding/updating cluster(s) {}", complaints.join(", ")));
         if complaints.is_empty() { Ok(()) } else { refusal() }
     }
 
-    fn put(&mut self, resource: &XdsResource) {
+    fn put(&mut self, references: &mut References, resource: &XdsResource) {
         let cluster = self.by_name.entry(Arc::clone(&resource.name)).or_default();
         let newest = cluster.newest();
         if newest.is_some_and(|newest| newest.version == resource.version) {
             return;
         }
-        self.interest_changed |= !newest.is_some_and(|newest| newest.content.needs_same(&resource.content));
+        references.add(resource);
+        references.remove(cluster.warming.as_ref().map(|warming| &warming.resource));
         let (needs_endpoints, is_slow) = (resource.content.needs_endpoints, resource.content.is_slow);
         cluster.warming = Some(Warming { resource: resource.clone(), needs_endpoints, is_slow });
         self.warming.insert(Arc::clone(&resource.name));
@@ -82,26 +83,17 @@ impl Clusters {
         }
     }
 
-    pub(crate) fn warm(&mut self, secrets: &BTreeMap<Arc<str>, u64>) {
-        let (by_name, interest_changed) = (&mut self.by_name, &mut self.interest_changed);
+    pub(crate) fn warm(&mut self, references: &mut References, secrets: &BTreeMap<Arc<str>, u64>) {
         self.warming.retain(|name| {
-            let Some(cluster) = by_name.get_mut(name) else { return false };
+            let Some(cluster) = self.by_name.get_mut(name) else { return false };
             let is_warm = |warming: &mut Warming| {
                 let has_secrets = warming.resource.content.secrets.iter().all(|name| secrets.contains_key(name));
                 !warming.needs_endpoints && !warming.is_slow && has_secrets
             };
             let Some(warm) = cluster.warming.take_if(is_warm) else { return true };
-            let former = cluster.active.replace(warm.resource);
-            *interest_changed |= former.is_some_and(|former| {
-                cluster.active.as_ref().is_none_or(|active| !active.content.needs_same(&former.content))
-            });
+            references.remove(&cluster.active.replace(warm.resource));
             false
         });
-    }
-
-    /// Whether other endpoints or secrets may be needed since this was last asked.
-    pub(crate) fn take_interest_changed(&mut self) -> bool {
-        std::mem::take(&mut self.interest_changed)
     }
 
     pub(crate) fn warming(&self) -> impl Iterator<Item = &Arc<str>> {
@@ -124,14 +116,5 @@ impl Clusters {
     pub(crate) fn versions(&self) -> BTreeMap<Arc<str>, u64> {
         let newest = self.by_name.values().filter_map(Cluster::newest);
         newest.map(|resource| (Arc::clone(&resource.name), resource.version)).collect()
-    }
-
-    pub(crate) fn with_endpoints(&self) -> BTreeSet<Arc<str>> {
-        let instances = self.by_name.values().flat_map(Cluster::instances);
-        instances.filter(|resource| resource.content.needs_endpoints).map(|r| Arc::clone(&r.name)).collect()
-    }
-
-    pub(crate) fn secrets(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.by_name.values().flat_map(Cluster::instances).flat_map(|resource| &resource.content.secrets)
     }
 }

@@ -14,6 +14,7 @@
 mod clusters;
 mod listeners;
 mod message;
+mod references;
 mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use clusters::Clusters;
 use listeners::Listeners;
 pub use message::{Content, RefusalReason, Request, Response, Type, XdsResource};
+use references::References;
 use subscriptions::Subscriptions;
 
 /// One Envoy; it outlives its streams.
@@ -33,9 +35,7 @@ pub struct Envoy {
     endpoints: BTreeMap<Arc<str>, u64>,
     /// Secrets that it has, by version.
     secrets: BTreeMap<Arc<str>, u64>,
-    /// The names that clusters and listeners make it want.
-    wanted_endpoints: BTreeSet<Arc<str>>,
-    wanted_secrets: BTreeSet<Arc<str>>,
+    references: References,
     subscriptions: Subscriptions,
     has_heard_of_clusters: bool,
     /// Whether all first clusters were warm once.
@@ -117,18 +117,13 @@ impl Envoy {
     /// Whether it has listeners, and all that they and its clusters need.
     pub fn is_complete(&self) -> bool {
         !self.listeners.is_empty()
-            && self.endpoints.len() == self.wanted_endpoints.len()
-            && self.secrets.len() == self.wanted_secrets.len()
+            && self.endpoints.len() == self.wanted(Type::Endpoint).len()
+            && self.secrets.len() == self.wanted(Type::Secret).len()
     }
 
     /// The names of this type that it asks for one by one.
     pub fn wanted(&self, ty: Type) -> &BTreeSet<Arc<str>> {
-        static NONE: BTreeSet<Arc<str>> = BTreeSet::new();
-        match ty {
-            Type::Cluster | Type::Listener => &NONE,
-            Type::Endpoint => &self.wanted_endpoints,
-            Type::Secret => &self.wanted_secrets,
-        }
+        self.subscriptions.names(ty)
     }
 
     /// Clusters and listeners that are not in use yet in their newest version.
@@ -155,15 +150,15 @@ impl Envoy {
             return Err(format!("Proto constraint validation failed: {}", bad.content.complaint));
         }
         match response.ty {
-            Type::Cluster => self.clusters.apply(response),
-            Type::Listener => self.listeners.apply(response, &self.secrets),
+            Type::Cluster => self.clusters.apply(&mut self.references, response),
+            Type::Listener => self.listeners.apply(&mut self.references, response, &self.secrets),
             Type::Endpoint => {
-                take(&mut self.endpoints, &self.wanted_endpoints, response);
+                take(&mut self.endpoints, self.subscriptions.names(Type::Endpoint), response);
                 self.clusters.endpoints_came(response);
                 Ok(())
             }
             Type::Secret => {
-                take(&mut self.secrets, &self.wanted_secrets, response);
+                take(&mut self.secrets, self.subscriptions.names(Type::Secret), response);
                 Ok(())
             }
         }
@@ -171,8 +166,8 @@ impl Envoy {
 
     /// Puts into use what has all that it needs.
     fn warm(&mut self) {
-        self.clusters.warm(&self.secrets);
-        self.listeners.warm(&self.secrets);
+        self.clusters.warm(&mut self.references, &self.secrets);
+        self.listeners.warm(&mut self.references, &self.secrets);
         if !self.is_started && self.has_heard_of_clusters && self.clusters.warming().next().is_none() {
             self.is_started = true;
             self.subscriptions.want_all(Type::Listener);
@@ -181,15 +176,15 @@ impl Envoy {
 
     /// Asks for what clusters and listeners need now, and drops what they do not need any more.
     fn follow_interest(&mut self) {
-        if !(self.clusters.take_interest_changed() | self.listeners.take_interest_changed()) {
-            return;
+        while let Some((ty, name, is_used)) = self.references.pop_changed() {
+            if is_used {
+                self.subscriptions.subscribe(ty, name);
+            } else {
+                let versions = if ty == Type::Secret { &mut self.secrets } else { &mut self.endpoints };
+                versions.remove(&name);
+                self.subscriptions.unsubscribe(ty, name);
+            }
         }
-        self.wanted_endpoints = self.clusters.with_endpoints();
-        self.wanted_secrets = self.clusters.secrets().chain(self.listeners.secrets()).cloned().collect();
-        self.endpoints.retain(|name, _| self.wanted_endpoints.contains(name));
-        self.secrets.retain(|name, _| self.wanted_secrets.contains(name));
-        self.subscriptions.want(Type::Endpoint, &self.wanted_endpoints);
-        self.subscriptions.want(Type::Secret, &self.wanted_secrets);
     }
 
     fn requests(&mut self) -> Vec<Request> {

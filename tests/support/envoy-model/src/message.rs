@@ -49,13 +49,6 @@ pub struct Content {
     pub complaint: String,
 }
 
-impl Content {
-    /// Whether Envoy asks for the same endpoints and secrets because of both.
-    pub(crate) fn needs_same(self: &Arc<Self>, other: &Arc<Self>) -> bool {
-        Arc::ptr_eq(self, other) || (self.needs_endpoints == other.needs_endpoints && self.secrets == other.secrets)
-    }
-}
-
 /// A resource in a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct XdsResource {

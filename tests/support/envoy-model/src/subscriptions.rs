@@ -54,19 +54,26 @@ impl Subscriptions {
         self.by_type[ty as usize].wants_all = true;
     }
 
-    /// Wants exactly these names from now on.
-    pub(crate) fn want(&mut self, ty: Type, names: &BTreeSet<Arc<str>>) {
+    /// The names that it wants one by one.
+    pub(crate) fn names(&self, ty: Type) -> &BTreeSet<Arc<str>> {
+        &self.by_type[ty as usize].names
+    }
+
+    pub(crate) fn subscribe(&mut self, ty: Type, name: Arc<str>) {
         let subscription = &mut self.by_type[ty as usize];
-        for name in subscription.names.difference(names) {
-            subscription.subscribe.remove(name);
-            subscription.unsubscribe.insert(Arc::clone(name));
-            subscription.versions.remove(name);
+        if subscription.names.insert(Arc::clone(&name)) {
+            subscription.unsubscribe.remove(&name);
+            subscription.subscribe.insert(name);
         }
-        for name in names.difference(&subscription.names) {
-            subscription.unsubscribe.remove(name);
-            subscription.subscribe.insert(Arc::clone(name));
+    }
+
+    pub(crate) fn unsubscribe(&mut self, ty: Type, name: Arc<str>) {
+        let subscription = &mut self.by_type[ty as usize];
+        if subscription.names.remove(&name) {
+            subscription.subscribe.remove(&name);
+            subscription.versions.remove(&name);
+            subscription.unsubscribe.insert(name);
         }
-        subscription.names.clone_from(names);
     }
 
     pub(crate) fn ask_again(&mut self, ty: Type, name: &Arc<str>) {

@@ -28,7 +28,7 @@ fn the_most_specific_match_comes_first() {
         .map(|rule| format!("{}#{}", rule.origin.policy.display_name(), rule.origin.rule_index))
         .collect();
     assert_eq!(order, ["bbb#0", "aaa#1", "bbb#0", "aaa#0", "bbb#1"]);
-    assert_eq!(inbound.catch_all.value(), &json!({"request": "10s", "idle": "1h"}));
+    assert_eq!(inbound.catch_all().value(), &json!({"request": "10s", "idle": "1h"}));
 }
 
 #[test]

@@ -23,7 +23,8 @@ fn dataplanes_with_the_same_policies_share_their_rules() {
     let same = mesh_rules.rules(&web(&["v=1", "app=b"]), Shadow::Excluded);
     let other = mesh_rules.rules(&web(&["v=2"]), Shadow::Excluded);
     assert!(Arc::ptr_eq(&one.to, &same.to));
-    assert!(!Arc::ptr_eq(&one.to, &other.to));
+    assert!(!Arc::ptr_eq(&one.policies, &other.policies));
+    assert!(Arc::ptr_eq(&one.to, &other.to), "its further policy has no `to`");
     let inbounds: Vec<_> = one.inbound.values().chain(same.inbound.values()).collect();
     assert!(inbounds.iter().all(|rules| Arc::ptr_eq(rules, inbounds[0])));
 }

@@ -6,10 +6,10 @@
 
 use std::ops::Range;
 
-use super::tables::{MapField, Tables, TypeId};
+use super::tables::{Tables, TypeId};
 
 /// Maximum nesting depth of packed messages. Deeper ones are not sorted.
-const DEPTH_MAX: usize = 100;
+pub(super) const DEPTH_MAX: usize = 100;
 
 /// Sorts all maps in an encoded message of the type `full_name`. Malformed bytes are left unchanged.
 pub fn canonicalize(full_name: &str, bytes: &mut [u8]) {
@@ -29,7 +29,7 @@ pub(super) struct Field {
 }
 
 fn sort(tables: &Tables, id: TypeId, bytes: &mut [u8], depth: usize) {
-    let Some(ty) = tables.of(id).filter(|_| depth < DEPTH_MAX) else { return };
+    let Some(ty) = tables.of(id).filter(|ty| ty.can_have_maps && depth < DEPTH_MAX) else { return };
     if ty.is_any {
         return sort_packed(tables, bytes, depth);
     }
@@ -38,18 +38,14 @@ fn sort(tables: &Tables, id: TypeId, bytes: &mut [u8], depth: usize) {
     let mut run_field = 0;
     while let Some(field) = next_field(bytes, at) {
         at = field.end;
-        let step = if field.is_delimited { ty.step(field.number) } else { None };
         if field.number != run_field {
             sort_run(bytes, &mut run);
         }
-        match step {
-            None => {}
-            Some(MapField::Message(inner)) => sort(tables, inner, &mut bytes[field.payload..field.end], depth + 1),
-            Some(MapField::Map(entry)) => {
-                sort(tables, entry, &mut bytes[field.payload..field.end], depth + 1);
-                run.push((field.start, field.end));
-                run_field = field.number;
-            }
+        let Some(inner) = ty.field(field.number).filter(|_| field.is_delimited) else { continue };
+        sort(tables, inner, &mut bytes[field.payload..field.end], depth + 1);
+        if tables.of(inner).is_some_and(|inner| inner.is_map_entry) {
+            run.push((field.start, field.end));
+            run_field = field.number;
         }
     }
     sort_run(bytes, &mut run);
@@ -63,7 +59,7 @@ fn sort_packed(tables: &Tables, bytes: &mut [u8], depth: usize) {
 }
 
 /// The type of an `Any`, and the position of its payload.
-fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
+pub(super) fn unpack(tables: &Tables, bytes: &[u8]) -> Option<(TypeId, Range<usize>)> {
     let (mut ty, mut value) = (None, None);
     let mut at = 0;
     while let Some(field) = next_field(bytes, at) {
@@ -107,7 +103,7 @@ pub(super) fn fields(bytes: &[u8]) -> impl Iterator<Item = Field> {
 }
 
 /// The field at `at`; `None` at the end or when the bytes are malformed.
-pub(super) fn next_field(bytes: &[u8], at: usize) -> Option<Field> {
+fn next_field(bytes: &[u8], at: usize) -> Option<Field> {
     let (tag, payload) = varint(bytes, at)?;
     let number = u32::try_from(tag >> 3).ok().filter(|number| *number > 0)?;
     let (payload, end, is_delimited) = match tag & 7 {
@@ -124,7 +120,7 @@ pub(super) fn next_field(bytes: &[u8], at: usize) -> Option<Field> {
 }
 
 /// The varint at `at`, and its end.
-fn varint(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
+pub(super) fn varint(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
     let mut value = 0;
     for (index, byte) in bytes.get(at..)?.iter().take(10).enumerate() {
         value |= u64::from(byte & 0x7f) << (7 * index as u32).min(63);

@@ -1,4 +1,4 @@
-//! Finds the maps in Envoy's message types from their descriptors.
+//! Finds the nested messages and maps in Envoy's message types from their descriptors.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -10,31 +10,26 @@ use prost_reflect::prost_types::{DescriptorProto, FileDescriptorSet};
 /// Index of a message type in the tables.
 pub(super) type TypeId = usize;
 
-/// A field that is, or can contain, a map.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MapField {
-    /// A map, with the type of its entries.
-    Map(TypeId),
-    /// A message that can contain a map.
-    Message(TypeId),
-}
-
-/// The fields of a message type that can contain maps.
+/// The nested messages of a message type.
 #[derive(Debug, Default)]
 pub(super) struct MessageType {
-    /// Ordered by field number.
-    steps: Vec<(u32, MapField)>,
+    /// Numbers and types of the fields that are messages.
+    fields: Vec<(u32, TypeId)>,
     /// Whether it is `google.protobuf.Any`.
     pub(super) is_any: bool,
+    pub(super) is_map_entry: bool,
+    /// Whether it can contain a map or an `Any`.
+    pub(super) can_have_maps: bool,
 }
 
 impl MessageType {
-    pub(super) fn step(&self, field: u32) -> Option<MapField> {
-        self.steps.iter().find(|(number, _)| *number == field).map(|(_, step)| *step)
+    /// The type of a field, if it is a message.
+    pub(super) fn field(&self, number: u32) -> Option<TypeId> {
+        self.fields.iter().find(|(own, _)| *own == number).map(|(_, ty)| *ty)
     }
 }
 
-/// All message types that can contain a map or an `Any`.
+/// All message types.
 #[derive(Debug, Default)]
 pub(super) struct Tables {
     types: Vec<MessageType>,
@@ -53,7 +48,7 @@ impl Tables {
         self.types.get(id)
     }
 
-    /// The type with this name; `None` when it can contain no map.
+    /// The type with this name.
     pub(super) fn by_name(&self, full_name: &str) -> Option<TypeId> {
         self.by_name.get(full_name).copied()
     }
@@ -72,17 +67,12 @@ impl Tables {
 
     fn of_messages(messages: &BTreeMap<String, Fields>) -> Self {
         let holders = holders(messages);
-        let by_name: BTreeMap<String, TypeId> =
-            holders.iter().enumerate().map(|(id, name)| ((*name).clone(), id)).collect();
-        let types = holders.iter().map(|name| {
-            let fields = messages.get(*name).map(|fields| fields.fields.as_slice()).unwrap_or_default();
-            let steps = fields.iter().filter_map(|(number, ty)| {
-                let is_map = messages.get(ty).is_some_and(|target| target.is_map_entry);
-                // Map entries are sorted, whatever the type of their values.
-                let step = if is_map { MapField::Map } else { MapField::Message };
-                by_name.get(ty).map(|id| (*number, step(*id)))
-            });
-            MessageType { steps: steps.collect(), is_any: name.as_str() == ANY }
+        let by_name: BTreeMap<String, TypeId> = messages.keys().cloned().zip(0..).collect();
+        let types = messages.iter().map(|(name, message)| MessageType {
+            fields: message.fields.iter().filter_map(|(number, ty)| Some((*number, *by_name.get(ty)?))).collect(),
+            is_any: name == ANY,
+            is_map_entry: message.is_map_entry,
+            can_have_maps: holders.binary_search(&name).is_ok(),
         });
         Self { types: types.collect(), by_name }
     }
@@ -133,11 +123,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_without_maps_are_left_out() {
-        let tables = Tables::get();
-        assert!(tables.by_name("envoy.config.cluster.v3.Cluster").is_some());
-        assert!(tables.by_name("google.protobuf.Struct").is_some());
-        assert!(tables.by_name("envoy.config.core.v3.SocketAddress").is_none());
-        assert!(tables.by_name("google.protobuf.Duration").is_none());
+    fn types_without_maps_are_known() {
+        let has_maps = |name| Tables::get().of(Tables::get().by_name(name).unwrap()).unwrap().can_have_maps;
+        assert!(has_maps("envoy.config.cluster.v3.Cluster") && has_maps("google.protobuf.Struct"));
+        assert!(!has_maps("envoy.config.core.v3.SocketAddress") && !has_maps("google.protobuf.Duration"));
     }
 }

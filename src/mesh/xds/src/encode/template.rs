@@ -1,126 +1,118 @@
-//! Templates for resources that differ only in a few top-level fields: the common fields are encoded
-//! once.
+//! Finds the placeholders in an encoded message, and the lengths that depend on them.
 
-use std::cmp::Ordering;
-use std::sync::Arc;
+use std::ops::Range;
 
-use prost::{Message, Name};
+use super::canonical::{DEPTH_MAX, fields, unpack, varint};
+use super::tables::{Tables, TypeId};
+use crate::proxy_config::{Body, PLACEHOLDER_PREFIX, Placeholder, Segment};
 
-use super::canonical::{canonicalize, next_field};
-use crate::proxy_config::{EncodedResource, ResourceType};
-
-/// An encoded resource without some of its top-level fields.
-#[derive(Debug)]
-pub struct Template {
-    ty: ResourceType,
-    name: Arc<str>,
-    body: Vec<u8>,
-}
-
-/// The encoded fields that one proxy adds to a [`Template`].
-#[derive(Clone, Debug)]
-pub struct OwnFields {
-    body: Box<[u8]>,
-}
-
-impl OwnFields {
-    pub fn new<T: Message + Name>(own: &T) -> Self {
-        Self { body: canonical(own).into() }
-    }
-}
-
-impl Template {
-    /// Encodes the common fields of a resource.
-    pub fn new<T: Message + Name>(ty: ResourceType, name: &str, common: &T) -> Self {
-        Self { ty, name: name.into(), body: canonical(common) }
-    }
-
-    pub fn name(&self) -> &Arc<str> {
-        &self.name
-    }
-
-    /// The resource with these additional fields. The bytes are the same as if the whole resource had
-    /// been encoded at once: fields are ordered by number, and `own` must not repeat a field of the
-    /// template.
-    pub fn with(&self, own: &OwnFields) -> EncodedResource {
-        let body = in_order(&self.body, &own.body);
-        EncodedResource {
-            ty: self.ty,
-            name: Arc::clone(&self.name),
-            hash: super::hash(self.ty, &body),
-            body: body.into(),
+/// The body of an encoded message of the type `full_name`.
+pub(super) fn compile(full_name: &str, bytes: Vec<u8>) -> Body {
+    let (mut found, mut end) = (Vec::new(), 0);
+    for start in memchr::memmem::find_iter(&bytes, PLACEHOLDER_PREFIX) {
+        if let Some((placeholder, len)) = Placeholder::parse(&bytes[start..]).filter(|_| start >= end) {
+            end = start + len;
+            found.push((start..end, placeholder));
         }
     }
+    let Some(ty) = Tables::get().by_name(full_name).filter(|_| !found.is_empty()) else { return bytes.into() };
+    let mut variables: Vec<_> = found.iter().map(|(_, placeholder)| placeholder.variable).collect();
+    variables.sort_by_key(|variable| *variable as u8);
+    variables.dedup();
+    let segments = Compiler { bytes: &bytes, found }.message(ty, 0..bytes.len(), 0);
+    Body::template(bytes, segments, variables.into())
 }
 
-fn canonical<T: Message + Name>(message: &T) -> Vec<u8> {
-    let mut body = message.encode_to_vec();
-    canonicalize(&T::full_name(), &mut body);
-    body
+struct Compiler<'a> {
+    bytes: &'a [u8],
+    /// Ordered by position.
+    found: Vec<(Range<usize>, Placeholder)>,
 }
 
-/// The fields of both messages, ordered by number.
-pub(super) fn in_order(a: &[u8], b: &[u8]) -> Vec<u8> {
-    let mut merged = Vec::with_capacity(a.len() + b.len());
-    let (mut at_a, mut at_b) = (0, 0);
-    loop {
-        let (field_a, field_b) = (next_field(a, at_a), next_field(b, at_b));
-        let order = match (&field_a, &field_b) {
-            (Some(one), Some(other)) => one.number.cmp(&other.number),
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (None, None) => return merged,
-        };
-        if let Some(field) = field_a.filter(|_| order.is_le()) {
-            merged.extend_from_slice(&a[field.start..field.end]);
-            at_a = field.end;
+impl Compiler<'_> {
+    fn within(&self, range: &Range<usize>) -> &[(Range<usize>, Placeholder)] {
+        let later = &self.found[self.found.partition_point(|(at, _)| at.start < range.start)..];
+        &later[..later.partition_point(|(at, _)| at.end <= range.end)]
+    }
+
+    fn message(&self, id: TypeId, range: Range<usize>, depth: usize) -> Box<[Segment]> {
+        let (tables, bytes) = (Tables::get(), &self.bytes[range.clone()]);
+        let Some(ty) = tables.of(id).filter(|_| depth < DEPTH_MAX) else { return [Segment::Literal(range)].into() };
+        let (mut segments, mut at) = (Vec::new(), range.start);
+        for field in fields(bytes) {
+            let payload = range.start + field.payload..range.start + field.end;
+            if self.within(&payload).is_empty() {
+                continue;
+            }
+            let Some((_, tag_end)) = varint(bytes, field.start) else { continue };
+            let inner = if ty.is_any {
+                // A packed message of an unknown type comes from a user, and stays as it is.
+                let Some((packed, _)) = unpack(tables, bytes).filter(|(_, value)| value.start == field.payload) else {
+                    continue;
+                };
+                Some(packed)
+            } else {
+                ty.field(field.number)
+            };
+            segments.push(Segment::Literal(at..range.start + tag_end));
+            at = payload.end;
+            segments.push(Segment::Delimited(match inner {
+                Some(inner) => self.message(inner, payload, depth + 1),
+                None => self.text(payload),
+            }));
         }
-        if let Some(field) = field_b.filter(|_| order.is_gt()) {
-            merged.extend_from_slice(&b[field.start..field.end]);
-            at_b = field.end;
+        segments.extend((at < range.end).then_some(Segment::Literal(at..range.end)));
+        segments.into()
+    }
+
+    fn text(&self, range: Range<usize>) -> Box<[Segment]> {
+        let (mut segments, mut at) = (Vec::new(), range.start);
+        for (position, placeholder) in self.within(&range) {
+            segments.extend([Segment::Literal(at..position.start), Segment::Value(*placeholder)]);
+            at = position.end;
         }
+        segments.push(Segment::Literal(at..range.end));
+        segments.into()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::envoy::listener::Listener;
+    use model::envoy::format::literal;
     use proptest::prelude::*;
+    use prost::Message;
 
-    use super::*;
     use crate::encode::encode;
-    use crate::envoy::core::Metadata;
-    use crate::envoy::listener::FilterChain;
-    use crate::envoy::socket_address;
-    use crate::envoy::string_struct;
+    use crate::envoy::listener::{FilterChain, Listener};
+    use crate::generators::envoy_builders::{name_metadata, tcp_proxy};
+    use crate::proxy_config::{ProxyValues, ProxyVariable, ResourceType};
+    use crate::resource_set::NetworkFilter;
+
+    /// Has the values at the top, in a map and in a packed message.
+    fn listener(text: &str, values: [&str; ProxyVariable::COUNT]) -> Listener {
+        let proxy = tcp_proxy("a", &[text, values[0], values[1], text, &literal(values[2])].concat());
+        let chain =
+            FilterChain { filters: vec![NetworkFilter::TcpProxy(Box::new(proxy)).pack()], ..Default::default() };
+        Listener {
+            stat_prefix: values.concat(),
+            metadata: Some(name_metadata(values[3])),
+            filter_chains: vec![chain.clone(), FilterChain::default(), chain],
+            ..Default::default()
+        }
+    }
 
     proptest! {
         #[test]
-        fn filled_template_is_what_is_encoded_at_once(
-            name in "[a-z]{0,200}",
-            chains in 0..4_usize,
-            port in any::<u16>(),
-            keys in prop::collection::btree_map("[a-z]{1,9}", "[a-z]{0,40}", 0..9),
-            stat_prefix in "[a-z]{0,20}",
+        fn a_filled_template_equals_the_message_with_the_values(
+            text in "[a-z\\x00-\\x20]{0,130}",
+            texts in prop::collection::vec("[a-z%é]{0,130}", ProxyVariable::COUNT),
         ) {
-            let chain = |n| FilterChain { name: format!("{name}-{n}"), ..FilterChain::default() };
-            let fields = string_struct(keys.iter().map(|(key, value)| (key.as_str(), value.as_str())));
-            let metadata =
-                Metadata { filter_metadata: [("io.kuma.tags".to_owned(), fields)].into(), ..Metadata::default() };
-            let common = Listener {
-                name: name.clone(),
-                filter_chains: (0..chains).map(chain).collect(),
-                stat_prefix,
-                ..Listener::default()
-            };
-            let own = Listener {
-                address: Some(socket_address("10.0.0.1", port)),
-                metadata: Some(metadata),
-                ..Listener::default()
-            };
-            let whole = Listener { address: own.address.clone(), metadata: own.metadata.clone(), ..common.clone() };
-            let filled = Template::new(ResourceType::Listener, &name, &common).with(&OwnFields::new(&own));
-            prop_assert_eq!(filled, encode(ResourceType::Listener, &name, &whole));
+            let values = ProxyValues::new(|variable| texts[variable as usize].clone());
+            let body = encode(ResourceType::Listener, "a", &listener(&text, values.placeholders())).body;
+            let mut filled = Vec::new();
+            body.write(&values, &mut filled);
+            prop_assert_eq!(body.len(&values), filled.len());
+            prop_assert_eq!(filled, listener(&text, values.texts()).encode_to_vec());
         }
     }
 }

@@ -278,7 +278,7 @@ fn a_trust_that_envoy_refuses_does_not_take_the_others_with_it() {
         let is_accepted = (0..20).any(|_| {
             let config = made(&mut exclusions, &world, &inputs);
             let secret = config.get(ty, name).expect("the own trust stays");
-            if !bad.iter().any(|domain| String::from_utf8_lossy(&secret.resource.body.bytes()).contains(domain)) {
+            if !bad.iter().any(|domain| String::from_utf8_lossy(&secret.bytes()).contains(domain)) {
                 return true;
             }
             let rejection = Rejection { ty, name: name.into(), version: secret.version, ..refusal(&config) };

@@ -45,7 +45,7 @@ pub fn generate<'a>(
 }
 
 /// Says whether an inbound belongs to one of these services.
-fn selector(services: &[String]) -> impl Fn(&PeerInbound<'_>) -> bool {
+pub(crate) fn selector(services: &[String]) -> impl Fn(&PeerInbound<'_>) -> bool {
     let services: BTreeSet<_> = services.iter().map(String::as_str).collect();
     move |peer| services.contains("*") || peer.service.is_some_and(|service| services.contains(service))
 }

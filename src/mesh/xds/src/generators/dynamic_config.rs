@@ -31,13 +31,25 @@ pub struct ListenerLocation<'a> {
 
 /// Serves `body` under `/<name>`. The listener is created if necessary.
 pub fn add(set: &mut ResourceSet, place: ListenerLocation<'_>, name: &str, body: String) {
+    let len = body.len();
+    add_with_len(set, place, name, body, len);
+}
+
+/// The same for a body that has up to `len_max` bytes once its placeholders are filled in.
+pub(crate) fn add_with_len(
+    set: &mut ResourceSet,
+    place: ListenerLocation<'_>,
+    name: &str,
+    body: String,
+    len_max: usize,
+) {
     if !set.listeners.contains_key(DYNAMIC_CONFIG) {
         set.add_listener(listener(place));
     }
     let Some(routes) = set.listeners.get_mut(DYNAMIC_CONFIG).and_then(|l| l.route_configs_mut().next()) else {
         return;
     };
-    let len = u32::try_from(body.len()).unwrap_or(u32::MAX);
+    let len = u32::try_from(len_max).unwrap_or(u32::MAX);
     let longest = routes.max_direct_response_body_size_bytes.map_or(0, |max| max.value).max(len);
     routes.max_direct_response_body_size_bytes = Some(UInt32Value { value: longest });
     if let Some(host) = routes.virtual_hosts.first_mut() {
@@ -70,7 +82,11 @@ fn listener(place: ListenerLocation<'_>) -> ListenerResource {
 /// Routes that return "304 Not Modified" if the client has the current document, and otherwise the
 /// document.
 fn routes_of(name: &str, body: String) -> [Route; 2] {
-    let etag: String = Sha256::digest(&body).iter().map(|byte| format!("{byte:02x}")).collect();
+    let etag: String = Sha256::digest(&body)
+        .iter()
+        .flat_map(|byte| [byte >> 4, byte & 0xf])
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect();
     let path = || RouteMatch { path_specifier: Some(PathSpecifier::Path(format!("/{name}"))), ..Default::default() };
     let seen = HeaderMatcher {
         name: "If-None-Match".to_owned(),

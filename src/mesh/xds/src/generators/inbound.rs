@@ -74,11 +74,6 @@ pub fn own_of_listener(name: &str, inbound: &InboundListener, labels: &model::La
     }
 }
 
-/// The listener without these fields.
-pub fn common_of_listener(listener: Listener) -> Listener {
-    Listener { address: None, metadata: None, ..listener }
-}
-
 /// The fields of an inbound cluster that differ between proxies.
 pub fn own_of_cluster(name: &str, inbound: &InboundListener) -> Cluster {
     let endpoint = socket_address(&inbound.workload_address, inbound.workload_port);
@@ -86,9 +81,12 @@ pub fn own_of_cluster(name: &str, inbound: &InboundListener) -> Cluster {
     Cluster { load_assignment, ..Default::default() }
 }
 
-/// The cluster without these fields.
-pub fn common_of_cluster(cluster: Cluster) -> Cluster {
-    Cluster { load_assignment: None, ..cluster }
+/// Removes both kinds of fields from inbounds.
+pub fn remove_own_fields(set: &mut ResourceSet) {
+    for ListenerResource { listener, .. } in set.listeners.values_mut() {
+        (listener.address, listener.metadata) = (None, None);
+    }
+    set.clusters.values_mut().for_each(|resource| resource.cluster.load_assignment = None);
 }
 
 fn tags(labels: &model::Labels, name: &str) -> Metadata {

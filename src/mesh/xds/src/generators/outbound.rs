@@ -1,23 +1,26 @@
 //! Listeners, clusters and endpoints for destinations.
 
+mod labels;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::registry::MESH_EXTERNAL_SERVICE;
 use model::sni::{self, SniError};
 
+pub(crate) use self::labels::EndpointLabels;
 use super::envoy_builders::{
     add_grpc_stats, added_header, eds_cluster, endpoint_of, http_options, name_metadata, route_configuration,
     tcp_proxy, workload_connection_manager,
 };
 use super::internal_addresses::InternalAddresses;
 use super::tls::{TlsIdentity, transport_socket};
-use crate::envoy::core::{Locality as EnvoyLocality, Metadata, TrafficDirection};
+use crate::envoy::core::{Locality as EnvoyLocality, TrafficDirection};
 use crate::envoy::endpoint::{ClusterLoadAssignment, LbEndpoint, LocalityLbEndpoints};
 use crate::envoy::listener::Listener;
 use crate::envoy::route::Route;
 use crate::envoy::tcp_proxy::{TcpProxy, tcp_proxy as tcp};
-use crate::envoy::{BoolValue, UInt32Value, socket_address, string_struct};
+use crate::envoy::{BoolValue, UInt32Value, socket_address};
 use crate::names::Kri;
 use crate::protocol::Protocol;
 use crate::resource_set::{Chain, ClusterResource, EndpointsResource, ListenerResource, NetworkFilter, Origin};
@@ -89,7 +92,7 @@ impl OutboundListener {
 }
 
 /// What all outbounds of a proxy have in common. Proxies with equal traits have equal outbounds.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OutboundTraits {
     /// Whether listeners bind to their port: true without a transparent proxy.
     pub bind_to_port: bool,
@@ -97,6 +100,8 @@ pub struct OutboundTraits {
     pub internal: InternalAddresses,
     /// The labels of the proxy as `&k=v&`, sent with every request if a MeshFaultInjection needs them.
     pub kuma_tags: Option<String>,
+    /// The identifiers that occur in the MeshProxyPatches of the proxy.
+    pub names_in_patches: BTreeSet<String>,
 }
 
 /// The value of `x-kuma-tags` for these labels.
@@ -148,8 +153,17 @@ pub fn endpoints(name: &Kri, destination: &Kri, endpoints: &[Endpoint]) -> Endpo
     }
 }
 
-/// Endpoints grouped by locality, in a fixed order.
+/// Endpoints with all their labels, grouped by locality, in a fixed order.
 pub fn load_assignment(name: &str, endpoints: &[Endpoint]) -> ClusterLoadAssignment {
+    load_assignment_with(name, endpoints, &EndpointLabels::all())
+}
+
+/// The same with only some labels.
+pub(crate) fn load_assignment_with<'a>(
+    name: &str,
+    endpoints: impl IntoIterator<Item = &'a Endpoint>,
+    labels: &EndpointLabels,
+) -> ClusterLoadAssignment {
     let mut groups: BTreeMap<Option<&Locality>, Vec<&Endpoint>> = BTreeMap::new();
     for endpoint in endpoints {
         groups.entry(endpoint.locality.as_ref()).or_default().push(endpoint);
@@ -163,7 +177,7 @@ pub fn load_assignment(name: &str, endpoints: &[Endpoint]) -> ClusterLoadAssignm
                 ..Default::default()
             }),
             priority: locality.map_or(0, |l| l.priority),
-            lb_endpoints: members.into_iter().map(lb_endpoint).collect(),
+            lb_endpoints: members.into_iter().map(|endpoint| lb_endpoint(endpoint, labels)).collect(),
             ..Default::default()
         }
     };
@@ -174,24 +188,10 @@ pub fn load_assignment(name: &str, endpoints: &[Endpoint]) -> ClusterLoadAssignm
     }
 }
 
-fn lb_endpoint(endpoint: &Endpoint) -> LbEndpoint {
-    let tags: Vec<_> = endpoint
-        .tags
-        .iter()
-        .filter(|(key, _)| key.as_str() != "kuma.io/service")
-        .map(|(key, value)| (key.as_str(), value.as_str()))
-        .collect();
-    let metadata = (!tags.is_empty()).then(|| {
-        let fields = string_struct(tags);
-        let under = |namespace: &str| (namespace.to_owned(), fields.clone());
-        Metadata {
-            filter_metadata: [under("envoy.lb"), under("envoy.transport_socket_match")].into(),
-            ..Default::default()
-        }
-    });
+fn lb_endpoint(endpoint: &Endpoint, labels: &EndpointLabels) -> LbEndpoint {
     LbEndpoint {
         load_balancing_weight: Some(UInt32Value { value: endpoint.weight }),
-        metadata,
+        metadata: labels.metadata(&endpoint.tags),
         ..endpoint_of(socket_address(&endpoint.address, endpoint.port))
     }
 }

@@ -201,7 +201,7 @@ fn destination(kind: Kind, protocol: Protocol, spiffe_ids: &[&str]) -> Destinati
 #[test]
 fn an_outbound_has_listener_cluster_and_endpoints() {
     let mut set = ResourceSet::new();
-    let traits = OutboundTraits { bind_to_port: false, internal: internal(), kuma_tags: None };
+    let traits = OutboundTraits { bind_to_port: false, internal: internal(), ..Default::default() };
     let http = destination(MESH_SERVICE, Protocol::Grpc, &["spiffe://b", "spiffe://a"]);
     let by_number = http.kri.with_section("80");
     let me = TlsIdentity::issued("kri_mid_m___id_");
@@ -221,7 +221,7 @@ fn an_outbound_has_listener_cluster_and_endpoints() {
 
 #[test]
 fn a_tcp_outbound_splits_connections_or_closes_them() {
-    let traits = OutboundTraits { bind_to_port: true, internal: internal(), kuma_tags: None };
+    let traits = OutboundTraits { bind_to_port: true, internal: internal(), ..Default::default() };
     let external = destination(MESH_EXTERNAL_SERVICE, Protocol::Tcp, &["spiffe://egress"]);
     let out = |port| OutboundListener::new("241.0.0.1", port, external.kri.with_section(&port.to_string()));
     let split = |cluster: &str, weight| Split { cluster: cluster.to_owned(), weight, external: false };

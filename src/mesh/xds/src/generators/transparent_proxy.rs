@@ -40,7 +40,7 @@ impl IpFamily {
 }
 
 /// Inputs of the generator.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 pub struct TransparentProxyInputs {
     /// Port for redirected inbound connections; 0 disables it.
     pub redirect_port_inbound: u16,

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::full_name;
 use crate::json::{self, JsonError};
-use crate::proxy_config::{EncodedResource, ProxyConfig};
+use crate::proxy_config::{ProxyConfig, ProxyResource};
 
 /// The most messages and texts that are converted at a time. Each needs up to a kilobyte.
 const VALUES_MAX: usize = 100_000;
@@ -30,23 +30,24 @@ pub struct ConfigDocument<'a> {
     pub malformed: &'a OnceCell<JsonError>,
 }
 
-type ByName<'a> = BTreeMap<&'a str, &'a EncodedResource>;
+type ByName<'a> = BTreeMap<&'a str, ProxyResource<'a>>;
 
 fn by_type(config: &ProxyConfig) -> BTreeMap<&str, ByName<'_>> {
     let mut types = BTreeMap::<_, ByName<'_>>::new();
-    for resource in config.iter().map(|entry| &*entry.resource) {
-        types.entry(resource.ty.type_url()).or_default().insert(&resource.name, resource);
+    for entry in config.iter() {
+        types.entry(entry.resource.ty.type_url()).or_default().insert(&entry.resource.name, entry);
     }
     types
 }
 
 impl ConfigDocument<'_> {
     /// The masked JSON of a resource. Its values are taken from `room`.
-    fn json<E: Error>(&self, resource: &EncodedResource, room: &mut usize) -> Result<Value, E> {
-        let left = room.checked_sub(nested_values(&resource.body.bytes()) + resource.body.len() / BYTES_OF_VALUE);
+    fn json<E: Error>(&self, entry: &ProxyResource<'_>, room: &mut usize) -> Result<Value, E> {
+        let (resource, bytes) = (entry.resource, entry.bytes());
+        let left = room.checked_sub(nested_values(&bytes) + bytes.len() / BYTES_OF_VALUE);
         *room =
             left.ok_or_else(|| E::custom(format_args!("{} is too large to be shown or compared", resource.name)))?;
-        let mut json = json::bytes_to_json(full_name(resource.ty), &resource.body.bytes()).map_err(|error| {
+        let mut json = json::bytes_to_json(full_name(resource.ty), &bytes).map_err(|error| {
             self.malformed.get_or_init(|| error);
             E::custom("a resource is malformed")
         })?;
@@ -85,13 +86,13 @@ struct Difference<'a>(&'a ConfigDocument<'a>, &'a ProxyConfig);
 impl Serialize for Difference<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self(document, former) = self;
-        let one = |resource: &&EncodedResource| {
+        let one = |resource: &ProxyResource<'_>| {
             let mut room = COMPARED_VALUES_MAX;
             document.json(resource, &mut room)
         };
         let all = |resources: &ByName<'_>| {
             let mut room = COMPARED_VALUES_MAX;
-            let fields = resources.values().map(|it| Ok((it.name.to_string(), document.json(it, &mut room)?)));
+            let fields = resources.values().map(|it| Ok((it.resource.name.to_string(), document.json(it, &mut room)?)));
             fields.collect::<Result<Map<_, _>, S::Error>>().map(Value::Object)
         };
         let mut ops = serializer.serialize_seq(None)?;
@@ -104,7 +105,7 @@ impl Serialize for Difference<'_> {
                 continue;
             };
             for (name, from, to) in pairs(from, to) {
-                if from.map(|from| &from.body) != to.map(|to| &to.body) {
+                if from != to {
                     compare(&[url, name], from.map(one).transpose()?, to.map(one).transpose()?)?;
                 }
             }
@@ -160,7 +161,7 @@ mod tests {
 
     use super::*;
     use crate::inspect::to_json;
-    use crate::proxy_config::{ContentHash, ResourceType, VersionedResource};
+    use crate::proxy_config::{ContentHash, EncodedResource, ResourceType, VersionedResource};
 
     /// Listeners by name, each with so many filter chains.
     fn config(listeners: impl IntoIterator<Item = (String, usize)>) -> ProxyConfig {

@@ -1,15 +1,15 @@
 //! Backends of routes and their clusters, for MeshHTTPRoute and MeshTCPRoute.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
-use model::registry::MESH_SERVICE;
-use model::{Unapplied, UnappliedReason};
-use policy::ResourceRule;
+use model::registry::{MESH_PROXY_PATCH, MESH_SERVICE};
+use model::{Kind, Unapplied, UnappliedReason};
+use policy::{ResourceRule, Rules};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
-use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::generators::outbound::{self, DestinationPort, OutboundListener, OutboundTraits, Split};
 use crate::generators::tls::TlsIdentity;
 use crate::names::Kri;
@@ -25,9 +25,6 @@ pub trait Destinations {
     /// Resolves a backend of a route in `namespace` for calls to `called`. The section is kept as written; for a
     /// MeshService without one it is its only port, if it has a single one.
     fn resolve(&self, namespace: &str, called: &Kri, backend: &BackendRef) -> Option<Kri>;
-
-    /// The endpoints of a destination port for the cluster `cluster`.
-    fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment>;
 }
 
 impl Destinations for MeshView {
@@ -45,11 +42,6 @@ impl Destinations for MeshView {
         let only_port = MeshView::port(self, &kri).filter(|_| kri.kind == MESH_SERVICE && kri.section.is_empty());
         Some(only_port.map_or(kri, |port| port.port.kri.clone()))
     }
-
-    fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment> {
-        let endpoints = MeshView::port(self, destination).map(|port| port.endpoints.endpoints.as_slice());
-        Arc::new(outbound::load_assignment(cluster, endpoints.unwrap_or_default()))
-    }
 }
 
 /// Inputs for all outbounds of a proxy.
@@ -63,8 +55,11 @@ pub struct OutboundInputs<'a> {
 }
 
 /// The clusters that the routes of a proxy use.
-#[derive(Debug, Default)]
-pub(super) struct Clusters(BTreeMap<Kri, DestinationPort>);
+#[derive(Debug)]
+pub(super) struct Clusters<'a> {
+    ports: BTreeMap<Kri, DestinationPort>,
+    names_in_patches: &'a BTreeSet<String>,
+}
 
 /// A resolved backend.
 #[derive(Clone, Debug)]
@@ -89,12 +84,20 @@ impl Backend {
     }
 }
 
-impl Clusters {
+impl<'a> Clusters<'a> {
+    pub(super) fn new(traits: &'a OutboundTraits) -> Self {
+        Self { ports: BTreeMap::new(), names_in_patches: &traits.names_in_patches }
+    }
+
     /// The cluster name of a backend. The cluster is generated later.
+    ///
+    /// A port has one cluster, however a route refers to it. Kuma makes a copy that is named as the route writes the port.
+    /// That copy exists here only if a patch depends on its name.
     pub(super) fn cluster(&mut self, backend: &Backend) -> String {
-        let name = backend.name.to_string();
-        self.0.entry(backend.name.clone()).or_insert_with(|| backend.port.clone());
-        name
+        let is_patched = self.names_in_patches.contains(&backend.name.to_string());
+        let name = if is_patched { &backend.name } else { &backend.port.kri };
+        self.ports.entry(name.clone()).or_insert_with(|| backend.port.clone());
+        name.to_string()
     }
 
     /// A backend as a share of traffic.
@@ -102,19 +105,38 @@ impl Clusters {
         Split { cluster: self.cluster(backend), weight: backend.weight, external: backend.port.is_external() }
     }
 
-    /// Adds the clusters and their endpoints. A destination without a valid server name gets neither:
+    /// Adds the clusters, each with an empty endpoint set. A destination without a valid server name gets neither:
     /// endpoints without a cluster would block all endpoints of the proxy.
     pub(super) fn finish(self, inputs: &OutboundInputs<'_>, set: &mut ResourceSet) {
-        for (name, port) in self.0 {
+        for (name, port) in self.ports {
             let Ok(cluster) = outbound::cluster(&name, &port, inputs.identity) else { continue };
             set.add_endpoints(EndpointsResource {
                 origin: Origin::Outbound,
                 destination: Some(port.kri.clone()),
-                endpoints: inputs.destinations.load_assignment(cluster.name(), &port.kri),
+                endpoints: Arc::new(outbound::load_assignment(cluster.name(), &[])),
             });
             set.add_cluster(cluster);
         }
     }
+}
+
+/// The identifiers in the MeshProxyPatches of a proxy: in matches, and in values such as the cluster that a filter calls.
+pub(crate) fn names_in_patches(rules: &BTreeMap<Kind, Rules>) -> BTreeSet<String> {
+    let patches = rules.get(&MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
+    let mut values = Vec::from_iter(patches.map(|patches| patches.conf.value()));
+    let mut names = BTreeSet::new();
+    while let Some(value) = values.pop() {
+        match value {
+            Value::Object(fields) => values.extend(fields.values()),
+            Value::Array(items) => values.extend(items),
+            Value::String(text) if text.contains("kri_") => {
+                let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '-' | '.'));
+                names.extend(words.filter(|word| word.starts_with("kri_")).map(str::to_owned));
+            }
+            _ => {}
+        }
+    }
+    names
 }
 
 /// Reads the merged conf of a route. If it is invalid, the policy with the highest precedence is

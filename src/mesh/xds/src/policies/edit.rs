@@ -3,20 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::address::is_ipv6;
 use model::{Key, Kri, Labels, Resource, Unapplied, UnappliedReason, labels, registry};
 use policy::{Conf, InboundRules, Policy, ResourceRule, ResourceRules, Rules};
 use serde::de::DeserializeOwned;
 
+use super::Part;
 use crate::bootstrap::ProxyMetadata;
 use crate::envoy::route::{Route, route::Action, route_action::ClusterSpecifier};
 use crate::envoy::tcp_proxy::{TcpProxy, tcp_proxy};
 use crate::envoy::tls::TlsParameters;
 use crate::generators::inbound::InboundListener;
 use crate::generators::internal_addresses::InternalAddresses;
+use crate::generators::outbound::kuma_tags;
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
+use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::{Origin, ResourceSet};
+
+/// Maximum length of a socket path without its suffix, in bytes. kuma-dp truncates longer ones in the same way.
+pub(super) const SOCKET_PATH_LEN_MAX: usize = 98;
 
 /// What policies can read about a proxy. Each policy sees only what it declares.
 #[derive(Clone, Copy, Debug)]
@@ -45,11 +52,37 @@ pub struct ProxyTraits<'a> {
     pub metadata: &'a ProxyMetadata,
     /// The MeshOpenTelemetryBackends of the mesh.
     pub otel_backends: &'a [Arc<Resource>],
+    /// See [`Self::value`].
+    pub values: [&'a str; ProxyVariable::COUNT],
 }
 
-impl ProxyTraits<'_> {
-    pub fn kri(&self) -> Kri {
-        Kri::new(&Key::new(registry::DATAPLANE, self.mesh, self.name), self.labels)
+impl<'a> ProxyTraits<'a> {
+    /// A text for a listener. It is usually a placeholder, so a policy may only copy it, and check whether it is empty.
+    pub fn value(&self, variable: ProxyVariable) -> &'a str {
+        self.values[variable as usize]
+    }
+
+    /// What the placeholders stand for.
+    pub(crate) fn own_values(&self) -> ProxyValues {
+        ProxyValues::new(|variable| match variable {
+            ProxyVariable::Address => self.address.to_owned(),
+            ProxyVariable::SocketAddress if is_ipv6(self.address) => format!("[{}]:0", self.address),
+            ProxyVariable::SocketAddress => format!("{}:0", self.address),
+            ProxyVariable::DataplaneKri => {
+                Kri::new(&Key::new(registry::DATAPLANE, self.mesh, self.name), self.labels).to_string()
+            }
+            ProxyVariable::Workload => self.workload().unwrap_or_default().to_owned(),
+            ProxyVariable::WorkloadKri => self.workload_kri(),
+            ProxyVariable::Zone => self.labels.get(labels::ZONE).cloned().unwrap_or_default(),
+            ProxyVariable::Tags => kuma_tags(self.labels),
+            ProxyVariable::WorkDir => self.metadata.work_dir.clone(),
+            ProxyVariable::AccessLogSocket => self.socket(&format!("kuma-al-{}-{}", self.name, self.mesh)),
+        })
+    }
+
+    /// The workload for a listener, as in [`Self::value`], or `fallback` without a workload label.
+    pub fn workload_or(&self, fallback: &'a str) -> &'a str {
+        Some(self.value(ProxyVariable::Workload)).filter(|name| !name.is_empty()).unwrap_or(fallback)
     }
 
     /// The workload; `None` when the Dataplane has no workload label.
@@ -58,7 +91,7 @@ impl ProxyTraits<'_> {
     }
 
     /// The identifier of the workload; empty without one.
-    pub fn workload_kri(&self) -> String {
+    fn workload_kri(&self) -> String {
         let Some(workload) = self.workload() else { return String::new() };
         let mut own = self.labels.clone();
         own.insert(labels::DISPLAY_NAME.to_owned(), workload.to_owned());
@@ -67,14 +100,12 @@ impl ProxyTraits<'_> {
 
     /// Path of a socket in the working directory of kuma-dp.
     pub fn socket(&self, file: &str) -> String {
-        /// Maximum length of a socket path without its suffix, in bytes.
-        const PATH_LEN_MAX: usize = 98;
         let mut path = if self.metadata.work_dir.is_empty() {
             file.to_owned()
         } else {
             format!("{}/{file}", self.metadata.work_dir)
         };
-        while path.len() > PATH_LEN_MAX {
+        while path.len() > SOCKET_PATH_LEN_MAX {
             path.pop();
         }
         path + ".sock"
@@ -120,7 +151,7 @@ impl UnappliedPolicies {
         T: DeserializeOwned + Send + Sync + 'static,
     {
         let last = rules.rules.iter().rev().find(|rule| rule.matched.is_none())?;
-        self.read(&rules.catch_all, Some(&last.origin.policy))
+        self.read(rules.catch_all(), Some(&last.origin.policy))
     }
 
     /// The conf for a destination.
@@ -136,6 +167,8 @@ impl UnappliedPolicies {
 /// The inputs and outputs of one policy for one proxy.
 #[derive(Debug)]
 pub struct Edit<'a> {
+    /// The part that the resources belong to.
+    pub part: Part,
     /// Its rules for the proxy.
     pub rules: &'a Rules,
     pub proxy: &'a ProxyTraits<'a>,

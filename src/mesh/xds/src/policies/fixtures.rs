@@ -1,6 +1,7 @@
 //! A proxy with all kinds of resources, for tests of policies.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::json::to_json;
 use crate::protocol::Protocol;
+use crate::proxy_config::ProxyValues;
 use crate::resource_set::{Origin, ResourceSet};
 
 /// A proxy `web` in the mesh `m`. It has an HTTP inbound on port 80, a TCP inbound `db` on port 81, and
@@ -102,7 +104,7 @@ impl World {
         self
     }
 
-    fn rules(&self) -> BTreeMap<Kind, Rules> {
+    pub(super) fn rules(&self) -> BTreeMap<Kind, Rules> {
         let ports = json!({"ports": [{"port": 80, "name": "http"}]});
         let services = ["api", "store"].map(|name| resource(registry::MESH_SERVICE, name, ports.clone()));
         let mesh = [resource(registry::MESH, "m", json!({}))];
@@ -128,7 +130,13 @@ impl World {
         let shared = shared_traits();
         let upstream_tls = super::mesh_tls::upstream_params(&own, &self.inbounds, &mut UnappliedPolicies::default());
         let proxy = ProxyTraits { upstream_tls: upstream_tls.as_ref(), ..self.traits(&shared) };
-        (policy.edit)(&mut super::Edit { rules: &own, proxy: &proxy, set: &mut set, unapplied: &mut unapplied });
+        (policy.edit)(&mut super::Edit {
+            part: Part::Whole,
+            rules: &own,
+            proxy: &proxy,
+            set: &mut set,
+            unapplied: &mut unapplied,
+        });
         (set, unapplied)
     }
 
@@ -174,7 +182,8 @@ impl World {
     }
 
     fn traits<'a>(&'a self, shared: &'a Shared) -> ProxyTraits<'a> {
-        ProxyTraits {
+        let traits = ProxyTraits {
+            values: Default::default(),
             mesh: "m",
             name: "web",
             address: "10.0.0.1",
@@ -190,11 +199,13 @@ impl World {
             internal: &shared.internal,
             metadata: &shared.metadata,
             otel_backends: &shared.otel_backends,
-        }
+        };
+        ProxyTraits { values: shared.values.get_or_init(|| traits.own_values()).texts(), ..traits }
     }
 }
 
 struct Shared {
+    values: OnceCell<ProxyValues>,
     trust_domains: BTreeSet<String>,
     passthrough: transparent_proxy::TransparentProxyInputs,
     internal: InternalAddresses,
@@ -205,6 +216,7 @@ struct Shared {
 
 fn shared_traits() -> Shared {
     Shared {
+        values: OnceCell::new(),
         trust_domains: ["td.local".to_owned()].into(),
         passthrough: passthrough(),
         internal: InternalAddresses::loopback(),
@@ -228,7 +240,7 @@ fn passthrough() -> transparent_proxy::TransparentProxyInputs {
 }
 
 fn add_outbounds(set: &mut ResourceSet, identity: Option<&TlsIdentity>) {
-    let traits = OutboundTraits { bind_to_port: false, internal: InternalAddresses::loopback(), kuma_tags: None };
+    let traits = OutboundTraits { bind_to_port: false, internal: InternalAddresses::loopback(), ..Default::default() };
     for (name, protocol) in [("api", Protocol::Http), ("store", Protocol::Tcp)] {
         let kri = kri(name);
         let spiffe_ids = Some(Arc::new([format!("spiffe://td.local/{name}")].into()));

@@ -17,16 +17,19 @@ use crate::envoy::accesslog::AccessLog;
 use crate::envoy::tcp_proxy::tcp_proxy::TcpAccessLogOptions;
 use crate::generators::envoy_builders::tls_inspector;
 use crate::names;
-use crate::resource_set::{Chain, ClusterResource, ListenerResource, Origin};
+use crate::proxy_config::ProxyVariable;
+use crate::resource_set::{Chain, ListenerResource, Origin};
 use format::{Direction, Operators, UNKNOWN};
 use logger::Loggers;
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_ACCESS_LOG,
     edits: &[
-        (Part::Inbounds, &[Reads::InboundRules, Reads::Proxy]),
+        (Part::Inbounds, &[Reads::InboundRules]),
+        (Part::Passthrough, &[Reads::DestinationRules]),
+        (Part::Documents, &[Reads::InboundRules, Reads::DestinationRules]),
         (Part::Base, &[Reads::InboundRules, Reads::DestinationRules]),
-        (Part::Outbound, &[Reads::DestinationRules, Reads::Proxy]),
+        (Part::Outbound, &[Reads::DestinationRules]),
     ],
     edit,
 };
@@ -34,44 +37,54 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 
 fn edit(edit: &mut Edit<'_>) {
-    let mut clusters = inbounds(edit);
-    clusters.extend(zone_listeners(edit));
-    clusters.extend(outbounds(edit));
-    clusters.extend(passthrough(edit));
-    clusters.into_iter().for_each(|cluster| edit.set.add_cluster(cluster));
+    inbounds(edit);
+    zone_listeners(edit);
+    outbounds(edit);
+    passthrough(edit);
+    if edit.part.has(Origin::MeshAccessLog) {
+        collectors(edit);
+    }
 }
 
-fn inbounds(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
+/// Adds the clusters of all collectors that a rule names. An invalid rule is reported with its listeners.
+fn collectors(edit: &mut Edit<'_>) {
+    let inbound = edit.rules.inbound.values().flat_map(|inbound| inbound.rules.iter().map(|rule| &*rule.conf));
+    let confs = inbound.chain(edit.rules.to.iter().map(|(_, rule)| &rule.conf));
+    for conf in confs.filter_map(|conf| conf.typed::<AccessLogConf>().ok()) {
+        logger::clusters(&conf, edit.proxy).for_each(|cluster| edit.set.add_cluster(cluster));
+    }
+}
+
+fn inbounds(edit: &mut Edit<'_>) {
     let proxy = edit.proxy;
-    let mut clusters = Vec::new();
     for inbound in proxy.inbounds {
         let Some(rules) = edit.rules.inbound(&inbound.address, u32::from(inbound.port)) else { continue };
         let Some(listener) = edit.set.listeners.get_mut(&names::inbound(&inbound.section)) else { continue };
-        let own = proxy.workload().unwrap_or(UNKNOWN);
+        let own = proxy.workload_or(UNKNOWN);
         let is_named = inbound.section != inbound.port.to_string();
-        let destination =
-            if is_named { proxy.kri().with_section(&inbound.section).to_string() } else { own.to_owned() };
+        let destination = if is_named {
+            [proxy.value(ProxyVariable::DataplaneKri), &inbound.section].concat()
+        } else {
+            own.to_owned()
+        };
         let operators = Operators::new(proxy, Direction::Inbound, UNKNOWN, &destination, inbound.protocol.is_http());
-        clusters.extend(log_rules(listener, rules, &operators, proxy, edit.unapplied));
+        log_rules(listener, rules, &operators, proxy, edit.unapplied);
     }
-    clusters
 }
 
 /// Zone proxies log connections, also when these begin.
-fn zone_listeners(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
+fn zone_listeners(edit: &mut Edit<'_>) {
     let proxy = edit.proxy;
-    let mut clusters = Vec::new();
     for at in proxy.zone_listeners {
         let Some(rules) = edit.rules.inbound(&at.address, u32::from(at.port)) else { continue };
         let Some(listener) = edit.set.listener_at_mut(&at.address, at.port) else { continue };
         let operators = Operators::new(proxy, Direction::Unspecified, UNKNOWN, UNKNOWN, false);
-        clusters.extend(log_rules(listener, rules, &operators, proxy, edit.unapplied));
+        log_rules(listener, rules, &operators, proxy, edit.unapplied);
         for tcp in listener.tcp_proxies_mut().filter(|tcp| !tcp.access_log.is_empty()) {
             tcp.access_log_options =
                 Some(TcpAccessLogOptions { flush_access_log_on_connected: true, ..Default::default() });
         }
     }
-    clusters
 }
 
 /// Rules of an inbound are not merged: each one writes its own logs.
@@ -81,15 +94,13 @@ fn log_rules(
     operators: &Operators,
     proxy: &ProxyTraits<'_>,
     unapplied: &mut UnappliedPolicies,
-) -> Vec<ClusterResource> {
+) {
     let mut loggers = Vec::new();
-    let mut clusters = Vec::new();
     for rule in &rules.rules {
         let Some(conf) = unapplied.read::<AccessLogConf>(&rule.conf, Some(&rule.origin.policy)) else { continue };
         let made = Loggers::of(&conf, operators, proxy);
         let filter = rule.matched.as_ref().and_then(filter::of_client);
         loggers.extend(made.filtered(filter.as_ref()));
-        clusters.extend(made.clusters);
     }
     listener.chains.iter_mut().for_each(|chain| log_chain(chain, &loggers));
     let by_sni = rules.rules.iter().filter_map(|rule| rule.matched.as_ref()).any(|m: &Match| m.sni.is_some());
@@ -97,7 +108,6 @@ fn log_rules(
     if by_sni && filters.iter().all(|filter| filter.name != TLS_INSPECTOR) {
         filters.push(tls_inspector());
     }
-    clusters
 }
 
 fn log_chain(chain: &mut Chain, loggers: &[AccessLog]) {
@@ -109,11 +119,10 @@ fn log_chain(chain: &mut Chain, loggers: &[AccessLog]) {
     }
 }
 
-fn outbounds(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
+fn outbounds(edit: &mut Edit<'_>) {
     let proxy = edit.proxy;
-    let mut clusters = Vec::new();
     for (destination, listener) in edit.set.outbound_listeners_mut() {
-        let source = proxy.workload().unwrap_or(UNKNOWN);
+        let source = proxy.workload_or(UNKNOWN);
         let is_http = listener.protocol.is_http();
         let operators = Operators::new(proxy, Direction::Outbound, source, &destination.name, is_http);
         let conf = edit.unapplied.to::<AccessLogConf>(edit.rules.to.for_destination(&destination)).unwrap_or_default();
@@ -122,21 +131,18 @@ fn outbounds(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
             tcp.access_log.extend(shared.loggers.iter().cloned());
         }
         for hcm in listener.hcms_mut() {
-            clusters.extend(routes::log(hcm, &shared, &edit.rules.to, &destination, &operators, proxy, edit.unapplied));
+            routes::log(hcm, &shared, &edit.rules.to, &destination, &operators, proxy, edit.unapplied);
         }
-        clusters.extend(shared.clusters);
     }
-    clusters
 }
 
 /// Connections without an outbound use the conf for the whole mesh.
-fn passthrough(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
+fn passthrough(edit: &mut Edit<'_>) {
     let proxy = edit.proxy;
     let mesh = model::Kri::mesh(proxy.mesh);
     let rule = edit.rules.to.get(&mesh);
-    let Some(conf) = edit.unapplied.to::<AccessLogConf>(rule) else { return Vec::new() };
-    let source = proxy.workload().unwrap_or(UNKNOWN);
-    let mut clusters = Vec::new();
+    let Some(conf) = edit.unapplied.to::<AccessLogConf>(rule) else { return };
+    let source = proxy.workload_or(UNKNOWN);
     let outbound = [names::passthrough_outbound(4), names::passthrough_outbound(6)];
     for listener in edit.set.listeners.values_mut() {
         let destination = match listener.origin {
@@ -147,9 +153,7 @@ fn passthrough(edit: &mut Edit<'_>) -> Vec<ClusterResource> {
         let operators = Operators::new(proxy, Direction::Outbound, source, &destination, false);
         let made = Loggers::of(&conf, &operators, proxy);
         listener.chains.iter_mut().for_each(|chain| log_chain(chain, &made.loggers));
-        clusters.extend(made.clusters);
     }
-    clusters
 }
 
 #[cfg(test)]

@@ -16,7 +16,12 @@ use crate::names;
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_CIRCUIT_BREAKER,
-    edits: &[(Part::Inbounds, &[Reads::InboundRules]), (Part::Base, &[]), (Part::Outbound, &[Reads::DestinationRules])],
+    edits: &[
+        (Part::Inbounds, &[Reads::InboundRules]),
+        (Part::Base, &[]),
+        (Part::Passthrough, &[]),
+        (Part::Outbound, &[Reads::DestinationRules]),
+    ],
     edit,
 };
 

@@ -72,7 +72,7 @@ pub fn generate(
     mut rules_of: impl FnMut(&OutboundListener) -> Option<HttpRules>,
     set: &mut ResourceSet,
 ) {
-    let mut clusters = Clusters::default();
+    let mut clusters = Clusters::new(inputs.traits);
     for outbound in inputs.outbounds {
         let Some(port) = inputs.destinations.port(&outbound.destination) else { continue };
         if !port.protocol.is_http() {

@@ -30,10 +30,7 @@ use envoy_types::pb::google::protobuf::UInt64Value;
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_LOAD_BALANCING_STRATEGY,
-    edits: &[
-        (Part::Outbound, &[Reads::DestinationRules]),
-        (Part::Endpoints, &[Reads::DestinationRules, Reads::AffinityLabels]),
-    ],
+    edits: &[(Part::Outbound, &[Reads::DestinationRules]), (Part::Endpoints, &[Reads::DestinationRules])],
     edit,
 };
 

@@ -24,8 +24,11 @@ use crate::generators::tls::transport_socket;
 use crate::protocol::Protocol;
 use crate::resource_set::{Chain, ClusterResource, ListenerResource, NetworkFilter, Origin, ResourceSet};
 
-pub(super) const POLICY: PolicyPlugin =
-    PolicyPlugin { kind: registry::MESH_METRIC, edits: &[(Part::Base, &[Reads::ProxyConf])], edit };
+pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
+    kind: registry::MESH_METRIC,
+    edits: &[(Part::Base, &[Reads::ProxyConf]), (Part::Documents, &[Reads::ProxyConf])],
+    edit,
+};
 
 const DEFAULT_PORT: u16 = 5670;
 const DEFAULT_PATH: &str = "/metrics";
@@ -38,10 +41,15 @@ fn edit(edit: &mut Edit<'_>) {
     if backends.is_empty() {
         return;
     }
-    for prometheus in backends.iter().filter_map(|backend| backend.prometheus()) {
+    for prometheus in
+        backends.iter().filter_map(|backend| backend.prometheus()).filter(|_| edit.part.has(Origin::Prometheus))
+    {
         if let Err(why) = serve(prometheus, edit.proxy, edit.set) {
             edit.unapplied.blame(rules.origin.last(), &format!("the port for Prometheus stays closed: {why}"));
         }
+    }
+    if !edit.part.has(Origin::DynamicConfig) {
+        return;
     }
     let body = document::body(&conf, edit.proxy);
     let place = ListenerLocation { work_dir: &edit.proxy.metadata.work_dir, ipv6: edit.proxy.metadata.ipv6_enabled };

@@ -10,7 +10,6 @@ use model::kinds::mesh_passthrough::{PassthroughConf, PassthroughMode};
 use model::registry;
 
 use super::{Edit, Part, PolicyPlugin, Reads};
-use crate::bootstrap::Feature;
 use crate::envoy::listener::listener_filter::ConfigType;
 use crate::envoy::listener::listener_filter_chain_match_predicate::{MatchSet, Rule};
 use crate::envoy::listener::{ListenerFilter, ListenerFilterChainMatchPredicate};
@@ -20,11 +19,10 @@ use crate::names::passthrough_outbound;
 use matchers::Matchers;
 
 pub(super) const POLICY: PolicyPlugin =
-    PolicyPlugin { kind: registry::MESH_PASSTHROUGH, edits: &[(Part::Base, &[Reads::ProxyConf])], edit };
+    PolicyPlugin { kind: registry::MESH_PASSTHROUGH, edits: &[(Part::Passthrough, &[Reads::ProxyConf])], edit };
 
 fn edit(edit: &mut Edit<'_>) {
-    let is_redirected = edit.proxy.passthrough.is_some() && !edit.proxy.metadata.has(Feature::BindOutbounds);
-    let Some(rules) = edit.rules.proxy.as_ref().filter(|_| is_redirected) else { return };
+    let Some(rules) = edit.rules.proxy.as_ref().filter(|_| edit.proxy.passthrough.is_some()) else { return };
     let Some(conf) = edit.unapplied.read::<PassthroughConf>(&rules.conf, rules.origin.last()) else { return };
     let items = match conf.passthrough_mode.as_ref().unwrap_or(&PassthroughMode::Matched) {
         PassthroughMode::All => return,

@@ -5,33 +5,30 @@
 
 mod budget;
 mod check;
+mod fields;
 mod filters;
 mod merge;
 mod patch;
+mod resources;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::kinds::mesh_proxy_patch::{
-    ClusterMod, FilterMatch, ListenerMod, ModOperation, Modification, ProxyPatchConf, VirtualHostMod,
-};
-use model::{Unapplied, UnappliedReason, registry, shortened};
-use policy::Policy;
+use model::kinds::mesh_proxy_patch::{FilterMatch, ModOperation, Modification, ProxyPatchConf};
+use model::{Labels, Unapplied, UnappliedReason, shortened};
+use policy::{Policy, ProxyConf};
 
-use super::{Edit, Part, PolicyPlugin, Reads};
+use super::{Part, UnappliedPolicies};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::listener::Listener;
-use crate::envoy::route::VirtualHost;
 use crate::envoy::value;
-use crate::protocol::Protocol;
-use crate::resource_set::{ClusterResource, ListenerResource, Origin, ResourceSet, route_config_mut};
+use crate::names;
+use crate::resource_set::{ListenerResource, Origin, ResourceSet};
 use budget::Budget;
+pub(crate) use budget::added_len_max;
 pub use check::faults;
-use patch::Change;
-
-pub(super) const POLICY: PolicyPlugin =
-    PolicyPlugin { kind: registry::MESH_PROXY_PATCH, edits: &[(Part::Whole, &[Reads::ProxyConf])], edit };
+use patch::{Change, ParsedValue};
 
 /// Metadata namespace of listener tags.
 const TAGS_NAMESPACE: &str = "io.kuma.tags";
@@ -39,45 +36,184 @@ const TAGS_NAMESPACE: &str = "io.kuma.tags";
 /// Maximum number of modifications for one proxy. Each looks at all of its clusters or listeners.
 const MODIFICATIONS_MAX: usize = 1000;
 
-fn edit(edit: &mut Edit<'_>) {
-    let Some(rules) = &edit.rules.proxy else { return };
-    let Some(conf) = edit.unapplied.read::<ProxyPatchConf>(&rules.conf, rules.origin.last()) else { return };
-    let budget = Budget::of(edit.set.clusters.len() + edit.set.listeners.len());
-    let mut unmatched = BTreeMap::<_, Vec<_>>::new();
-    let modifications = conf.append_modifications.iter().flatten().zip(rules.origin.iter().flat_map(positions));
-    for (i, (modification, (policy, index))) in modifications.enumerate().take_while(|_| !budget.is_spent()) {
-        if i == MODIFICATIONS_MAX {
-            edit.unapplied
-                .blame(rules.origin.last(), &format!("only the first {i} modifications of a proxy are applied"));
-            break;
+/// All patches of a proxy. Their values are parsed once, for all resources and all proxies with the same patches.
+///
+/// A modification looks at one resource at a time, so each part of a configuration is patched by itself.
+#[derive(Debug)]
+pub(crate) struct Patches {
+    rules: Arc<ProxyConf>,
+    conf: Arc<ProxyPatchConf>,
+    /// For each modification, and each of its five fields.
+    values: Vec<[ParsedValue; 5]>,
+    invalid: UnappliedPolicies,
+    /// Whether a modification may read or change the name, the addresses or the tags of an inbound.
+    pub(crate) touches_own_inbound_fields: bool,
+}
+
+/// The result of patching one part.
+#[derive(Debug, Default)]
+pub(crate) struct PatchOutcome {
+    pub(crate) unapplied: UnappliedPolicies,
+    /// The indices of the modifications that matched nothing.
+    pub(crate) unmatched: BTreeSet<usize>,
+    /// What the modifications have added, in bytes. See [`added_len_max`].
+    pub(crate) added_len: usize,
+}
+
+impl Patches {
+    pub(crate) fn new(rules: &Arc<ProxyConf>) -> Self {
+        let mut invalid = UnappliedPolicies::default();
+        let conf = invalid.read::<ProxyPatchConf>(&rules.conf, rules.origin.last()).unwrap_or_default();
+        let all = conf.append_modifications.as_deref().unwrap_or_default();
+        if all.len() > MODIFICATIONS_MAX {
+            invalid.blame(
+                rules.origin.last(),
+                &format!("only the first {MODIFICATIONS_MAX} modifications of a proxy are applied"),
+            );
         }
-        if modification.is_patch() && !budget.begin_patch() {
-            if edit.unapplied.0.iter().all(|item| item.key != policy.resource.key) {
-                edit.unapplied.blame(Some(policy), "a Patch is skipped: the patches of this proxy change too much");
+        let values: Vec<_> = all.iter().take(MODIFICATIONS_MAX).map(|_| Default::default()).collect();
+        let touches =
+            all.iter().zip(&values).any(|(modification, values)| touches_own_inbound_fields(modification, values));
+        Self { rules: Arc::clone(rules), conf, values, invalid, touches_own_inbound_fields: touches }
+    }
+
+    fn modifications(&self) -> impl Iterator<Item = &Modification> {
+        self.conf.append_modifications.iter().flatten()
+    }
+
+    /// Patches a part. An added resource belongs to the base part, and to a part in which it replaces one.
+    pub(crate) fn apply(&self, part: Part, set: &mut ResourceSet) -> PatchOutcome {
+        let mut outcome = PatchOutcome { unapplied: self.invalid.clone(), ..PatchOutcome::default() };
+        let (budget, unapplied) = (Budget::of(set.clusters.len() + set.listeners.len()), &mut outcome.unapplied);
+        let own = (!part.has(Origin::MeshProxyPatch)).then(|| OwnNames {
+            clusters: set.clusters.keys().cloned().collect(),
+            listeners: set.listeners.keys().cloned().collect(),
+        });
+        let all = self.modifications().zip(&self.values).zip(self.rules.origin.iter().flat_map(positions));
+        for (i, ((modification, values), (policy, index))) in all.enumerate().take_while(|_| !budget.is_spent()) {
+            if modification.is_patch() && !budget.begin_patch() {
+                if unapplied.0.iter().all(|item| item.key != policy.resource.key) {
+                    unapplied.blame(Some(policy), "a Patch is skipped: the patches of this proxy change too much");
+                }
+                continue;
             }
-            continue;
-        }
-        match modify(modification, edit.set, &budget) {
-            Ok(true) => {}
-            Ok(false) => unmatched.entry(&policy.resource.key).or_default().push(index),
-            Err(why) => {
-                edit.unapplied.blame(Some(policy), &format!("could not apply {index} modification: {why}"));
-                let later = rules.origin.iter().skip_while(|other| !Arc::ptr_eq(other, policy)).skip(1);
-                for skipped in later.filter(|_| budget.is_spent()) {
-                    edit.unapplied.blame(Some(skipped), &format!("it is not applied: {why}"));
+            match modify(modification, values, own.as_ref(), set, &budget) {
+                Ok(is_matched) => outcome.unmatched.extend((!is_matched).then_some(i)),
+                Err(why) => {
+                    unapplied.blame(Some(policy), &format!("could not apply {index} modification: {why}"));
+                    let later = self.rules.origin.iter().skip_while(|other| !Arc::ptr_eq(other, policy)).skip(1);
+                    for skipped in later.filter(|_| budget.is_spent()) {
+                        unapplied.blame(Some(skipped), &format!("it is not applied: {why}"));
+                    }
                 }
             }
         }
+        set.listeners.values_mut().flat_map(ListenerResource::hcms_mut).for_each(keep_last_upgrades);
+        PatchOutcome { added_len: budget.added(), ..outcome }
     }
-    edit.unapplied.0.extend(unmatched.into_iter().map(|(key, indices)| {
-        let message =
-            format!("nothing in the proxy's configuration matches spec.default.appendModifications{indices:?}");
-        Unapplied::new(key, UnappliedReason::NoMatch, shortened(message))
-    }));
-    edit.set.listeners.values_mut().flat_map(ListenerResource::hcms_mut).for_each(keep_last_upgrades);
-    // A patch can remove a cluster, or give it another source of endpoints.
-    let ResourceSet { clusters, endpoints, .. } = &mut *edit.set;
-    endpoints.retain(|name, _| clusters.get(name).is_some_and(ClusterResource::needs_endpoints));
+
+    /// Warnings for the modifications with these indices, which match nothing in any part.
+    pub(crate) fn no_match(&self, unmatched: &BTreeSet<usize>) -> impl Iterator<Item = Unapplied> {
+        let mut by_policy = BTreeMap::<_, Vec<_>>::new();
+        let all = self.rules.origin.iter().flat_map(positions).enumerate();
+        for (_, (policy, index)) in all.filter(|(i, _)| unmatched.contains(i)).take(unmatched.len()) {
+            by_policy.entry(&policy.resource.key).or_default().push(index);
+        }
+        by_policy.into_iter().map(|(key, indices)| {
+            let message =
+                format!("nothing in the proxy's configuration matches spec.default.appendModifications{indices:?}");
+            Unapplied::new(key, UnappliedReason::NoMatch, shortened(message))
+        })
+    }
+
+    /// Reports that some outbounds are not patched, because the others have reached [`added_len_max`].
+    pub(crate) fn too_large(&self) -> impl Iterator<Item = Unapplied> {
+        const WHY: &str = "some outbounds are not patched, because the patches of this proxy add too much: \
+            make their values smaller, or match fewer resources";
+        let policies = self.rules.origin.iter();
+        policies
+            .map(|policy| Unapplied::new(&policy.resource.key, UnappliedReason::InvalidConfiguration, WHY.to_owned()))
+    }
+
+    /// For each match by tags, whether it selects the inbounds of a Dataplane with these labels.
+    pub(crate) fn tag_matches(&self, labels: &Labels) -> Vec<bool> {
+        let matches =
+            self.modifications().flat_map(|Modification { listener, network_filter, http_filter, .. }| {
+                let of_filters = network_filter
+                    .iter()
+                    .chain(http_filter)
+                    .filter_map(|it| it.matched.as_ref()?.listener_tags.as_ref());
+                of_filters.chain(listener.iter().filter_map(|it| it.matched.as_ref()?.tags.as_ref()))
+            });
+        let has = |(key, wanted): (&String, &String)| labels.get(key).is_some_and(|own| wanted == "*" || wanted == own);
+        matches.map(|tags| tags.iter().all(has)).collect()
+    }
+}
+
+/// The resources that a part has before it is patched.
+struct OwnNames {
+    clusters: BTreeSet<String>,
+    listeners: BTreeSet<String>,
+}
+
+/// Returns whether the modification matched or added anything. With `own`, only resources with these names are added.
+fn modify(
+    modification: &Modification,
+    values: &[ParsedValue; 5],
+    own: Option<&OwnNames>,
+    set: &mut ResourceSet,
+    budget: &Budget,
+) -> Result<bool, String> {
+    let change = |at: usize, value, json_patches| Change { value, json_patches, parsed: &values[at], budget };
+    let mut found = false;
+    if let Some(it) = &modification.cluster {
+        let takes = |name: &str| own.is_none_or(|own| own.clusters.contains(name));
+        found |= resources::modify_clusters(it, &takes, set, change(0, &it.value, &it.json_patches))?;
+    }
+    if let Some(it) = &modification.listener {
+        let takes = |name: &str| own.is_none_or(|own| own.listeners.contains(name));
+        found |= resources::modify_listeners(it, &takes, set, change(1, &it.value, &it.json_patches))?;
+    }
+    if let Some(it) = &modification.network_filter {
+        found |= filters::modify_network(it, set, change(2, &it.value, &it.json_patches))?;
+    }
+    if let Some(it) = &modification.http_filter {
+        found |= filters::modify_http(it, set, change(3, &it.value, &it.json_patches))?;
+    }
+    if let Some(it) = &modification.virtual_host {
+        found |= resources::modify_virtual_hosts(it, set, change(4, &it.value, &it.json_patches))?;
+    }
+    Ok(found)
+}
+
+/// These fields are those of `inbound::own_of_listener` and `inbound::own_of_cluster`.
+fn touches_own_inbound_fields(modification: &Modification, values: &[ParsedValue; 5]) -> bool {
+    let budget = &Budget::of(0);
+    let change = |at: usize, value, json_patches| Change { value, json_patches, parsed: &values[at], budget };
+    let is_inbound = |name: &str| name.starts_with(&names::inbound(""));
+    let may_match = |(origin, name): (&Option<String>, &Option<String>)| {
+        is(origin.as_deref(), Origin::Inbound.as_str())
+            && name.as_ref().is_none_or(|name| name.is_empty() || is_inbound(name))
+    };
+    let of_cluster = modification.cluster.as_ref().is_some_and(|it| {
+        let change = change(0, &it.value, &it.json_patches);
+        if it.operation == ModOperation::Add {
+            return change.name::<Cluster>().is_ok_and(is_inbound);
+        }
+        it.matched.as_ref().map(|m| (&m.origin, &m.name)).is_none_or(may_match)
+            && change
+                .fields::<Cluster>()
+                .is_ok_and(|fields| fields.has_any(&["name", "loadAssignment", "load_assignment"]))
+    });
+    let of_listener = modification.listener.as_ref().is_some_and(|it| {
+        let change = change(1, &it.value, &it.json_patches);
+        if it.operation == ModOperation::Add {
+            return change.name::<Listener>().is_ok_and(is_inbound);
+        }
+        it.matched.as_ref().map(|m| (&m.origin, &m.name)).is_none_or(may_match)
+            && change.fields::<Listener>().is_ok_and(|fields| fields.has_any(&["name", "address", "metadata"]))
+    });
+    of_cluster || of_listener
 }
 
 /// The policy and index of each of its modifications.
@@ -95,27 +231,6 @@ fn keep_last_upgrades(hcm: &mut HttpConnectionManager) {
     hcm.upgrade_configs.reverse();
 }
 
-/// Returns whether the modification matched or added anything.
-fn modify(modification: &Modification, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
-    let mut found = false;
-    if let Some(cluster) = &modification.cluster {
-        found |= modify_clusters(cluster, set, budget)?;
-    }
-    if let Some(listener) = &modification.listener {
-        found |= modify_listeners(listener, set, budget)?;
-    }
-    if let Some(filter) = &modification.network_filter {
-        found |= filters::modify_network(filter, set, budget)?;
-    }
-    if let Some(filter) = &modification.http_filter {
-        found |= filters::modify_http(filter, set, budget)?;
-    }
-    if let Some(host) = &modification.virtual_host {
-        found |= modify_virtual_hosts(host, set, budget)?;
-    }
-    Ok(found)
-}
-
 /// Whether the wanted text is absent or equal.
 fn is(wanted: Option<&str>, actual: &str) -> bool {
     wanted.is_none_or(|wanted| wanted.is_empty() || wanted == actual)
@@ -123,92 +238,6 @@ fn is(wanted: Option<&str>, actual: &str) -> bool {
 
 fn unsupported<T>(operation: &ModOperation) -> Result<T, String> {
     Err(format!("operation {operation} is not supported here"))
-}
-
-fn modify_clusters(conf: &ClusterMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
-    let matched = conf.matched.as_ref();
-    let matches = |cluster: &ClusterResource| {
-        is(matched.and_then(|m| m.origin.as_deref()), cluster.origin.as_str())
-            && is(matched.and_then(|m| m.name.as_deref()), cluster.name())
-    };
-    let found = conf.operation == ModOperation::Add || set.clusters.values().any(matches);
-    match &conf.operation {
-        ModOperation::Add => {
-            let cluster: Cluster = change.read()?;
-            set.add_cluster(ClusterResource::new(Origin::ProxyTemplateModifications, cluster));
-        }
-        ModOperation::Remove => set.clusters.retain(|_, cluster| !matches(cluster)),
-        ModOperation::Patch => {
-            let names: Vec<_> = set.clusters.values().filter(|c| matches(c)).map(|c| c.name().to_owned()).collect();
-            for name in names {
-                let Some(cluster) = set.clusters.get(&name).cloned() else { continue };
-                let (origin, destination, protocol) = (cluster.origin, cluster.destination.clone(), cluster.protocol);
-                let patched = change.apply(&cluster.pack())?;
-                set.clusters.remove(&name);
-                set.add_cluster(ClusterResource::unpack(origin, destination, protocol, patched));
-            }
-        }
-        other => return unsupported(other),
-    }
-    Ok(found)
-}
-
-fn modify_listeners(conf: &ListenerMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
-    let wanted = conf.matched.as_ref().map(|m| FilterMatch {
-        origin: m.origin.clone(),
-        name: None,
-        listener_name: m.name.clone(),
-        listener_tags: m.tags.clone(),
-    });
-    let matches = |listener: &ListenerResource| listener_matches(wanted.as_ref(), listener);
-    let found = conf.operation == ModOperation::Add || set.listeners.values().any(matches);
-    match &conf.operation {
-        ModOperation::Add => {
-            let listener: Listener = change.read()?;
-            set.add_listener(ListenerResource::unpack(Origin::MeshProxyPatch, None, Protocol::default(), listener));
-        }
-        ModOperation::Remove => set.listeners.retain(|_, listener| !matches(listener)),
-        ModOperation::Patch => {
-            let names: Vec<_> = set.listeners.values().filter(|l| matches(l)).map(|l| l.name().to_owned()).collect();
-            for name in names {
-                let Some(listener) = set.listeners.get(&name).cloned() else { continue };
-                let (origin, destination, protocol) =
-                    (listener.origin, listener.destination.clone(), listener.protocol);
-                let patched = change.apply(&listener.pack())?;
-                set.listeners.remove(&name);
-                set.add_listener(ListenerResource::unpack(origin, destination, protocol, patched));
-            }
-        }
-        other => return unsupported(other),
-    }
-    Ok(found)
-}
-
-fn modify_virtual_hosts(conf: &VirtualHostMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
-    let matched = &conf.matched;
-    let matches = |host: &VirtualHost| is(matched.name.as_deref(), &host.name);
-    let listeners = set.listeners.values_mut().filter(|l| is(matched.origin.as_deref(), l.origin.as_str()));
-    let mut found = false;
-    for config in listeners.flat_map(ListenerResource::hcms_mut).filter_map(route_config_mut) {
-        if !is(matched.route_configuration_name.as_deref(), &config.name) {
-            continue;
-        }
-        found |= conf.operation == ModOperation::Add || config.virtual_hosts.iter().any(matches);
-        match &conf.operation {
-            ModOperation::Add => config.virtual_hosts.push(change.read()?),
-            ModOperation::Remove => config.virtual_hosts.retain(|host| !matches(host)),
-            ModOperation::Patch => {
-                for host in config.virtual_hosts.iter_mut().filter(|host| matches(host)) {
-                    *host = change.apply(host)?;
-                }
-            }
-            other => return unsupported(other),
-        }
-    }
-    Ok(found)
 }
 
 /// Whether a listener has the wanted origin, name and tags.

@@ -42,7 +42,7 @@ pub fn generate(
     mut rules_of: impl FnMut(&OutboundListener) -> TcpRules,
     set: &mut ResourceSet,
 ) {
-    let mut clusters = Clusters::default();
+    let mut clusters = Clusters::new(inputs.traits);
     for outbound in inputs.outbounds {
         let Some(port) = inputs.destinations.port(&outbound.destination) else { continue };
         let rules = rules_of(outbound);
@@ -58,7 +58,7 @@ pub fn generate(
 
 /// The backends. Those that do not exist are left out. If none is left, connections are rejected; they
 /// never go to the original address.
-fn splits(rules: &TcpRules, own: &Backend, inputs: &OutboundInputs<'_>, clusters: &mut Clusters) -> Vec<Split> {
+fn splits(rules: &TcpRules, own: &Backend, inputs: &OutboundInputs<'_>, clusters: &mut Clusters<'_>) -> Vec<Split> {
     let refs = rules.rule.as_ref().and_then(|rule| rule.default.backend_refs.as_deref());
     let Some(refs) = refs.filter(|refs| !refs.is_empty()) else {
         return vec![clusters.split(own)];

@@ -27,7 +27,11 @@ use crate::resource_set::{Chain, ListenerResource};
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_TLS,
-    edits: &[(Part::Inbounds, &[Reads::InboundRules]), (Part::Base, &[Reads::InboundRules]), (Part::Outbound, &[])],
+    edits: &[
+        (Part::Inbounds, &[Reads::InboundRules]),
+        (Part::Passthrough, &[Reads::InboundRules]),
+        (Part::Outbound, &[]),
+    ],
     edit,
 };
 

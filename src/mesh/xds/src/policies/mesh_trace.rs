@@ -13,6 +13,7 @@ use crate::envoy::BoolValue;
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_connection_manager::Tracing;
 use crate::envoy::types::Percent;
+use crate::proxy_config::ProxyVariable;
 use crate::resource_set::Origin;
 use collector::Tracer;
 use envoy_types::pb::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
@@ -20,9 +21,10 @@ use envoy_types::pb::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_TRACE,
     edits: &[
-        (Part::Inbounds, &[Reads::ProxyConf, Reads::Proxy]),
+        (Part::Inbounds, &[Reads::ProxyConf]),
+        (Part::Documents, &[Reads::ProxyConf]),
         (Part::Base, &[Reads::ProxyConf]),
-        (Part::Outbound, &[Reads::ProxyConf, Reads::Proxy]),
+        (Part::Outbound, &[Reads::ProxyConf]),
     ],
     edit,
 };
@@ -51,7 +53,9 @@ fn edit(edit: &mut Edit<'_>) {
         }
     }
     // The cluster is added even without traced listeners, as in Kuma.
-    edit.set.add_cluster(tracer.cluster);
+    if edit.part.has(Origin::MeshTrace) {
+        edit.set.add_cluster(tracer.cluster);
+    }
 }
 
 fn trace(
@@ -93,8 +97,8 @@ fn tags(stated: &[Tag], proxy: &ProxyTraits<'_>) -> Vec<CustomTag> {
         }),
         (None, None) => None,
     });
-    let workload = proxy.workload_kri();
-    let kumas = [("kuma.mesh", proxy.mesh), ("kuma.zone", proxy.zone), ("kuma.workload", &*workload)];
+    let workload = proxy.value(ProxyVariable::WorkloadKri);
+    let kumas = [("kuma.mesh", proxy.mesh), ("kuma.zone", proxy.zone), ("kuma.workload", workload)];
     let missing = |(tag, value): &&(&str, &str)| !value.is_empty() && stated.iter().all(|own| own.name != *tag);
     own.chain(kumas.iter().filter(missing).map(|(tag, value)| literal(tag, value))).collect()
 }
@@ -102,7 +106,7 @@ fn tags(stated: &[Tag], proxy: &ProxyTraits<'_>) -> Vec<CustomTag> {
 fn service_name(proxy: &ProxyTraits<'_>) -> String {
     let is_zone_proxy_only = proxy.inbounds.is_empty() && !proxy.zone_listeners.is_empty();
     let fallback = if is_zone_proxy_only { proxy.name } else { "unknown" };
-    proxy.workload().unwrap_or(fallback).to_owned()
+    proxy.workload_or(fallback).to_owned()
 }
 
 #[cfg(test)]

@@ -1,13 +1,16 @@
 //! OpenTelemetry collectors. A MeshOpenTelemetryBackend is found by its labels. Proxies reach it through
 //! a socket of kuma-dp.
 
+use std::sync::Arc;
+
 use model::kinds::mesh_open_telemetry_backend::Env;
 use model::kinds::otel_backend_ref::OtelBackendRef;
 use model::kri::display_name;
-use model::labels;
+use model::{Resource, labels};
 use serde::Deserialize;
 
 use super::ProxyTraits;
+use super::edit::SOCKET_PATH_LEN_MAX;
 use crate::envoy::pipe;
 use crate::generators::envoy_builders::{http_options, static_cluster};
 use crate::protocol::Protocol;
@@ -17,6 +20,7 @@ mod plan;
 
 pub(crate) use plan::publish;
 
+const SOCKET_PREFIX: &str = "kuma-otel-";
 const HTTPS_PORT: u16 = 443;
 const DEFAULT_PORT: u16 = 4317;
 const CONNECT_TIMEOUT_S: i64 = 5;
@@ -77,11 +81,19 @@ impl Collector {
 
     /// The cluster for the socket on which kuma-dp receives telemetry for this collector.
     pub(super) fn cluster(&self, name: &str, origin: Origin, proxy: &ProxyTraits<'_>) -> ClusterResource {
-        let socket = pipe(&proxy.socket(&format!("kuma-otel-{}", self.name)));
+        let socket = pipe(&proxy.socket(&format!("{SOCKET_PREFIX}{}", self.name)));
         let mut cluster = ClusterResource::new(origin, static_cluster(name, CONNECT_TIMEOUT_S, socket));
         cluster.http_options = http_options(Protocol::Http2);
         cluster
     }
+}
+
+/// Whether the document for kuma-dp can have a placeholder for its working directory: no path of a socket is truncated or
+/// needs escaping in JSON.
+pub(crate) fn can_substitute_work_dir(work_dir: &str, placeholder: &str, backends: &[Arc<Resource>]) -> bool {
+    let is_plain = !work_dir.contains(|c: char| c.is_control() || matches!(c, '"' | '\\'));
+    let prefix_len = work_dir.len().max(placeholder.len()) + 1 + SOCKET_PREFIX.len();
+    backends.iter().all(|backend| is_plain && prefix_len + display_name(backend).len() <= SOCKET_PATH_LEN_MAX)
 }
 
 /// Makes a text valid in the name of a system resource: characters outside `[a-z0-9_-]` become `-`.

@@ -19,7 +19,7 @@ pub struct PolicyPlugin {
     pub edit: fn(&mut Edit<'_>),
 }
 
-/// All policies, in order of effect.
+/// All policies, in order of effect. MeshProxyPatch follows them in every part.
 pub const POLICIES: &[PolicyPlugin] = &[
     super::mesh_tls::POLICY,
     super::mesh_load_balancing_strategy::POLICY,
@@ -34,7 +34,6 @@ pub const POLICIES: &[PolicyPlugin] = &[
     super::mesh_circuit_breaker::POLICY,
     super::mesh_retry::POLICY,
     super::mesh_metric::POLICY,
-    super::mesh_proxy_patch::POLICY,
 ];
 
 /// Applies all policies to a part of the configuration. `unapplied` lists what could not be applied; the
@@ -46,7 +45,7 @@ pub fn apply(
     set: &mut ResourceSet,
     unapplied: &mut UnappliedPolicies,
 ) {
-    for policy in POLICIES {
+    for policy in POLICIES.iter().filter(|policy| policy.reads(part).is_some()) {
         let none = Rules::none(policy.kind);
         policy.apply(part, rules.get(&policy.kind).unwrap_or(&none), proxy, set, unapplied);
     }

@@ -1,14 +1,15 @@
 //! The scope of a policy: what it edits, and what it reads for that.
 //!
-//! The configuration of a proxy is made in parts. Each part is cached until something changes that its
-//! policies read. Each policy declares its scope next to its code. The cache keys are derived from these
-//! scopes, and a policy can read only what it declares. So a cached part is never out of date.
+//! The configuration of a proxy is made in parts, and proxies share each part whose inputs are equal. Each policy declares
+//! its scope next to its code. The keys of the parts are derived from these scopes, and a policy can read only what it
+//! declares. So a shared part is never out of date, and never has anything of another proxy.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use model::Labels;
+use model::address::is_ipv6;
 use policy::Rules;
 
 use super::{Edit, PolicyPlugin, ProxyTraits, UnappliedPolicies};
@@ -18,20 +19,39 @@ use crate::resource_set::{Origin, ResourceSet};
 /// A part of the configuration of a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Everything at once. It is not cached, so all policies edit it and can read everything.
-    Whole,
     /// Listeners and clusters of inbounds.
     Inbounds,
-    /// Everything that belongs to no inbound or outbound: admin, passthrough, telemetry.
-    Base,
-    /// Listener and clusters of one outbound, without endpoints.
+    /// Listener and clusters of one outbound.
     Outbound,
-    /// Endpoints of one destination.
+    /// Endpoints of one cluster.
     Endpoints,
+    /// Listeners and clusters for redirected connections that match no inbound or outbound.
+    Passthrough,
+    /// The listener with the documents for kuma-dp: DNS names, metrics, collectors.
+    Documents,
+    /// The rest, which proxies do not share: admin, Prometheus, clusters of collectors, and what patches add.
+    Base,
+    /// The same with zone listeners or direct access. All policies edit it, and read all their rules.
+    ExtendedBase,
+    /// Everything at once, without any restriction. Tests compare the other parts with it.
+    Whole,
 }
 
-/// What a policy reads to edit a part. All policies can also read the mesh, the zone, the identity of the
-/// proxy, internal addresses and `upstream_tls`; for inbounds also these and the trust domains.
+impl Part {
+    /// Whether resources of this origin belong to the part. A policy adds no others.
+    pub fn has(self, origin: Origin) -> bool {
+        self == Self::Whole
+            || match origin {
+                Origin::Inbound => self == Self::Inbounds,
+                Origin::Outbound => self == Self::Outbound,
+                Origin::Transparent | Origin::MeshPassthrough => self == Self::Passthrough,
+                Origin::DynamicConfig => self == Self::Documents,
+                _ => matches!(self, Self::Base | Self::ExtendedBase),
+            }
+    }
+}
+
+/// The rules that a policy reads to edit a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
     /// Its rules for inbounds.
@@ -40,32 +60,20 @@ pub enum Reads {
     DestinationRules,
     /// Its conf for the whole proxy.
     ProxyConf,
-    /// The labels of the Dataplane that its rule for the destination names as affinity tags.
-    AffinityLabels,
-    /// Everything else about the proxy. Proxies cannot share a part that such a policy edits.
-    Proxy,
 }
 
 impl PolicyPlugin {
-    /// What the policy reads to edit a part of a proxy; `None` when it does not edit the part. Without
-    /// rules for the proxy it reads nothing.
-    pub fn reads(&self, part: Part, rules: &Rules) -> Option<&'static [Reads]> {
-        let (_, reads) = self.edits.iter().find(|(edited, _)| *edited == part)?;
-        let has_rules = reads.iter().any(|read| match read {
-            Reads::InboundRules => !rules.inbound.is_empty(),
-            Reads::DestinationRules => !rules.to.is_empty(),
-            Reads::ProxyConf => rules.proxy.is_some(),
-            Reads::AffinityLabels | Reads::Proxy => false,
-        });
-        Some(if has_rules { reads } else { &[] })
+    /// What the policy reads to edit a part; `None` when it does not edit the part.
+    pub fn reads(&self, part: Part) -> Option<&'static [Reads]> {
+        if matches!(part, Part::ExtendedBase | Part::Whole) {
+            return Some(&[Reads::InboundRules, Reads::DestinationRules, Reads::ProxyConf]);
+        }
+        self.edits.iter().find(|(edited, _)| *edited == part).map(|(_, reads)| *reads)
     }
 
     /// The rules that the policy can read to edit a part; `None` when it does not edit the part.
     pub fn visible_rules<'a>(&self, part: Part, rules: &'a Rules) -> Option<Cow<'a, Rules>> {
-        if part == Part::Whole {
-            return Some(Cow::Borrowed(rules));
-        }
-        let reads = self.reads(part, rules)?;
+        let reads = self.reads(part)?;
         let hidden = [
             !rules.inbound.is_empty() && !reads.contains(&Reads::InboundRules),
             !rules.to.is_empty() && !reads.contains(&Reads::DestinationRules),
@@ -94,51 +102,53 @@ impl PolicyPlugin {
         unapplied: &mut UnappliedPolicies,
     ) {
         if let Some(visible) = self.visible_rules(part, rules) {
-            let proxy = self.visible_traits(part, rules, proxy);
-            (self.edit)(&mut Edit { rules: &visible, proxy: &proxy, set, unapplied });
-        }
-    }
-
-    /// What the policy can read about the proxy to edit a part.
-    fn visible_traits<'a>(&self, part: Part, rules: &Rules, proxy: &ProxyTraits<'a>) -> ProxyTraits<'a> {
-        let reads = self.reads(part, rules).unwrap_or_default();
-        match part {
-            // This part belongs to one proxy, and is made again whenever the proxy changes.
-            Part::Whole | Part::Base => *proxy,
-            Part::Inbounds | Part::Outbound | Part::Endpoints if reads.contains(&Reads::Proxy) => *proxy,
-            Part::Inbounds => {
-                ProxyTraits { trust_domains: proxy.trust_domains, inbounds: proxy.inbounds, ..nobody(proxy) }
-            }
-            Part::Outbound | Part::Endpoints if reads.contains(&Reads::AffinityLabels) => {
-                ProxyTraits { labels: proxy.labels, ..nobody(proxy) }
-            }
-            Part::Outbound | Part::Endpoints => nobody(proxy),
+            (self.edit)(&mut Edit { part, rules: &visible, proxy: &proxy.visible_in(part), set, unapplied });
         }
     }
 }
 
-/// What every policy can read about a proxy.
-fn nobody<'a>(proxy: &ProxyTraits<'a>) -> ProxyTraits<'a> {
-    static NO_LABELS: Labels = Labels::new();
-    static NO_NAMES: BTreeSet<String> = BTreeSet::new();
-    static NO_METADATA: LazyLock<ProxyMetadata> = LazyLock::new(ProxyMetadata::default);
-    static NO_ORIGINS: BTreeSet<Origin> = BTreeSet::new();
-    ProxyTraits {
-        mesh: proxy.mesh,
-        zone: proxy.zone,
-        identity: proxy.identity,
-        upstream_tls: proxy.upstream_tls,
-        internal: proxy.internal,
-        name: "",
-        address: "",
-        labels: &NO_LABELS,
-        trust_domains: &NO_NAMES,
-        inbounds: &[],
-        zone_listeners: &[],
-        zone_origins: &NO_ORIGINS,
-        passthrough: None,
-        metadata: &NO_METADATA,
-        otel_backends: &[],
+impl ProxyTraits<'_> {
+    /// What policies can read about the proxy to edit a part. For endpoints and documents, the caller has already reduced
+    /// the labels and the metadata to those in the key.
+    fn visible_in(&self, part: Part) -> Self {
+        let Self { inbounds, passthrough, trust_domains, labels, .. } = *self;
+        match part {
+            Part::Base | Part::ExtendedBase | Part::Whole => *self,
+            Part::Inbounds => Self { inbounds, trust_domains, ..self.anonymous() },
+            Part::Outbound => self.anonymous(),
+            Part::Endpoints => Self { labels, ..self.anonymous() },
+            Part::Passthrough => {
+                let address = if is_ipv6(self.address) { "::" } else { "0.0.0.0" };
+                Self { address, inbounds, passthrough, ..self.anonymous() }
+            }
+            Part::Documents => Self { name: "", address: "", ..*self },
+        }
+    }
+
+    /// What policies can read in every part.
+    fn anonymous(&self) -> Self {
+        static NO_LABELS: Labels = Labels::new();
+        static NO_NAMES: BTreeSet<String> = BTreeSet::new();
+        static NO_METADATA: LazyLock<ProxyMetadata> = LazyLock::new(ProxyMetadata::default);
+        static NO_ORIGINS: BTreeSet<Origin> = BTreeSet::new();
+        Self {
+            mesh: self.mesh,
+            zone: self.zone,
+            identity: self.identity,
+            upstream_tls: self.upstream_tls,
+            internal: self.internal,
+            otel_backends: self.otel_backends,
+            values: self.values,
+            name: "",
+            address: "",
+            labels: &NO_LABELS,
+            trust_domains: &NO_NAMES,
+            inbounds: &[],
+            zone_listeners: &[],
+            zone_origins: &NO_ORIGINS,
+            passthrough: None,
+            metadata: &NO_METADATA,
+        }
     }
 }
 

@@ -1,35 +1,58 @@
-//! Applies policies, and removes invalid resources before encoding.
+//! From the resources of a part to its bytes: applies policies, patches and guards, removes what is invalid, and encodes.
 
-use model::{Unapplied, UnappliedReason};
+use std::sync::Arc;
 
+use model::{Kind, registry};
+
+use super::assemble::{EncodedPart, Problems};
 use super::context::ProxyContext;
+use super::endpoints::EdsCluster;
 use crate::bootstrap::Feature;
+use crate::encode::encode;
+use crate::generators::outbound::EndpointLabels;
 use crate::generators::{admin, direct_access, transparent_proxy};
-use crate::policies::{self, Part, ProxyTraits, UnappliedPolicies, guards};
-use crate::resource_set::ResourceSet;
+use crate::policies::mesh_proxy_patch::Patches;
+use crate::policies::{self, POLICIES, Part, ProxyTraits, UnappliedPolicies, guards, otel};
+use crate::proxy_config::{Layer, ResourceType, VersionedResource};
+use crate::resource_set::{ClusterResource, Origin, ResourceSet};
 
 impl ProxyContext<'_> {
-    /// Lets the policies edit a part of the configuration.
-    pub(super) fn edit(&self, part: Part, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
-        self.edit_as(&self.traits(), part, set, unapplied);
+    /// Edits and encodes a part.
+    pub(super) fn finish(&self, part: Part, traits: &ProxyTraits<'_>, mut set: ResourceSet) -> EncodedPart {
+        let problems = self.edit(part, traits, self.patches.as_deref(), &mut set);
+        self.encode(set, problems)
     }
 
-    /// The same, with what the policies may know of the proxy.
-    pub(super) fn edit_as(
+    /// Gives the listeners and clusters of a part their final content.
+    pub(super) fn edit(
         &self,
-        traits: &ProxyTraits<'_>,
         part: Part,
+        traits: &ProxyTraits<'_>,
+        patches: Option<&Patches>,
         set: &mut ResourceSet,
-        unapplied: &mut Vec<Unapplied>,
-    ) {
-        let mut found = UnappliedPolicies::default();
-        policies::apply(part, &self.rules, traits, set, &mut found);
-        unapplied.extend(found.0);
+    ) -> Problems {
+        let mut unapplied = UnappliedPolicies::default();
+        policies::apply(part, &self.rules, traits, set, &mut unapplied);
+        if part.has(Origin::DynamicConfig) {
+            let rules =
+                |kind: Kind| POLICIES.iter().find(|it| it.kind == kind)?.visible_rules(part, self.rules.get(&kind)?);
+            otel::publish(rules, traits, set);
+        }
+        let mut problems = Problems { unapplied: unapplied.0, ..Problems::default() };
+        if let Some(outcome) = patches.map(|patches| patches.apply(part, set)) {
+            problems.unapplied.extend(outcome.unapplied.0);
+            (problems.unmatched, problems.patched_len) = (Some(outcome.unmatched), outcome.added_len);
+        }
+        self.guard(part, set);
+        Problems { left_out: remove_invalid(set), ..problems }
+    }
+
+    fn guard(&self, part: Part, set: &mut ResourceSet) {
+        guards::keep_sockets_private(set);
         guards::wait_for_handshakes(set);
         guards::protect_ingress(set);
         guards::limit_open_ports(set);
         guards::pace_accepts(set);
-        guards::duplicate_endpoints::remove(&self.view.settings().zone, set);
         guards::other_zones::refuse_plain_text(&self.view.settings().zone, set);
         guards::tls_sessions::restrict(self.view.settings().resumes_tls12_sessions, set);
         guards::health_checks::read_in_turns(set);
@@ -44,7 +67,7 @@ impl ProxyContext<'_> {
         if self.inputs.metadata.has_old_envoy() {
             guards::remove_generic_upgrades(set);
         }
-        if matches!(part, Part::Base | Part::Whole) {
+        if part.has(Origin::Admin) || part.has(Origin::Transparent) {
             self.protect(set);
         }
     }
@@ -67,39 +90,63 @@ impl ProxyContext<'_> {
         direct_access::prevent_loops(set);
     }
 
-    /// Removes resources that Envoy would reject. A cluster without endpoints, or endpoints without a
-    /// cluster, would block all endpoints of the proxy.
-    pub(super) fn drop_invalid(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
-        let key = &self.entry.resource.key;
-        let mut refuse = |what: &str, name: &str, why: &str| {
-            unapplied.push(Unapplied {
-                key: key.clone(),
-                reason: UnappliedReason::InvalidConfiguration,
-                message: format!("{what} \"{name}\" is left out: {why}"),
-            });
-        };
-        set.listeners.retain(|name, listener| {
-            let is_valid = !name.is_empty() && listener.listener.address.is_some();
-            if !is_valid {
-                refuse("listener", name, "it has no name or no address");
+    /// Encodes the resources of a part. Its endpoint sets only say which destination each cluster has.
+    pub(super) fn encode(&self, set: ResourceSet, problems: Problems) -> EncodedPart {
+        let ResourceSet { listeners, clusters, mut endpoints, secrets } = set;
+        let mut labels = EndpointLabels::default();
+        let listeners = listeners.into_iter().map(|(name, listener)| {
+            self.shared().count(|count| &mut count.encoded_listeners);
+            let origin = listener.origin;
+            let encoded = self.encoded(ResourceType::Listener, &name, &listener.pack());
+            if matches!(origin, Origin::Outbound | Origin::Ingress | Origin::MeshProxyPatch) {
+                labels.add_mentioned(&encoded.resource.body.bytes());
             }
-            is_valid
+            encoded
         });
-        let endpoints = &set.endpoints;
-        set.clusters.retain(|name, cluster| {
-            let is_valid = !name.is_empty() && (!cluster.needs_endpoints() || endpoints.contains_key(name));
-            if !is_valid {
-                refuse("cluster", name, "it has no name or no endpoints");
+        let (listeners, mut eds) = (Layer::of_ordered(listeners.collect()), Vec::new());
+        let clusters = clusters.into_iter().map(|(name, cluster)| {
+            self.shared().count(|count| &mut count.encoded_clusters);
+            let mut own = labels_of(&cluster);
+            let destination =
+                endpoints.remove(&name).filter(|_| cluster.needs_endpoints()).and_then(|it| it.destination);
+            let encoded = self.encoded(ResourceType::Cluster, &name, &cluster.pack());
+            if let Some(destination) = destination {
+                own.add(&labels);
+                own.add_mentioned(&encoded.resource.body.bytes());
+                eds.push(Arc::new(EdsCluster { name: Arc::clone(&encoded.resource.name), destination, labels: own }));
             }
-            is_valid
+            encoded
         });
-        let clusters = &set.clusters;
-        set.endpoints.retain(|name, _| {
-            let is_valid = clusters.get(name).is_some_and(|cluster| cluster.needs_endpoints());
-            if !is_valid {
-                refuse("endpoints", name, "they have no cluster");
-            }
-            is_valid
+        let clusters = Layer::of_ordered(clusters.collect());
+        let secrets = secrets.into_iter().map(|(name, secret)| {
+            self.shared().count(|count| &mut count.encoded_secrets);
+            self.encoded(ResourceType::Secret, &name, &secret.secret)
         });
+        let secrets = Layer::of_ordered(secrets.collect());
+        EncodedPart { clusters, listeners, secrets, eds: eds.into_iter().collect(), labels, problems }
     }
+
+    fn encoded<T: prost::Message + prost::Name>(&self, ty: ResourceType, name: &str, message: &T) -> VersionedResource {
+        VersionedResource::new(self.shared().intern(encode(ty, name, message)))
+    }
+}
+
+/// The labels of endpoints that a cluster reads.
+fn labels_of(resource: &ClusterResource) -> EndpointLabels {
+    let mut labels = EndpointLabels::of_cluster(&resource.cluster);
+    // While such a cluster changes to mTLS, the former one gets the new endpoints. See `guards::other_zones`.
+    if resource.destination.as_ref().is_some_and(|port| port.kind == registry::MESH_MULTI_ZONE_SERVICE) {
+        labels.add_for_transport_socket(model::labels::MESH);
+    }
+    labels
+}
+
+/// Removes resources that Envoy would reject. A cluster without endpoints would block all endpoints of the proxy.
+fn remove_invalid(set: &mut ResourceSet) -> Vec<(ResourceType, String)> {
+    let ResourceSet { listeners, clusters, endpoints, .. } = set;
+    let listeners = listeners.extract_if(.., |name, it| name.is_empty() || it.listener.address.is_none());
+    let clusters =
+        clusters.extract_if(.., |name, it| name.is_empty() || it.needs_endpoints() && !endpoints.contains_key(name));
+    let listeners = listeners.map(|(name, _)| (ResourceType::Listener, name));
+    listeners.chain(clusters.map(|(name, _)| (ResourceType::Cluster, name))).collect()
 }

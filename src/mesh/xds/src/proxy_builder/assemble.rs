@@ -1,94 +1,146 @@
 //! Assembles the configuration of a proxy from its encoded parts.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::Unapplied;
+use model::{Unapplied, UnappliedReason};
 
+use super::context::ProxyContext;
+use super::endpoints::{EdsClusters, EndpointsPart};
+use super::mesh_cache::InputsHash;
 use super::outbounds::OutboundPart;
-use crate::proxy_config::{EncodedResource, LAYERS, Layer, ProxyConfig, ResourceType, TypeConfig, VersionedResource};
-
-/// The resource types that are generated.
-const TYPES: [ResourceType; 4] =
-    [ResourceType::Cluster, ResourceType::Endpoint, ResourceType::Listener, ResourceType::Secret];
+use crate::generators::outbound::EndpointLabels;
+use crate::proxy_config::{Layer, ProxyConfig, ResourceType, TypeConfig};
 
 /// An encoded part of the configuration.
-#[derive(Debug, Default)]
-pub(super) struct EncodedPart {
-    layers: [Layer; TYPES.len()],
-    unapplied: Vec<Unapplied>,
-    /// Whether it contains the DNS names of destinations.
-    pub(super) has_names: bool,
-}
-
-impl EncodedPart {
-    /// A part with these resources. The version of each is the hash of its content.
-    pub(super) fn new(resources: Vec<Arc<EncodedResource>>, unapplied: Vec<Unapplied>) -> Self {
-        let clusters = resources.iter().filter(|resource| resource.ty == ResourceType::Cluster);
-        let clusters: BTreeMap<_, _> = clusters.map(|cluster| (&cluster.name, cluster)).collect();
-        let entry = |resource: &Arc<EncodedResource>| match clusters
-            .get(&resource.name)
-            .filter(|_| resource.ty == ResourceType::Endpoint)
-        {
-            Some(cluster) => VersionedResource::endpoints(Arc::clone(resource), cluster),
-            None => VersionedResource { resource: Arc::clone(resource), version: resource.hash },
-        };
-        let layer = |ty| resources.iter().filter(|resource| resource.ty == ty).map(entry).collect();
-        Self { layers: TYPES.map(layer), unapplied, has_names: false }
-    }
-
-    /// Marks the part as containing the DNS names of destinations.
-    pub(super) fn with_names(self) -> Self {
-        Self { has_names: true, ..self }
-    }
-}
-
-/// The parts that belong to one proxy. `base` may contain all of them.
 #[derive(Clone, Debug, Default)]
+pub(crate) struct EncodedPart {
+    pub(super) clusters: Layer,
+    pub(super) listeners: Layer,
+    pub(super) secrets: Layer,
+    /// Those of its clusters that need endpoints.
+    pub(super) eds: EdsClusters,
+    /// The labels of endpoints that its resources refer to.
+    pub(super) labels: EndpointLabels,
+    pub(super) problems: Problems,
+}
+
+/// What could not be applied to a part.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Problems {
+    pub(super) unapplied: Vec<Unapplied>,
+    /// Resources that Envoy would reject, by their names.
+    pub(super) left_out: Vec<(ResourceType, String)>,
+    /// The modifications of patches that match nothing in the part; `None` if it is not patched.
+    pub(super) unmatched: Option<BTreeSet<usize>>,
+    /// How much patches have added, in bytes.
+    pub(super) patched_len: usize,
+}
+
+impl Problems {
+    /// Adds those of another part.
+    pub(super) fn add(&mut self, other: &Self) {
+        self.unapplied.extend_from_slice(&other.unapplied);
+        self.left_out.extend_from_slice(&other.left_out);
+        self.patched_len += other.patched_len;
+        if let Some(others) = &other.unmatched {
+            self.unmatched.get_or_insert_with(|| others.clone()).retain(|index| others.contains(index));
+        }
+    }
+}
+
+/// A part with the hash of its inputs.
+#[derive(Clone, Debug)]
+pub(super) struct Keyed<T> {
+    pub(super) key: InputsHash,
+    pub(super) part: T,
+}
+
+impl<T: Clone> Keyed<T> {
+    /// The former part if it has this key; otherwise a new one.
+    pub(super) fn renew(former: Option<&Self>, key: InputsHash, make: impl FnOnce(InputsHash) -> T) -> Self {
+        former.filter(|former| former.key == key).cloned().unwrap_or_else(|| Self { key, part: make(key) })
+    }
+}
+
+/// A shared part, and its resources as one proxy gets them.
+#[derive(Debug)]
+pub(super) struct Adapted<T> {
+    pub(super) shared: Arc<T>,
+    pub(super) clusters: Layer,
+    pub(super) listeners: Layer,
+}
+
+impl<T> Clone for Adapted<T> {
+    fn clone(&self) -> Self {
+        Self { shared: Arc::clone(&self.shared), clusters: self.clusters.clone(), listeners: self.listeners.clone() }
+    }
+}
+
+/// All parts of one proxy.
+#[derive(Debug)]
 pub(super) struct ProxyParts {
-    /// Admin, passthrough, telemetry and zone listeners.
-    pub(super) base: Option<Arc<EncodedPart>>,
-    /// The document with DNS names, shared between proxies. Absent when policies add other documents to
-    /// the same listener: then the names are in `base`.
-    pub(super) names: Option<Arc<EncodedPart>>,
-    pub(super) inbounds: Option<Arc<EncodedPart>>,
-    pub(super) secrets: Option<Arc<EncodedPart>>,
-    /// Whether `base` contains the whole configuration.
-    pub(super) is_whole: bool,
+    pub(super) outbounds: Keyed<Adapted<OutboundPart>>,
+    pub(super) inbounds: Keyed<Adapted<EncodedPart>>,
+    pub(super) passthrough: Keyed<Arc<EncodedPart>>,
+    pub(super) documents: Keyed<Arc<EncodedPart>>,
+    pub(super) base: Keyed<Arc<EncodedPart>>,
+    pub(super) secrets: Arc<EncodedPart>,
+    pub(super) endpoints: Arc<EndpointsPart>,
+    /// `None` unless the proxy is a zone ingress.
+    pub(super) ingress_endpoints: Option<Arc<EndpointsPart>>,
 }
 
 impl ProxyParts {
-    pub(super) fn whole(part: EncodedPart) -> Self {
-        Self { base: Some(Arc::new(part)), is_whole: true, ..Self::default() }
+    /// Unchanged lists are taken from the former configuration. If nothing has changed, it is returned itself.
+    pub(super) fn assemble(&self, proxy: &ProxyContext<'_>, former: Option<&Arc<ProxyConfig>>) -> Arc<ProxyConfig> {
+        let (outbounds, inbounds, others) = (&self.outbounds.part, &self.inbounds.part, self.others());
+        let clusters = [&outbounds.clusters, &inbounds.clusters].into_iter().chain(others.map(|part| &part.clusters));
+        let listeners =
+            [&outbounds.listeners, &inbounds.listeners].into_iter().chain(others.map(|part| &part.listeners));
+        let types = [
+            (ResourceType::Cluster, TypeConfig::new(clusters)),
+            (ResourceType::Endpoint, self.endpoint_config()),
+            (ResourceType::Listener, TypeConfig::new(listeners).with_values(&proxy.values)),
+            (ResourceType::Secret, TypeConfig::new([&self.secrets.secrets])),
+        ];
+        let types =
+            types.map(|(ty, own)| (ty, if let Some(former) = former { own.or_same(former.of(ty)) } else { own }));
+        let mut config = ProxyConfig::new(types, Vec::new());
+        config.unapplied = self.unapplied(proxy, &config);
+        former.filter(|former| former.shares_all(&config)).cloned().unwrap_or_else(|| Arc::new(config))
     }
 
-    fn all(&self) -> [Option<&Arc<EncodedPart>>; LAYERS - 1] {
-        [self.base.as_ref(), self.names.as_ref(), self.inbounds.as_ref(), self.secrets.as_ref()]
+    pub(super) fn endpoint_config(&self) -> TypeConfig {
+        TypeConfig::new(self.all_endpoints().map(|part| &part.layer))
     }
 
-    /// Whether both have the same parts.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.all().into_iter().zip(other.all()).all(|(a, b)| super::proxy_cache::is_same(a, b))
+    fn all_endpoints(&self) -> impl Iterator<Item = &Arc<EndpointsPart>> {
+        std::iter::once(&self.endpoints).chain(&self.ingress_endpoints)
     }
 
-    /// Combines the parts with the outbounds. Unchanged lists are taken from the previous configuration.
-    /// If nothing has changed, the previous configuration itself is returned.
-    pub(super) fn with(&self, outbounds: &OutboundPart, former: Option<&Arc<ProxyConfig>>) -> Arc<ProxyConfig> {
-        let [base, names, inbounds, secrets] = self.all();
-        let resources = |(at, ty): (usize, ResourceType)| {
-            let of = |part: Option<&Arc<EncodedPart>>| part.map(|part| part.layers[at].clone()).unwrap_or_default();
-            let layers = [outbounds.of(ty), of(base), of(names), of(inbounds), of(secrets)];
-            let config = TypeConfig::new(layers);
-            (ty, if let Some(former) = former { config.or_same(former.of(ty)) } else { config })
-        };
-        let of_own = self.all().into_iter().flatten().flat_map(|part| &part.unapplied);
-        let mut unapplied: Vec<_> = of_own.chain(&outbounds.unapplied).cloned().collect();
+    fn others(&self) -> [&EncodedPart; 4] {
+        [&self.passthrough.part, &self.documents.part, &self.base.part, &self.secrets]
+    }
+
+    fn unapplied(&self, proxy: &ProxyContext<'_>, config: &ProxyConfig) -> Vec<Unapplied> {
+        let mut all = Problems::default();
+        let shared = [&self.outbounds.part.shared.all, &self.inbounds.part.shared];
+        shared.into_iter().chain(self.others()).for_each(|part| all.add(&part.problems));
+        let Problems { mut unapplied, left_out, unmatched, .. } = all;
+        // A patch that replaces the cluster of an outbound also adds it to the base part, which has no endpoints for it.
+        for (ty, name) in left_out.iter().filter(|(ty, name)| config.get(*ty, name).is_none()) {
+            let (what, needed) =
+                if *ty == ResourceType::Listener { ("listener", "address") } else { ("cluster", "endpoints") };
+            let message = format!("{what} \"{name}\" is left out: it has no name or no {needed}");
+            unapplied.push(Unapplied::new(&proxy.entry.resource.key, UnappliedReason::InvalidConfiguration, message));
+        }
+        if let (Some(patches), Some(unmatched)) = (&proxy.patches, unmatched) {
+            unapplied.extend(patches.no_match(&unmatched));
+        }
+        unapplied.extend(self.all_endpoints().flat_map(|part| part.unapplied.values()).cloned());
         unapplied.sort();
         unapplied.dedup();
-        let config = ProxyConfig::new(TYPES.into_iter().enumerate().map(resources), unapplied);
-        match former {
-            Some(former) if former.shares_all(&config) => Arc::clone(former),
-            Some(_) | None => Arc::new(config),
-        }
+        unapplied
     }
 }

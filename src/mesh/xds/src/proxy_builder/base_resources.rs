@@ -1,60 +1,77 @@
 //! Base resources of a proxy: admin, passthrough, zone listeners, DNS names and secrets.
 
 mod direct_access;
-mod zone_ingress;
-
-use std::collections::BTreeSet;
+mod documents;
+mod passthrough;
 
 use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
-use model::{Key, Unapplied, UnappliedReason, registry};
+use model::{Key, Kri, Unapplied, UnappliedReason, registry};
 
+use super::assemble::{EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
 use super::{IdentitySource, WorkloadIdentity};
 use crate::bootstrap::Feature;
 use crate::generators::admin::{self, AdminCerts};
 use crate::generators::dataplane::zone_listeners;
-use crate::generators::dns::{self, VipDomains};
-use crate::generators::dynamic_config::ListenerLocation;
 use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
-use crate::generators::transparent_proxy;
+use crate::generators::outbound::load_assignment;
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
+use crate::generators::zone_proxy::ingress::{self, IngressDestination};
+use crate::policies::Part;
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
-use crate::view::scope::ServiceAddresses;
 
 impl ProxyContext<'_> {
+    /// Whether the base part depends on other dataplanes, or on destinations that the proxy does not call.
+    pub(super) fn depends_on_others(&self) -> bool {
+        !self.zone_listeners.is_empty() || !self.direct_access_services().is_empty()
+    }
+
+    /// The base part is not shared, so its key leaves out the Dataplane and the inputs of the proxy.
+    pub(super) fn base_key(&self) -> InputsHash {
+        if !self.depends_on_others() {
+            return self.key(Part::Base, ());
+        }
+        let secrets = self.zone_origins.contains(&Origin::Egress).then(|| {
+            // Identities decide which Secrets belong to the control plane.
+            let secrets = self.view.of_kind(registry::SECRET).chain(self.view.identities());
+            digest(secrets.map(|it| (&it.key, &it.meta.labels, it.spec.json())).collect::<Vec<_>>())
+        });
+        self.key(
+            Part::ExtendedBase,
+            (self.view.ports_version(), &self.trust_domains, secrets, self.direct_access_key()),
+        )
+    }
+
+    pub(super) fn base_part(&self) -> EncodedPart {
+        self.shared().count(|count| &mut count.generated_proxies);
+        let mut unapplied = Vec::new();
+        let kind = if self.depends_on_others() { Part::ExtendedBase } else { Part::Base };
+        let mut part = self.finish(kind, &self.traits(), self.base_resources(&mut unapplied));
+        part.problems.unapplied.append(&mut unapplied);
+        part
+    }
+
     /// The base resources, before policies edit them.
     pub(super) fn base_resources(&self, unapplied: &mut Vec<Unapplied>) -> ResourceSet {
         let mut set = self.admin(unapplied);
-        if let Some(inputs) = &self.passthrough {
-            set.append(transparent_proxy::generate(inputs));
-            if self.is_passthrough_closed_by_default() {
-                set.clusters.retain(|name, _| !name.starts_with(crate::names::PASSTHROUGH_OUTBOUND));
-            }
-        }
         set.append(self.direct_access());
-        self.zone_ingress(&mut set, unapplied);
+        self.zone_ingress(&mut set);
         self.zone_egress(&mut set, unapplied);
         set
     }
 
-    /// Whether `defaults.restrictOutbound` closes the outbound passthrough, because no MeshPassthrough selects the proxy.
-    fn is_passthrough_closed_by_default(&self) -> bool {
-        self.view.settings().restricts_outbound
-            && self.rules.get(&registry::MESH_PASSTHROUGH).is_none_or(|rules| rules.proxy.is_none())
-    }
-
-    /// The addresses that the outbound passthrough must refuse; `None` if no call to a service can take it.
-    pub(super) fn refused_addresses(&self) -> Option<&ServiceAddresses> {
-        let is_open = self.passthrough.is_some() && !self.is_passthrough_closed_by_default();
-        (is_open && self.view.is_scoped(self.entry, self.inputs.shadow)).then(|| self.view.service_addresses())
+    pub(super) fn secret_part(&self) -> EncodedPart {
+        let (mut set, mut problems) = (ResourceSet::new(), Problems::default());
+        self.secrets(&mut set, &mut problems.unapplied);
+        self.encode(set, problems)
     }
 
     /// Certificates and trust bundles. Policies cannot edit them.
-    pub(super) fn secrets(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
+    fn secrets(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {
         let identity = self.inputs.identity.as_deref();
         match identity.map(|identity| (identity, &identity.source)) {
             Some((identity, IdentitySource::Issued { chain_pem, key_pem })) => {
@@ -123,42 +140,18 @@ impl ProxyContext<'_> {
         })
     }
 
-    fn asks_for_names(&self) -> bool {
-        self.is_transparent && !self.binds_outbounds && self.redirection.redirect.dns.enabled
-    }
-
-    /// Hash of all inputs of the DNS names within a view; `None` when the proxy does not need them.
-    pub(super) fn names_class(&self) -> Option<InputsHash> {
-        let labels = dns::LABELS.map(|label| self.entry.resource.meta.labels.get(label));
-        let place = self.place();
-        let key = (self.outbounds.hash, labels, self.redirection.enabled_ipv6(), place.work_dir, place.ipv6);
-        self.asks_for_names().then(|| digest(key))
-    }
-
-    /// The DNS names of the destinations.
-    pub(super) fn dns(&self, set: &mut ResourceSet) {
-        if !self.asks_for_names() {
-            return;
+    /// Its endpoints are added later.
+    fn zone_ingress(&self, set: &mut ResourceSet) {
+        for listener in zone_listeners(&self.entry.spec, ListenerType::ZoneIngress) {
+            let offered = self.view.destinations().filter(|destination| match destination.details {
+                Details::Service { .. } => destination.is_local,
+                Details::MultiZone(_) => true,
+                Details::External(_) => false,
+            });
+            let ports = offered.flat_map(|destination| destination.ports.iter().map(|port| destination.port_kri(port)));
+            let empty = |kri: Kri| IngressDestination { endpoints: load_assignment(&kri.to_string(), &[]).into(), kri };
+            set.append(ingress::generate(&listener, &ports.map(empty).collect::<Vec<_>>()));
         }
-        let named = self.outbounds.names_only.iter().chain(self.outbounds.list.iter());
-        let addresses: BTreeSet<_> = named.clone().map(|outbound| outbound.address.as_str()).collect();
-        let inputs = dns::DnsInputs {
-            mesh: self.view.mesh(),
-            labels: &self.entry.resource.meta.labels,
-            outbound_addresses: &addresses,
-            ipv6_mapped: self.redirection.enabled_ipv6(),
-        };
-        let mut last: Option<&Key> = None;
-        let destinations = named.filter_map(|outbound| self.view.destination(&outbound.destination));
-        let distinct = destinations.filter(|destination| last.replace(&destination.key) != Some(&destination.key));
-        let vips = distinct.filter_map(|destination| {
-            Some(VipDomains { address: destination.vips.first()?, domains: &destination.hostnames })
-        });
-        dns::generate(set, self.place(), &inputs, vips);
-    }
-
-    fn place(&self) -> ListenerLocation<'_> {
-        ListenerLocation { work_dir: &self.inputs.metadata.work_dir, ipv6: self.inputs.metadata.ipv6_enabled }
     }
 
     fn zone_egress(&self, set: &mut ResourceSet, unapplied: &mut Vec<Unapplied>) {

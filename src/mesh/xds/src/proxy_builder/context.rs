@@ -4,20 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::dataplane::{Dataplane, ListenerType, TransparentProxying};
-use model::{Kind, Resource, registry};
+use model::{Kind, Labels, Resource, registry};
 use policy::Rules;
 
-use super::{ProxyCache, ProxyInputs, reachable_destinations};
+use super::mesh_cache::{InputsHash, SharedParts};
+use super::proxy_cache::Last;
+use super::{ProxyInputs, reachable_destinations};
 use crate::bootstrap::{self, Feature, ProxyMetadata, RedirectPort, TransparentProxyConfig};
 use crate::envoy::tls::TlsParameters;
 use crate::generators::dataplane::{inbounds, zone_listeners};
 use crate::generators::inbound::InboundListener;
 use crate::generators::internal_addresses::InternalAddresses;
-use crate::generators::outbound::{OutboundTraits, kuma_tags};
+use crate::generators::outbound::OutboundTraits;
 use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
-use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
+use crate::policies::mesh_proxy_patch::Patches;
+use crate::policies::{ProxyTraits, UnappliedPolicies, destinations, mesh_tls};
+use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::Origin;
 use crate::view::{DataplaneEntry, MeshView, Outbounds};
 
@@ -43,20 +47,33 @@ pub(super) struct ProxyContext<'a> {
     pub(super) rules: Arc<BTreeMap<Kind, Rules>>,
     pub(super) otel_backends: Vec<Arc<Resource>>,
     pub(super) zone_origins: BTreeSet<Origin>,
+    pub(super) patches: Option<Arc<Patches>>,
+    pub(super) values: Arc<ProxyValues>,
+    /// See [`Self::hash_common_inputs`].
+    pub(super) common_inputs: InputsHash,
 }
 
 impl<'a> ProxyContext<'a> {
+    /// `last` is for the same Dataplane and metadata.
     pub(super) fn derive(
         view: &'a MeshView,
         inputs: &'a ProxyInputs,
         entry: &'a Arc<DataplaneEntry>,
-        cache: &ProxyCache,
+        last: Option<&Last>,
     ) -> Self {
-        let rules = cache.rules(view, inputs, entry);
+        let rules = last
+            .and_then(|last| last.rules(view))
+            .cloned()
+            .unwrap_or_else(|| match_policies(view, inputs, entry, last));
+        let patches = rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
+        let patches = patches.map(|conf| {
+            view.cache.shared.patches.get_or_make(view.policies().proxy_digest(conf), || Patches::new(conf))
+        });
         let redirection = redirection_of(&entry.spec, &inputs.metadata);
         let is_transparent = redirection.enabled(entry.spec.address());
         let binds_outbounds = inputs.metadata.has(Feature::BindOutbounds);
-        let identity = cache.tls_identity(inputs);
+        let identity =
+            last.and_then(|last| last.tls_identity(inputs)).cloned().or_else(|| Some(inputs.identity.as_ref()?.tls()));
         let inbounds = inbounds(&entry.spec);
         // A policy that cannot be read is reported when it is applied.
         let upstream_tls = rules
@@ -65,11 +82,12 @@ impl<'a> ProxyContext<'a> {
         let outbound_traits = OutboundTraits {
             bind_to_port: !is_transparent || binds_outbounds,
             internal: view.settings().internal_addresses.for_proxy(inputs.metadata.ipv6_enabled),
-            kuma_tags: view.are_kuma_tags_used().then(|| kuma_tags(&entry.resource.meta.labels)),
+            kuma_tags: None,
+            names_in_patches: destinations::names_in_patches(&rules),
         };
         let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
-        let outbounds = cache.outbounds(view, inputs, entry).unwrap_or_else(|| {
+        let outbounds = last.and_then(|last| last.reachable(view)).cloned().unwrap_or_else(|| {
             reachable_destinations::outbounds(view, entry, inputs.shadow, is_transparent || binds_outbounds)
         });
         let mut proxy = Self {
@@ -86,12 +104,21 @@ impl<'a> ProxyContext<'a> {
             inbounds,
             zone_listeners: listeners,
             passthrough: None,
+            patches,
+            values: Arc::clone(last.map_or(ProxyValues::none(), |last| &last.values)),
+            common_inputs: 0,
             trust_domains: view.trusted_cas().keys().cloned().collect(),
             rules,
             zone_origins: zone_origins(&entry.spec),
             otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
         };
         proxy.passthrough = proxy.passthrough_inputs();
+        if last.is_none() {
+            proxy.values = Arc::new(proxy.traits().own_values());
+        }
+        proxy.outbound_traits.kuma_tags =
+            view.are_kuma_tags_used().then(|| proxy.traits().value(ProxyVariable::Tags).to_owned());
+        proxy.common_inputs = proxy.hash_common_inputs();
         proxy
     }
 
@@ -109,6 +136,14 @@ impl<'a> ProxyContext<'a> {
         })
     }
 
+    pub(super) fn shared(&self) -> &SharedParts {
+        &self.view.cache.shared
+    }
+
+    pub(super) fn labels(&self) -> &Labels {
+        &self.entry.resource.meta.labels
+    }
+
     pub(super) fn has(&self, feature: Feature) -> bool {
         self.inputs.metadata.has(feature)
     }
@@ -123,7 +158,8 @@ impl<'a> ProxyContext<'a> {
             mesh: self.view.mesh(),
             name: &self.inputs.dataplane,
             address: self.entry.spec.address(),
-            labels: &self.entry.resource.meta.labels,
+            labels: self.labels(),
+            values: self.values.placeholders(),
             zone: &self.view.settings().zone,
             identity: self.identity.as_ref(),
             upstream_tls: self.upstream_tls.as_ref(),
@@ -137,6 +173,22 @@ impl<'a> ProxyContext<'a> {
             otel_backends: &self.otel_backends,
         }
     }
+}
+
+/// The rules of all policies for a Dataplane. Kinds without changes are not matched again.
+fn match_policies(
+    view: &MeshView,
+    inputs: &ProxyInputs,
+    entry: &DataplaneEntry,
+    last: Option<&Last>,
+) -> Arc<BTreeMap<Kind, Rules>> {
+    view.cache.shared.count(|count| &mut count.matched);
+    let policies = view.policies();
+    let rules = policies.rule_versions().iter().filter_map(|(&kind, version)| {
+        let known = last.and_then(|last| last.rules_of(kind, version)).cloned();
+        Some((kind, known.or_else(|| Some(policies.rules_for(kind)?.rules(&entry.subject, inputs.shadow)))?))
+    });
+    Arc::new(rules.collect())
 }
 
 /// Whether the Dataplane is a zone ingress, a zone egress, or both.

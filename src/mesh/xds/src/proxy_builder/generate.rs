@@ -2,139 +2,61 @@
 
 use std::sync::Arc;
 
-use model::{Kind, Unapplied};
-
-use super::assemble::{EncodedPart, ProxyParts};
+use super::assemble::{Keyed, ProxyParts};
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
-use super::mesh_cache::{Count, Counters};
-use super::proxy_cache::ProxyCache;
-use crate::names::DYNAMIC_CONFIG;
-use crate::policies::{POLICIES, Part, guards, otel};
-use crate::proxy_config::{ProxyConfig, ResourceType};
-use crate::resource_set::ResourceSet;
+use super::proxy_cache::{Last, ProxyCache, is_same};
+use crate::proxy_config::ProxyConfig;
 use crate::view::MeshView;
 
 /// The configuration of a proxy; `None` when its Dataplane does not exist. If nothing has changed, it is
 /// the same `Arc` as last time.
 pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -> Option<Arc<ProxyConfig>> {
     let entry = view.dataplane(&inputs.dataplane)?;
-    if let Some(config) = cache.follow(view, inputs, entry) {
+    if let Some(config) = cache.last.as_mut().and_then(|last| last.follow_endpoints(view, inputs, entry)) {
         return Some(config);
     }
-    let proxy = ProxyContext::derive(view, inputs, entry, cache);
-    let said = cache.rules_hashes(&proxy);
-    if proxy.is_edited_as_whole() {
-        let own = ProxyParts::whole(proxy.whole_part());
-        return Some(cache.finish(&proxy, said, own, Default::default()));
-    }
-    let own = cache.own(&proxy, said);
-    let outbounds = proxy.outbound_part(cache.outbound_part());
-    Some(cache.finish(&proxy, said, own, outbounds))
+    let last = cache.last.as_ref().filter(|last| last.is_of(view, inputs, entry));
+    let proxy = ProxyContext::derive(view, inputs, entry, last);
+    let parts = proxy.parts(last);
+    let config = parts.assemble(&proxy, cache.last.as_ref().map(|last| &last.config));
+    cache.last = Some(Last::new(proxy, parts, Arc::clone(&config)));
+    Some(config)
 }
 
 impl ProxyContext<'_> {
-    /// The whole configuration in one part, for policies that can edit anything.
-    fn whole_part(&self) -> EncodedPart {
-        let mut unapplied = self.outbounds.unapplied.clone();
-        let mut set = self.base_resources(&mut unapplied);
-        self.dns(&mut set);
-        set.append(self.inbound_resources());
-        let usable = self.usable_endpoints();
-        let outbounds = self.routed(&self.outbounds.list, &usable, &mut unapplied);
-        unapplied
-            .extend(outbounds.clusters.values().filter_map(|cluster| usable.problem(cluster.destination.as_ref()?)));
-        set.append(outbounds);
-        self.view.cache.count(Count::Proxy);
-        let (mut set, mut unapplied) = self.edited(Part::Whole, set, unapplied);
-        self.secrets(&mut set, &mut unapplied);
-        self.encoded_part(set, unapplied)
-    }
-
-    /// Leaves out the DNS names when they can be shared, that is, when policies add no other documents to
-    /// their listener.
-    pub(super) fn base_part(&self) -> EncodedPart {
-        self.view.cache.count(Count::Proxy);
-        // This part is not cached when it depends on other dataplanes, so policies may read everything.
-        let part = if self.depends_on_others() { Part::Whole } else { Part::Base };
-        let mut unapplied = Vec::new();
-        let set = self.base_resources(&mut unapplied);
-        let (set, unapplied) = self.edited(part, set, unapplied);
-        if !set.listeners.contains_key(DYNAMIC_CONFIG) {
-            return self.encoded_part(set, unapplied);
-        }
-        let mut unapplied = Vec::new();
-        let mut set = self.base_resources(&mut unapplied);
-        self.dns(&mut set);
-        self.finished(part, set, unapplied).with_names()
-    }
-
-    /// The DNS names of destinations, shared by all proxies with the same ones; `None` when the proxy
-    /// does not need them.
-    pub(super) fn names_part(&self) -> Option<Arc<EncodedPart>> {
-        let key = self.names_class()?;
-        let part = self.view.cache.names(key, || {
-            self.view.cache.count(Count::Names);
-            let mut set = ResourceSet::new();
-            self.dns(&mut set);
-            self.encoded_part(set, Vec::new())
+    /// `last` is for the same Dataplane and metadata.
+    fn parts(&self, last: Option<&Last>) -> ProxyParts {
+        let (former, shared) = (last.map(|last| &last.parts), self.shared());
+        let with_same_admin = last.filter(|last| is_same(last.inputs.admin.as_ref(), self.inputs.admin.as_ref()));
+        let with_same_secrets = with_same_admin.filter(|last| {
+            is_same(last.inputs.identity.as_ref(), self.inputs.identity.as_ref())
+                && Arc::ptr_eq(&last.trusted_cas, self.view.trusted_cas())
         });
-        Some(part)
-    }
-
-    pub(super) fn secret_part(&self) -> EncodedPart {
-        let (mut set, mut unapplied) = (ResourceSet::new(), Vec::new());
-        self.secrets(&mut set, &mut unapplied);
-        self.encoded_part(set, unapplied)
-    }
-
-    /// Applies policies to a part, checks it, and encodes it.
-    pub(super) fn finished(&self, part: Part, set: ResourceSet, unapplied: Vec<Unapplied>) -> EncodedPart {
-        let (set, unapplied) = self.edited(part, set, unapplied);
-        self.encoded_part(set, unapplied)
-    }
-
-    pub(super) fn edited(
-        &self,
-        part: Part,
-        mut set: ResourceSet,
-        mut unapplied: Vec<Unapplied>,
-    ) -> (ResourceSet, Vec<Unapplied>) {
-        self.edit(part, &mut set, &mut unapplied);
-        if part != Part::Inbounds {
-            let rules = |kind: Kind| {
-                let policy = POLICIES.iter().find(|policy| policy.kind == kind)?;
-                policy.visible_rules(part, self.rules.get(&kind)?)
-            };
-            otel::publish(rules, &self.traits(), &mut set);
+        let base =
+            Keyed::renew(with_same_admin.map(|last| &last.parts.base), self.base_key(), |_| Arc::new(self.base_part()));
+        let outbounds =
+            Keyed::renew(former.map(|it| &it.outbounds), self.outbounds_key(), |key| self.outbound_part(key));
+        ProxyParts {
+            inbounds: Keyed::renew(former.map(|it| &it.inbounds), self.inbounds_key(), |key| self.inbound_part(key)),
+            passthrough: Keyed::renew(former.map(|it| &it.passthrough), self.passthrough_key(), |key| {
+                shared.passthroughs.get_or_make(key, || self.passthrough_part())
+            }),
+            documents: Keyed::renew(former.map(|it| &it.documents), self.documents_key(), |key| {
+                shared.documents.get_or_make(key, || self.documents_part())
+            }),
+            secrets: with_same_secrets
+                .map_or_else(|| Arc::new(self.secret_part()), |last| Arc::clone(&last.parts.secrets)),
+            // Listeners that patches add to the base part can use the clusters of outbounds.
+            endpoints: self.outbound_endpoints(
+                &outbounds.part.shared.all.eds,
+                &base.part.labels,
+                former.map(|it| &it.endpoints),
+            ),
+            ingress_endpoints: self
+                .ingress_endpoints(&base.part.eds, former.and_then(|it| it.ingress_endpoints.as_ref())),
+            base,
+            outbounds,
         }
-        self.drop_invalid(&mut set, &mut unapplied);
-        (set, unapplied)
-    }
-
-    pub(super) fn encoded_part(&self, mut set: ResourceSet, unapplied: Vec<Unapplied>) -> EncodedPart {
-        guards::keep_sockets_private(&mut set);
-        let messages = set.finish();
-        let mut resources = Vec::new();
-        for message in &messages.clusters {
-            resources.push(self.encoded(ResourceType::Cluster, &message.name, message));
-        }
-        for message in &messages.endpoints {
-            resources.push(self.encoded(ResourceType::Endpoint, &message.cluster_name, &**message));
-        }
-        for message in &messages.listeners {
-            resources.push(self.encoded(ResourceType::Listener, &message.name, message));
-        }
-        for message in &messages.secrets {
-            resources.push(self.encoded(ResourceType::Secret, &message.name, message));
-        }
-        EncodedPart::new(resources, unapplied)
-    }
-}
-
-impl MeshView {
-    /// Counts the work done so far for the proxies of this mesh.
-    pub fn counters(&self) -> Counters {
-        self.cache.counters()
     }
 }

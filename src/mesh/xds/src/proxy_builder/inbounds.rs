@@ -1,114 +1,86 @@
 //! Inbounds of a proxy. Proxies with the same policies have inbounds that differ only in addresses and
-//! tags. These are generated once as templates, and each proxy fills in its own fields.
+//! tags. These are generated once, and each proxy appends its own fields.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::Unapplied;
+use model::address::is_ipv6;
 
-use super::assemble::EncodedPart;
+use super::assemble::{Adapted, EncodedPart};
 use super::context::ProxyContext;
-use super::mesh_cache::{Count, InputsHash, digest};
-use crate::encode::{OwnFields, Template};
+use super::mesh_cache::InputsHash;
+use crate::encode::OwnFields;
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::names;
 use crate::policies::Part;
-use crate::proxy_config::ResourceType;
+use crate::proxy_config::{Layer, VersionedResource};
 use crate::resource_set::ResourceSet;
 use crate::view::InboundFields;
 
-/// Templates of inbounds, with policies applied.
-#[derive(Debug)]
-pub(super) struct InboundTemplates {
-    listeners: Vec<Template>,
-    clusters: Vec<Template>,
-    unapplied: Vec<Unapplied>,
-}
-
 impl ProxyContext<'_> {
-    /// What the inbounds of the proxy have in common.
-    pub(super) fn inbound_traits(&self) -> InboundTraits<'_> {
-        InboundTraits {
-            labels: &self.entry.resource.meta.labels,
-            transparent: self.is_transparent,
-            internal: self.internal(),
+    /// The inbounds, before policies edit them.
+    pub(super) fn inbound_resources(&self) -> ResourceSet {
+        let traits =
+            InboundTraits { labels: self.labels(), transparent: self.is_transparent, internal: self.internal() };
+        inbound::generate(&self.inbounds, &traits)
+    }
+
+    pub(super) fn inbounds_key(&self) -> InputsHash {
+        let inbounds = self.inbounds.iter().map(|inbound| {
+            // Loopback addresses are not unique to a proxy, and such a workload is reached in another way.
+            let is_loopback = matches!(inbound.workload_address.as_str(), "127.0.0.1" | "::1");
+            // Policies find their listener by its address.
+            let has_same_address =
+                |other: &InboundListener| other.port == inbound.port && other.address == inbound.address;
+            let first = self.inbounds.iter().position(has_same_address);
+            (&inbound.section, inbound.protocol, inbound.port, is_loopback, is_ipv6(&inbound.workload_address), first)
+        });
+        let tags = (self.labels().is_empty(), self.patches.as_ref().map(|patches| patches.tag_matches(self.labels())));
+        let own = self.are_own_fields_patched().then(|| (self.labels(), self.entry.resource.spec.json()));
+        self.key(Part::Inbounds, (inbounds.collect::<Vec<_>>(), self.is_transparent, &self.trust_domains, tags, own))
+    }
+
+    pub(super) fn inbound_part(&self, key: InputsHash) -> Adapted<EncodedPart> {
+        let shared = self.shared().inbounds.get_or_make(key, || self.shared_inbounds());
+        if self.are_own_fields_patched() {
+            return Adapted { clusters: shared.clusters.clone(), listeners: shared.listeners.clone(), shared };
+        }
+        let own = self.entry.inbound_fields.get_or_init(|| self.inbound_fields());
+        let complete = |layer: &Layer, of: fn(&InboundFields) -> &OwnFields| {
+            let resources = layer.entries().iter().filter_map(|common| {
+                // If two inbounds have the same section, the later one wins.
+                let own = own.iter().rfind(|own| *own.name == *common.resource.name)?;
+                Some(VersionedResource::new(Arc::new(of(own).complete(&common.resource))))
+            });
+            Layer::of_ordered(resources.collect())
+        };
+        Adapted {
+            clusters: complete(&shared.clusters, |own| &own.cluster),
+            listeners: complete(&shared.listeners, |own| &own.listener),
+            shared,
         }
     }
 
-    /// The inbounds, before policies edit them.
-    pub(super) fn inbound_resources(&self) -> ResourceSet {
-        inbound::generate(&self.inbounds, &self.inbound_traits())
-    }
-
-    pub(super) fn inbound_part(&self) -> EncodedPart {
-        let Some(key) = self.inbound_class() else {
-            self.view.cache.count(Count::Inbounds);
-            return self.finished(Part::Inbounds, self.inbound_resources(), Vec::new());
-        };
-        let class = self.view.cache.inbounds(key, || self.make_inbound_templates());
-        let own = self.entry.inbound_fields.get_or_init(|| self.inbound_fields());
-        let filled = |common: &Template, of: fn(&InboundFields) -> &OwnFields| {
-            // If two inbounds have the same section, the later one wins.
-            let resource = common.with(of(own.iter().rfind(|own| *own.name == **common.name())?));
-            self.view.cache.count(Count::Encoded(resource.ty));
-            Some(Arc::new(resource))
-        };
-        let listeners = class.listeners.iter().filter_map(|common| filled(common, |own| &own.listener));
-        let clusters = class.clusters.iter().filter_map(|common| filled(common, |own| &own.cluster));
-        EncodedPart::new(listeners.chain(clusters).collect(), class.unapplied.clone())
+    /// Then the proxy shares its inbounds with no other.
+    fn are_own_fields_patched(&self) -> bool {
+        self.patches.as_ref().is_some_and(|patches| patches.touches_own_inbound_fields)
     }
 
     fn inbound_fields(&self) -> Box<[InboundFields]> {
         let fields = self.inbounds.iter().map(|inbound| {
             let name = names::inbound(&inbound.section);
-            let listener = OwnFields::new(&inbound::own_of_listener(&name, inbound, &self.entry.resource.meta.labels));
-            InboundFields { listener, cluster: OwnFields::new(&inbound::own_of_cluster(&name, inbound)), name }
+            let listener = OwnFields::of_listener(&inbound::own_of_listener(&name, inbound, self.labels()));
+            InboundFields { listener, cluster: OwnFields::of_cluster(&inbound::own_of_cluster(&name, inbound)), name }
         });
         fields.collect()
     }
 
-    fn make_inbound_templates(&self) -> InboundTemplates {
-        self.view.cache.count(Count::Inbounds);
-        let (mut set, mut unapplied) = (self.inbound_resources(), Vec::new());
-        self.edit(Part::Inbounds, &mut set, &mut unapplied);
-        self.drop_invalid(&mut set, &mut unapplied);
-        let messages = set.finish();
-        let listener = |message| {
-            let common = inbound::common_of_listener(message);
-            Template::new(ResourceType::Listener, &common.name, &common)
-        };
-        let cluster = |message| {
-            let common = inbound::common_of_cluster(message);
-            Template::new(ResourceType::Cluster, &common.name, &common)
-        };
-        let listeners = messages.listeners.into_iter().map(listener).collect();
-        InboundTemplates { listeners, clusters: messages.clusters.into_iter().map(cluster).collect(), unapplied }
-    }
-
-    /// Hash of all inputs of the templates; `None` when policies read more of the proxy, so that the
-    /// inbounds cannot be shared.
-    fn inbound_class(&self) -> Option<InputsHash> {
-        if !self.shares_inbounds() {
-            return None;
+    fn shared_inbounds(&self) -> EncodedPart {
+        self.shared().count(|count| &mut count.generated_inbounds);
+        let mut set = self.inbound_resources();
+        let problems = self.edit(Part::Inbounds, &self.traits(), self.patches.as_deref(), &mut set);
+        if !self.are_own_fields_patched() {
+            inbound::remove_own_fields(&mut set);
         }
-        let of = |inbound: &InboundListener| {
-            let rules = self.inbound_rules(&inbound.address, inbound.port);
-            let is_v6 = |address: &str| address.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv6());
-            // Loopback addresses are not unique to a proxy, and such a workload is reached in another
-            // way.
-            let is_loopback = matches!(inbound.workload_address.as_str(), "127.0.0.1" | "::1");
-            let is_own = inbound.workload_address == inbound.address && !is_loopback;
-            let workload = if is_own { "" } else { &inbound.workload_address };
-            let place = (is_own, workload, is_v6(&inbound.workload_address), inbound.port, inbound.workload_port);
-            // Policies find their listener by its address.
-            let first =
-                self.inbounds.iter().position(|other| other.port == inbound.port && other.address == inbound.address);
-            digest((&inbound.section, inbound.protocol, place, rules, first))
-        };
-        let inbounds: Vec<_> = self.inbounds.iter().map(of).collect();
-        let traits = self.inbound_traits();
-        let common = (traits.transparent, traits.internal, traits.labels.is_empty());
-        let is_old = self.inputs.metadata.has_old_envoy();
-        Some(digest((inbounds, common, is_old, &self.identity, &self.trust_domains, self.view.mesh())))
+        self.encode(set, problems)
     }
 }

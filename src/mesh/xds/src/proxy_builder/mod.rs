@@ -1,19 +1,17 @@
 //! Generates the configuration of a proxy from the view of its mesh and its inputs: generators make
 //! resources, policies edit them, and the result is encoded.
 //!
-//! [`generate`] never fails as a whole: what cannot be applied is reported with the configuration. Work
-//! is done once and cached:
+//! [`generate`] never fails as a whole: what cannot be applied is reported with the configuration.
 //!
-//! - The parts that belong to one proxy are kept in its [`ProxyCache`] until one of their inputs changes:
-//!   inbounds, base resources, DNS names and secrets.
-//! - Outbounds are shared by all proxies with the same ones, and are made of pieces that are kept from
-//!   one view to the next.
-//! - A policy that can edit anything (MeshProxyPatch) makes all resources of the proxy its own.
+//! A configuration consists of parts ([`crate::policies::Part`]). The key of a part is a hash of the values that it reads. The first
+//! proxy that needs a key generates, patches and encodes the part, and it is kept as long as any proxy uses it. Names and
+//! addresses of proxies are in no key: listeners have placeholders for them. Endpoints are in no key but their own.
 
 mod apply_policies;
 mod assemble;
 mod base_resources;
 mod context;
+mod endpoints;
 mod generate;
 mod inbounds;
 mod inputs;
@@ -24,7 +22,6 @@ mod proxy_cache;
 mod reachable_destinations;
 #[cfg(test)]
 mod tests;
-mod usable_endpoints;
 
 pub(crate) use context::redirection_of;
 pub use generate::generate;

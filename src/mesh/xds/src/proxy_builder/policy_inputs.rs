@@ -1,9 +1,10 @@
-//! Cache keys for what policies read. They are derived from what each policy declares.
+//! Hashes of what policies read. They are derived from what each policy declares.
 
 use std::hash::Hash;
 
-use model::Kind;
-use policy::{InboundKey, Rules};
+use model::{Kri, registry};
+use policy::Rules;
+use prost::Message;
 
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
@@ -11,86 +12,73 @@ use crate::policies::{POLICIES, Part, Reads};
 use crate::proxy_config::digest::InputsHasher;
 
 impl ProxyContext<'_> {
-    /// The rules of all policies that edit a part, each with what the policy reads.
-    fn editors(&self, part: Part) -> impl Iterator<Item = (&Rules, &'static [Reads])> {
-        self.rules.iter().filter_map(move |(kind, rules)| {
-            let policy = POLICIES.iter().find(|policy| policy.kind == *kind)?;
-            Some((rules, policy.reads(part, rules)?))
-        })
-    }
-
-    /// Whether any policy has rules for a part.
-    pub(super) fn has_rules_for(&self, part: Part) -> bool {
-        self.editors(part).any(|(_, reads)| !reads.is_empty())
-    }
-
-    /// Whether a policy can edit the whole configuration, so that nothing can be shared.
-    pub(super) fn is_edited_as_whole(&self) -> bool {
-        self.has_rules_for(Part::Whole)
-    }
-
-    /// Hash of all rules for a part of this proxy.
-    pub(super) fn rules_for(&self, part: Part) -> InputsHash {
-        let policies = self.view.policies();
+    /// Hash of what policies, patches and guards can read in every part with listeners or clusters.
+    pub(super) fn hash_common_inputs(&self) -> InputsHash {
         let mut hasher = InputsHasher::default();
-        for (rules, reads) in self.editors(part) {
-            for read in reads {
-                match read {
-                    Reads::InboundRules => {
-                        for (at, inbound) in &*rules.inbound {
-                            (rules.kind, at, policies.inbound_digest(inbound)).hash(&mut hasher);
-                        }
-                    }
-                    Reads::DestinationRules => (rules.kind, policies.digests(&rules.to)).hash(&mut hasher),
-                    Reads::ProxyConf => proxy_conf(rules).hash(&mut hasher),
-                    // This part belongs to one proxy, and is made again whenever the proxy changes.
-                    Reads::AffinityLabels | Reads::Proxy => {}
-                }
-            }
+        let tls = (&self.identity, self.upstream_tls.as_ref().map(Message::encode_to_vec));
+        let has_values = self.values.placeholders().map(str::is_empty);
+        (tls, self.internal(), has_values, self.inputs.metadata.has_old_envoy()).hash(&mut hasher);
+        let patches = self.rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
+        patches.map(|conf| self.view.policies().proxy_digest(conf)).hash(&mut hasher);
+        for backend in &self.otel_backends {
+            (&backend.key, backend.spec.json(), &backend.meta.labels, backend.meta.creation_time).hash(&mut hasher);
         }
         hasher.digest()
     }
 
-    /// Whether policies read nothing but their rules to edit inbounds, so that proxies can share them.
-    pub(super) fn shares_inbounds(&self) -> bool {
-        self.editors(Part::Inbounds).all(|(_, reads)| reads.iter().all(|read| *read == Reads::InboundRules))
+    /// The key of a part: the common inputs, the rules that policies read for it, and its `other` inputs.
+    pub(super) fn key(&self, part: Part, other: impl Hash) -> InputsHash {
+        digest((self.common_inputs, self.rule_hashes(part, |_| true), other))
     }
 
-    /// Hashes of the rules for one inbound.
-    pub(super) fn inbound_rules(&self, address: &str, port: u16) -> Vec<(Kind, InputsHash)> {
-        let at = InboundKey { address: address.into(), port: u32::from(port) };
-        let rules = self.editors(Part::Inbounds).filter_map(|(rules, _)| Some((rules.kind, rules.inbound.get(&at)?)));
-        rules.map(|(kind, rules)| (kind, self.view.policies().inbound_digest(rules))).collect()
+    /// Hashes of the rules that policies read for a part, each with its place. Addresses of inbounds are left out.
+    pub(super) fn rule_hashes(&self, part: Part, is_wanted: fn(Reads) -> bool) -> Vec<([u32; 3], InputsHash)> {
+        let (policies, mut hashes) = (self.view.policies(), Vec::new());
+        for (index, policy) in (0..).zip(POLICIES) {
+            let Some(reads) = policy.reads(part) else { continue };
+            let Some(rules) = self.rules.get(&policy.kind) else { continue };
+            for read in reads.iter().copied().filter(|read| is_wanted(*read)) {
+                let mut add = |listener, hash| hashes.push(([index, read as u32, listener], hash));
+                match read {
+                    Reads::InboundRules => {
+                        for (listener, (address, port)) in (0..).zip(self.listening_addresses()) {
+                            let own = rules
+                                .inbound
+                                .iter()
+                                .find(|(at, _)| at.port == u32::from(port) && *at.address == *address);
+                            own.into_iter().for_each(|(_, own)| add(listener, policies.inbound_digest(own)));
+                        }
+                    }
+                    Reads::DestinationRules if rules.to.is_empty() => {}
+                    Reads::DestinationRules => add(0, policies.to_digest(&rules.to)),
+                    Reads::ProxyConf => rules.proxy.iter().for_each(|conf| add(0, policies.proxy_digest(conf))),
+                }
+            }
+        }
+        hashes
     }
 
-    /// Hash of everything that policies read about the proxy to edit a shared part, except rules for
-    /// destinations and affinity labels.
-    pub(super) fn proxy_read_for(&self, part: Part) -> InputsHash {
-        let is_read = |wanted| self.editors(part).any(|(_, reads)| reads.contains(&wanted));
-        let confs: Vec<_> = self
-            .editors(part)
-            .filter(|(_, reads)| reads.contains(&Reads::ProxyConf))
-            .map(|(r, _)| proxy_conf(r))
-            .collect();
-        let resource = &self.entry.resource;
-        let proxy = is_read(Reads::Proxy).then(|| {
-            let collectors: Vec<_> = self
-                .otel_backends
-                .iter()
-                .map(|b| (&b.key, b.spec.json(), &b.meta.labels, b.meta.creation_time))
-                .collect();
-            let dataplane = (&resource.key.name, &resource.meta.labels, resource.spec.json());
-            (dataplane, &self.inputs.metadata, &self.trust_domains, collectors)
-        });
-        digest((confs, proxy))
+    fn listening_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
+        let inbounds = self.inbounds.iter().map(|inbound| (inbound.address.as_str(), inbound.port));
+        inbounds.chain(self.zone_listeners.iter().map(|listener| (listener.address.as_str(), listener.port)))
     }
-}
 
-/// Errors have the name of the last policy.
-fn proxy_conf(rules: &Rules) -> impl Hash {
-    let proxy = rules.proxy.as_ref();
-    (
-        rules.kind,
-        proxy.map(|proxy| (proxy.conf.value().to_string(), proxy.origin.last().map(|last| &last.resource.key))),
-    )
+    /// The rules of the kinds that say anything about destinations.
+    pub(super) fn destination_rules(&self) -> impl Iterator<Item = &Rules> {
+        self.rules.values().filter(|rules| !rules.to.is_empty())
+    }
+
+    /// Hash of what these rules say about one port of a destination.
+    pub(super) fn rules_digest<'r>(&self, rules: impl IntoIterator<Item = &'r Rules>, port: &Kri) -> InputsHash {
+        let targets = [port, &port.with_section(""), &Kri::mesh(self.view.mesh())];
+        let mut hasher = InputsHasher::default();
+        for rules in rules {
+            let digests = self.view.policies().digests(&rules.to);
+            let own = targets.map(|target| digests.get(target));
+            if own.iter().any(Option::is_some) {
+                (rules.kind, own).hash(&mut hasher);
+            }
+        }
+        hasher.digest()
+    }
 }

@@ -16,9 +16,8 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow,
     if !by_vip {
         return named_outbounds(view, entry);
     }
-    let own = view.own_addresses(entry);
     if !view.is_scoped(entry, shadow) {
-        return view.vip_outbounds_without(&own);
+        return view.all_outbounds();
     }
     // The view reports the proxies that it knows to be transparent.
     if !view.is_declared_transparent(entry)
@@ -26,7 +25,7 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow,
     {
         return Outbounds::new(Vec::new(), Vec::new(), vec![warning]);
     }
-    view.scoped_outbounds(entry, shadow).without(&own)
+    view.scoped_outbounds(entry, shadow)
 }
 
 /// The outbounds that a Dataplane lists itself. One whose destination is not there is left out.

@@ -2,10 +2,13 @@
 
 mod cost;
 mod egress;
+mod equivalence;
 mod guards;
 mod large_mesh;
+mod mesh_wide;
 mod namespaces;
 mod outbounds;
+mod patches;
 mod policies;
 mod routes;
 mod scopes;
@@ -51,19 +54,7 @@ fn cost(world: &mut World, change: impl FnOnce(&mut World) -> Touched) -> (Touch
             world.config(name);
         }
     }
-    let after = world.view.counters();
-    let cost = Counters {
-        matched: after.matched - before.matched,
-        generated_proxies: after.generated_proxies - before.generated_proxies,
-        generated_inbounds: after.generated_inbounds - before.generated_inbounds,
-        generated_names: after.generated_names - before.generated_names,
-        generated_outbounds: after.generated_outbounds - before.generated_outbounds,
-        assembled_outbounds: after.assembled_outbounds - before.assembled_outbounds,
-        encoded_clusters: after.encoded_clusters - before.encoded_clusters,
-        encoded_endpoints: after.encoded_endpoints - before.encoded_endpoints,
-        encoded_listeners: after.encoded_listeners - before.encoded_listeners,
-        encoded_secrets: after.encoded_secrets - before.encoded_secrets,
-    };
+    let cost = world.view.counters().since(before);
     (touched, cost)
 }
 
@@ -114,14 +105,7 @@ fn one_endpoint_move_encodes_one_endpoint_set() {
     }
     let after = world.view.counters();
     assert_eq!(after.encoded_endpoints - before.encoded_endpoints, 1);
-    assert_eq!(
-        Counters {
-            encoded_endpoints: before.encoded_endpoints,
-            assembled_outbounds: before.assembled_outbounds,
-            ..after
-        },
-        before
-    );
+    assert_eq!(Counters { encoded_endpoints: before.encoded_endpoints, ..after }, before);
 }
 
 #[test]
@@ -131,7 +115,7 @@ fn a_new_service_encodes_its_own_resources_once() {
     assert_eq!(touched, Touched::All);
     assert_eq!((cost.generated_outbounds, cost.encoded_clusters, cost.encoded_endpoints), (1, 1, 1));
     // Its name comes to each of the four workloads, and nothing else of the proxies is made again.
-    assert_eq!((cost.generated_names, cost.generated_proxies, cost.encoded_listeners), (4, 0, 1 + 4));
+    assert_eq!((cost.generated_documents, cost.generated_proxies, cost.encoded_listeners), (4, 0, 1 + 4));
 }
 
 #[test]
@@ -140,7 +124,7 @@ fn names_stand_beside_the_documents_of_policies() {
     let document = |world: &mut World| {
         let config = world.config("web").unwrap();
         let listener = config.get(ResourceType::Listener, "system_dynamicconfig").unwrap();
-        let text = String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned();
+        let text = String::from_utf8_lossy(&listener.bytes()).into_owned();
         ["backend.svc.mesh.local", "/dns", "/meshmetric"].map(|part| text.contains(part))
     };
     assert_eq!(document(&mut world), [true, true, false]);
@@ -151,7 +135,7 @@ fn names_stand_beside_the_documents_of_policies() {
     world.put(&service("cache", "db", "241.0.0.3"));
     let config = world.config("web").unwrap();
     let listener = config.get(ResourceType::Listener, "system_dynamicconfig").unwrap();
-    assert!(String::from_utf8_lossy(&listener.resource.body.bytes()).contains("cache.svc.mesh.local"));
+    assert!(String::from_utf8_lossy(&listener.bytes()).contains("cache.svc.mesh.local"));
     world.delete(&metric);
     assert_eq!(document(&mut world), [true, true, false]);
 }
@@ -208,11 +192,11 @@ fn a_policy_on_all_inbounds_makes_them_once_and_nothing_else() {
     let (touched, cost) = cost(&mut world, |world| world.put(&timeout));
     assert_eq!(touched, Touched::All);
     assert_eq!((cost.generated_inbounds, cost.generated_proxies, cost.generated_outbounds), (1, 0, 0));
-    assert_eq!((cost.encoded_listeners, cost.encoded_endpoints, cost.encoded_secrets), (4, 0, 0));
+    assert_eq!((cost.encoded_listeners, cost.encoded_endpoints, cost.encoded_secrets), (1, 0, 0));
 }
 
 #[test]
-fn outbounds_are_put_together_again_only_if_their_rules_or_endpoints_change() {
+fn outbounds_are_put_together_again_only_if_their_rules_change() {
     let timeout = |name: &str, spec: Value| json!({"type": "MeshTimeout", "name": name, "spec": spec});
     let to = |time: &str| json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"idleTimeout": time}}]});
     let mut world = World::new(&mesh());
@@ -222,7 +206,7 @@ fn outbounds_are_put_together_again_only_if_their_rules_or_endpoints_change() {
         (timeout("outbounds", to("3s")), true),
         (timeout("more", to("4s")), true),
         (timeout("more", json!({"rules": [{"default": {"idleTimeout": "5s"}}]})), true),
-        (dataplane("backend", "10.0.1.2"), true),
+        (dataplane("backend", "10.0.1.2"), false),
     ] {
         let (_, cost) = cost(&mut world, |world| world.put(&change));
         assert_eq!(cost.assembled_outbounds > 0, is_assembled, "{change}");
@@ -273,24 +257,6 @@ fn who_cannot_reach_a_service_is_not_touched_by_it() {
     assert_eq!(world.names("web", ResourceType::Endpoint), [BACKEND]);
     let touched = world.put(&dataplane("db", "10.0.2.9"));
     assert!(touched.contains("web-2") && !touched.contains("web"));
-}
-
-#[test]
-fn endpoints_have_a_new_version_when_their_cluster_changes() {
-    let mut world = World::new(&mesh());
-    let version = |world: &mut World| {
-        let config = world.config("web").unwrap();
-        let endpoints = config.get(ResourceType::Endpoint, BACKEND).unwrap();
-        (endpoints.version, endpoints.resource.hash)
-    };
-    let before = version(&mut world);
-    let timeout = json!({"type": "MeshTimeout", "name": "t", "spec": {"to": [{
-        "targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": "3s"},
-    }]}});
-    world.put(&timeout);
-    let after = version(&mut world);
-    assert_eq!(before.1, after.1);
-    assert_ne!(before.0, after.0);
 }
 
 #[test]

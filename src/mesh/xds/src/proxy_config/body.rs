@@ -1,64 +1,127 @@
-//! The bytes of an encoded resource. With access logs or tracing each proxy has its own listeners. Their routes can have megabytes,
-//! and are still shared.
+//! The bytes of an encoded resource. Proxies share them, and what differs by proxy is filled in while they are written.
 
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use prost::encoding::{encode_varint, encoded_len_varint};
 
-/// Bytes whose middle can be shared with others.
-#[derive(Clone, Default, Eq)]
+use super::values::{Placeholder, ProxyValues, ProxyVariable};
+
+/// An encoded protobuf message.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Body {
-    start: Bytes,
-    rest: Option<Arc<Rest>>,
+    shared: Bytes,
+    /// `None` if `shared` has no placeholders.
+    template: Option<Arc<Template>>,
+    /// Further top-level fields. Protobuf allows fields in any order.
+    own: Bytes,
 }
 
 #[derive(PartialEq, Eq)]
-struct Rest {
-    shared: Arc<Bytes>,
-    end: Bytes,
+struct Template {
+    segments: Box<[Segment]>,
+    variables: Box<[ProxyVariable]>,
+}
+
+/// A part of a message with placeholders.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Segment {
+    /// These bytes of the message.
+    Literal(Range<usize>),
+    /// A value of the proxy.
+    Value(Placeholder),
+    /// A string or nested message, preceded by its length, which depends on the values.
+    Delimited(Box<[Segment]>),
+}
+
+/// Receives the bytes of a [`Body`] in their order.
+pub trait BodySink {
+    /// Appends bytes.
+    fn copy(&mut self, bytes: &[u8]);
+
+    /// Appends a range of shared bytes. It can have megabytes, so a sink may keep a reference instead of a copy.
+    fn share(&mut self, bytes: &Bytes, range: Range<usize>) {
+        self.copy(&bytes[range]);
+    }
+}
+
+impl BodySink for Vec<u8> {
+    fn copy(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
 }
 
 impl Body {
-    /// A copy of `bytes`. `share` returns the same bytes as it gets, which are those in `range`.
-    pub(crate) fn sharing(bytes: &[u8], range: Range<usize>, share: impl FnOnce(&[u8]) -> Arc<Bytes>) -> Self {
-        let [start, end] = [&bytes[..range.start], &bytes[range.end..]].map(Bytes::copy_from_slice);
-        Self { start, rest: Some(Arc::new(Rest { shared: share(&bytes[range]), end })) }
+    /// A message with placeholders. `variables` are the distinct ones of the segments.
+    pub(crate) fn template(bytes: Vec<u8>, segments: Box<[Segment]>, variables: Box<[ProxyVariable]>) -> Self {
+        Self { template: Some(Arc::new(Template { segments, variables })), ..Self::from(bytes) }
     }
 
-    /// All bytes in their order, without a copy.
-    pub fn pieces(&self) -> impl Iterator<Item = &Bytes> {
-        std::iter::once(&self.start).chain(self.rest.iter().flat_map(|rest| [&*rest.shared, &rest.end]))
+    /// The same message with these encoded fields, without a copy.
+    pub(crate) fn with_fields(&self, own: Bytes) -> Self {
+        Self { own, ..self.clone() }
     }
 
-    /// All bytes. They are copied if some are shared.
+    /// The variables for which it has placeholders.
+    pub(super) fn variables(&self) -> &[ProxyVariable] {
+        self.template.as_ref().map_or(&[], |template| &template.variables)
+    }
+
+    /// The message with its placeholders. See [`super::ProxyResource::bytes`] for what a proxy gets.
     pub fn bytes(&self) -> Cow<'_, [u8]> {
-        match &self.rest {
-            None => Cow::Borrowed(&self.start),
-            Some(rest) => Cow::Owned([&self.start[..], &rest.shared, &rest.end].concat()),
+        if self.own.is_empty() {
+            Cow::Borrowed(&self.shared)
+        } else {
+            Cow::Owned([&self.shared[..], &self.own].concat())
         }
     }
 
-    pub fn len(&self) -> usize {
-        self.start.len() + self.rest.as_ref().map_or(0, |rest| rest.shared.len() + rest.end.len())
+    /// The number of bytes that [`Self::write`] writes.
+    pub fn len(&self, values: &ProxyValues) -> usize {
+        self.template.as_ref().map_or(self.shared.len(), |template| len(&template.segments, values)) + self.own.len()
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
+    /// Appends the message for the proxy with these values.
+    pub fn write(&self, values: &ProxyValues, sink: &mut impl BodySink) {
+        match &self.template {
+            Some(template) => self.write_segments(&template.segments, values, sink),
+            None => sink.share(&self.shared, 0..self.shared.len()),
+        }
+        sink.copy(&self.own);
     }
+
+    fn write_segments(&self, segments: &[Segment], values: &ProxyValues, sink: &mut impl BodySink) {
+        for segment in segments {
+            match segment {
+                Segment::Literal(range) => sink.share(&self.shared, range.clone()),
+                Segment::Value(placeholder) => sink.copy(values.get(*placeholder)),
+                Segment::Delimited(inner) => {
+                    let (len, mut varint) = (len(inner, values) as u64, [0; 10]);
+                    encode_varint(len, &mut &mut varint[..]);
+                    sink.copy(&varint[..encoded_len_varint(len)]);
+                    self.write_segments(inner, values, sink);
+                }
+            }
+        }
+    }
+}
+
+fn len(segments: &[Segment], values: &ProxyValues) -> usize {
+    let of_segment = |segment: &Segment| match segment {
+        Segment::Literal(range) => range.len(),
+        Segment::Value(placeholder) => values.get(*placeholder).len(),
+        Segment::Delimited(inner) => {
+            let content = len(inner, values);
+            encoded_len_varint(content as u64) + content
+        }
+    };
+    segments.iter().map(of_segment).sum()
 }
 
 impl<T: Into<Bytes>> From<T> for Body {
     fn from(bytes: T) -> Self {
-        Self { start: bytes.into(), rest: None }
-    }
-}
-
-/// It does not matter which bytes are shared.
-impl PartialEq for Body {
-    fn eq(&self, other: &Self) -> bool {
-        (&self.start, &self.rest) == (&other.start, &other.rest)
-            || self.len() == other.len() && self.bytes() == other.bytes()
+        Self { shared: bytes.into(), ..Self::default() }
     }
 }

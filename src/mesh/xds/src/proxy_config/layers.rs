@@ -5,23 +5,24 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use super::{VersionedResource, memory};
+use super::{ProxyResource, ProxyValues, VersionedResource, memory};
 
 /// An immutable list of resources of one type, ordered by unique name. Clones share the data.
 ///
 /// Most lists are empty. These are `None`: all threads would compete for the reference count of an empty `Arc`.
 #[derive(Clone, Debug, Default)]
-pub struct Layer(pub(crate) Option<Arc<LayerData>>);
+pub struct Layer(Option<Arc<LayerData>>);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct LayerData {
+struct LayerData {
     /// The sum for all entries, computed once for all proxies that share them.
     estimated_memory: usize,
-    pub(crate) entries: Box<[VersionedResource]>,
+    entries: Box<[VersionedResource]>,
 }
 
 impl Layer {
-    fn of_ordered(entries: Vec<VersionedResource>) -> Self {
+    /// The entries must be ordered by their unique names.
+    pub(crate) fn of_ordered(entries: Vec<VersionedResource>) -> Self {
         let estimated_memory = entries.iter().map(|entry| memory::estimate(&entry.resource)).sum();
         Self((!entries.is_empty()).then(|| Arc::new(LayerData { estimated_memory, entries: entries.into() })))
     }
@@ -95,29 +96,46 @@ impl FromIterator<VersionedResource> for Layer {
 }
 
 /// Number of layers in a configuration.
-pub const LAYERS: usize = 5;
+const LAYERS: usize = 6;
 
 /// All resources of one type. If several layers have the same name, the first one wins.
 #[derive(Clone, Default)]
-pub struct TypeConfig([Layer; LAYERS]);
+pub struct TypeConfig {
+    layers: [Layer; LAYERS],
+    /// `None` for a type without placeholders.
+    values: Option<Arc<ProxyValues>>,
+}
 
 impl TypeConfig {
-    pub fn new(layers: [Layer; LAYERS]) -> Self {
-        Self(layers)
+    /// Takes one layer for each part of a configuration, or fewer.
+    pub(crate) fn new<'a>(layers: impl IntoIterator<Item = &'a Layer>) -> Self {
+        let mut config = Self::default();
+        layers.into_iter().enumerate().for_each(|(at, layer)| config.layers[at].clone_from(layer));
+        config
+    }
+
+    /// The same for the proxy with these values.
+    pub(crate) fn with_values(self, values: &Arc<ProxyValues>) -> Self {
+        Self { values: Some(Arc::clone(values)), ..self }
+    }
+
+    /// The values for the placeholders in the resources.
+    pub fn values(&self) -> &Arc<ProxyValues> {
+        self.values.as_ref().unwrap_or_else(|| ProxyValues::none())
     }
 
     /// The resource of this name.
-    pub fn get(&self, name: &str) -> Option<&VersionedResource> {
-        self.0.iter().find_map(|layer| layer.get(name))
+    pub fn get(&self, name: &str) -> Option<ProxyResource<'_>> {
+        Some(self.layers.iter().find_map(|layer| layer.get(name))?.for_proxy(self.values()))
     }
 
     pub(super) fn estimated_memory(&self) -> usize {
-        self.0.iter().flat_map(|layer| &layer.0).map(|data| data.estimated_memory).sum()
+        self.layers.iter().flat_map(|layer| &layer.0).map(|data| data.estimated_memory).sum()
     }
 
     /// The same as [`Self::get`] for names in ascending order. Neighbours need no search.
-    pub(crate) fn get_in_order<'a>(&'a self) -> impl FnMut(&str) -> Option<&'a VersionedResource> {
-        let mut layers = self.0.each_ref().map(Layer::entries);
+    pub(crate) fn get_in_order<'a>(&'a self) -> impl FnMut(&str) -> Option<ProxyResource<'a>> {
+        let mut layers = self.layers.each_ref().map(Layer::entries);
         move |name| {
             layers.iter_mut().find_map(|rest| {
                 if *rest.first()?.resource.name < *name {
@@ -125,34 +143,37 @@ impl TypeConfig {
                 }
                 let (found, after) = rest.split_first().filter(|(entry, _)| *entry.resource.name == *name)?;
                 *rest = after;
-                Some(found)
+                Some(found.for_proxy(self.values()))
             })
         }
     }
 
     /// All resources, ordered by name.
-    pub fn iter(&self) -> impl Iterator<Item = &VersionedResource> {
-        let last_first = self.0.iter().rev().flat_map(Layer::entries);
-        last_first.map(|entry| (&entry.resource.name, entry)).collect::<BTreeMap<_, _>>().into_values()
+    pub fn iter(&self) -> impl Iterator<Item = ProxyResource<'_>> {
+        let last_first = self.layers.iter().rev().flat_map(Layer::entries);
+        last_first
+            .map(|entry| (&entry.resource.name, entry.for_proxy(self.values())))
+            .collect::<BTreeMap<_, _>>()
+            .into_values()
     }
 
     /// Takes equal layers from `former`, so that later comparisons are cheap.
     #[must_use]
     pub(crate) fn or_same(self, former: &Self) -> Self {
-        let mut layers = self.0;
-        for (layer, former) in layers.iter_mut().zip(&former.0) {
+        let mut layers = self.layers;
+        for (layer, former) in layers.iter_mut().zip(&former.layers) {
             layer.reuse(former);
         }
-        Self(layers)
+        Self { layers, values: self.values }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.iter().all(|layer| layer.entries().is_empty())
+        self.layers.iter().all(|layer| layer.entries().is_empty())
     }
 
     /// Whether both have the same lists. Does not compare resources.
     pub fn is_same(&self, other: &Self) -> bool {
-        self.0.iter().zip(&other.0).all(|(a, b)| a.is_same(b))
+        self.layers.iter().zip(&other.layers).all(|(a, b)| a.is_same(b)) && self.values == other.values
     }
 
     /// Names whose version differs, or that only one of both has, in order.
@@ -163,11 +184,15 @@ impl TypeConfig {
         names
     }
 
-    /// The [`Self::differences`], and the names of resources that are equal but moved to another layer.
+    /// The [`Self::differences`], and the names of resources that are equal but have moved to another layer, or have placeholders.
     pub(crate) fn listed_differently<'a>(&'a self, other: &'a Self) -> Vec<&'a Arc<str>> {
         let mut names = Vec::new();
-        for (ours, theirs) in self.0.iter().zip(&other.0) {
+        for (ours, theirs) in self.layers.iter().zip(&other.layers) {
             ours.compare(theirs, |name| names.push(name));
+        }
+        if self.values != other.values {
+            let resources = self.layers.iter().flat_map(Layer::entries).map(|entry| &entry.resource);
+            names.extend(resources.filter(|it| !it.body.variables().is_empty()).map(|it| &it.name));
         }
         names.sort();
         names.dedup();
@@ -191,9 +216,7 @@ impl fmt::Debug for TypeConfig {
 
 impl FromIterator<VersionedResource> for TypeConfig {
     fn from_iter<I: IntoIterator<Item = VersionedResource>>(entries: I) -> Self {
-        let mut layers = <[Layer; LAYERS]>::default();
-        layers[0] = entries.into_iter().collect();
-        Self(layers)
+        Self::new([&entries.into_iter().collect()])
     }
 }
 
@@ -217,13 +240,13 @@ mod tests {
     }
 
     fn config() -> impl Strategy<Value = TypeConfig> {
-        [layer(), layer(), layer(), layer(), layer()].prop_map(TypeConfig::new)
+        [layer(), layer(), layer(), layer(), layer()].prop_map(|layers| TypeConfig::new(&layers))
     }
 
     /// The expected content, as a map filled layer by layer.
     fn flat(config: &TypeConfig) -> BTreeMap<Arc<str>, ContentHash> {
         let mut all = BTreeMap::new();
-        for entry in config.0.iter().flat_map(Layer::entries) {
+        for entry in config.layers.iter().flat_map(Layer::entries) {
             all.entry(Arc::clone(&entry.resource.name)).or_insert(entry.version);
         }
         all
@@ -257,7 +280,7 @@ mod tests {
             let mut b = b;
             for (at, shares) in shares.into_iter().enumerate() {
                 if shares {
-                    b.0[at] = a.0[at].clone();
+                    b.layers[at] = a.layers[at].clone();
                 }
             }
             let (in_a, in_b) = (flat(&a), flat(&b));

@@ -1,9 +1,9 @@
 //! A rough estimate of the memory that a configuration needs in Envoy. It only warns, and never changes a configuration.
 //!
 //! Calibrated with Envoy 1.40 and two worker threads: a sidecar with mTLS and 1,500 HTTP ports of two Pods each needs
-//! 325 MiB, and about 400 MiB with health checks. Connections come on top.
+//! 240 MiB, and about 300 MiB with health checks. Connections, and the statistics of the clusters that are called, come on top.
 
-use super::{EncodedResource, ProxyConfig, ResourceType, TypeConfig};
+use super::{EncodedResource, ProxyConfig, ProxyValues, ResourceType, TypeConfig};
 use crate::bootstrap::ProxyMetadata;
 use crate::encode::has_health_checks;
 
@@ -16,13 +16,13 @@ const STEP_MIB: usize = 32;
 
 pub(super) fn estimate(resource: &EncodedResource) -> usize {
     let (fixed, per_encoded_byte) = match resource.ty {
-        ResourceType::Listener => (32 << 10, 8),
-        ResourceType::Cluster if has_health_checks(&resource.body.bytes()) => (168 << 10, 8),
-        ResourceType::Cluster => (104 << 10, 8),
-        ResourceType::Endpoint => (0, 24),
+        ResourceType::Listener => (56 << 10, 8),
+        ResourceType::Cluster if has_health_checks(&resource.body.bytes()) => (108 << 10, 8),
+        ResourceType::Cluster => (68 << 10, 8),
+        ResourceType::Endpoint => (0, 48),
         ResourceType::Route | ResourceType::Secret => (0, 8),
     };
-    fixed + per_encoded_byte * resource.body.len()
+    fixed + per_encoded_byte * resource.body.len(ProxyValues::none())
 }
 
 impl ProxyConfig {

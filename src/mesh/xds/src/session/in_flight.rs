@@ -116,6 +116,13 @@ impl InFlight {
         self.0.iter().any(|sent| !sent.is_overdue() && sent.upserts().next().is_some())
     }
 
+    /// The same for resources of which the proxy may have no version yet.
+    pub(super) fn is_waited_for_new(&self) -> bool {
+        let is_version = |has| matches!(has, ProxyHas::Version(_));
+        let mut changes = self.0.iter().filter(|sent| !sent.is_overdue()).flat_map(|sent| &sent.changes);
+        changes.any(|change| is_version(change.after) && !is_version(change.before))
+    }
+
     /// Whether [`Self::stop_waiting`] would change anything.
     pub(super) fn may_become_overdue(&self) -> bool {
         self.0.iter().any(|sent| !sent.is_overdue()) || self.has_warming_batch()

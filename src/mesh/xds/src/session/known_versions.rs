@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::proxy_config::{ContentHash, TypeConfig, VersionedResource};
+use crate::proxy_config::{ContentHash, ProxyResource, TypeConfig};
 
 /// What a proxy has of one resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(super) enum ProxyHas {
 }
 
 impl ProxyHas {
-    fn of(entry: Option<&VersionedResource>) -> Self {
+    fn of(entry: Option<ProxyResource<'_>>) -> Self {
         entry.map_or(Self::Nothing, |entry| Self::Version(entry.version))
     }
 }
@@ -44,6 +44,11 @@ impl KnownVersions {
         } else {
             self.except.insert(Arc::clone(name), has);
         }
+    }
+
+    /// Records that the proxy has a resource as the configuration has it, and returns what it had before.
+    pub(super) fn catch_up(&mut self, name: &str) -> ProxyHas {
+        self.except.remove(name).unwrap_or_else(|| wanted(&self.base, name))
     }
 
     /// Records that the proxy has exactly these resources; `None` is an unknown version.
@@ -107,7 +112,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::proxy_config::{EncodedResource, ResourceType};
+    use crate::proxy_config::{EncodedResource, ResourceType, VersionedResource};
 
     fn entry((name, version): (u8, u64)) -> VersionedResource {
         let resource = EncodedResource {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::proxy_config::{ContentHash, ResourceType, VersionedResource};
+use crate::proxy_config::{ContentHash, ProxyValues, ResourceType, VersionedResource};
 
 /// Number of a response within its stream. On the wire it is decimal text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,8 +64,11 @@ pub struct DeltaResponse {
     pub nonce: Nonce,
     /// The revision of the configuration.
     pub revision: u64,
-    /// New and changed resources, ordered by name. Listeners that take over the address of a removed one come first.
+    /// New and changed resources, ordered by name. Listeners that take over the address of a removed one come first, then
+    /// those with permissions.
     pub upserts: Vec<VersionedResource>,
+    /// The values for their placeholders.
+    pub values: Arc<ProxyValues>,
     /// Names of removed resources, ordered.
     pub removals: Vec<Arc<str>>,
 }

@@ -43,6 +43,11 @@ impl Subscription {
         }
     }
 
+    /// Replaces each name by an equal one.
+    pub(super) fn share_names(&mut self, shared: impl Fn(&Arc<str>) -> Arc<str>) {
+        self.names = self.names.iter().map(shared).collect();
+    }
+
     /// Whether this name is included.
     pub(super) fn wants(&self, name: &str) -> bool {
         self.wildcard || self.names.contains(name)

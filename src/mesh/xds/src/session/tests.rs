@@ -1,6 +1,7 @@
 //! The corners of the protocol, one by one; `simulation` meets them in any order.
 
 mod corners;
+mod large_changes;
 mod order;
 mod simulation;
 

@@ -6,9 +6,9 @@ mod next_response;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use next_response::Difference;
 pub(super) use next_response::Part;
 
+use super::due::Due;
 use super::in_flight::InFlight;
 use super::known_versions::{KnownVersions, ProxyHas};
 use super::message::{DeltaRequest, Rejection, RequestKind, RevisionRange, and_then};
@@ -47,7 +47,9 @@ pub(super) struct TypeState {
     rejected: BTreeMap<Arc<str>, Refused>,
     suspects: Suspects,
     /// The difference between configuration and proxy; `None` when it must be computed again.
-    difference: Option<Difference>,
+    difference: Option<Due>,
+    /// The end of the last batch, if it left replacements for the next one.
+    last_replaced: Option<Arc<str>>,
     /// The proxy has accepted or rejected all changes up to this revision.
     answered: u64,
 }
@@ -68,6 +70,7 @@ impl TypeState {
             rejected: BTreeMap::new(),
             suspects: Suspects::default(),
             difference: None,
+            last_replaced: None,
             answered: 0,
         }
     }
@@ -76,9 +79,17 @@ impl TypeState {
         self.opened
     }
 
-    /// Whether a response is unanswered.
-    pub(super) fn is_in_flight(&self) -> bool {
-        !self.in_flight.is_empty()
+    /// The version of a resource that the proxy has if it accepts all unanswered responses.
+    pub(super) fn version(&self, name: &str) -> Option<ContentHash> {
+        match self.known.get(name) {
+            ProxyHas::Version(version) => Some(version),
+            ProxyHas::Nothing | ProxyHas::UnknownVersion => None,
+        }
+    }
+
+    /// Whether a response is unanswered, or [`Self::settle`] has found new versions to send.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.in_flight.is_empty() || self.difference.as_ref().is_some_and(|due| due.upserts_len() > 0)
     }
 
     /// The unanswered responses.
@@ -138,6 +149,10 @@ impl TypeState {
     pub(super) fn config_changed(&mut self, former: &TypeConfig, config: &TypeConfig, span: RevisionRange) {
         self.difference = None;
         self.known.compare_with(config);
+        if former.is_empty() {
+            // A proxy that reconnects subscribes before it has a configuration.
+            self.subscription.share_names(|name| self.known.shared_name(name));
+        }
         let wants = |config: &TypeConfig, name: &str, version| config.get(name).is_some_and(|e| e.version == version);
         self.suspects.retain(|name, version| wants(config, name, version));
         let is_back = |name: &str, version| wants(config, name, version) && !wants(former, name, version);
@@ -167,7 +182,7 @@ impl TypeState {
         } else {
             self.resubscribe(&request.subscribe);
         }
-        self.unsubscribe(&request.unsubscribe);
+        self.unsubscribe(&request.unsubscribe, wanted_all || first);
         self.take_answer(request)
     }
 
@@ -236,7 +251,7 @@ impl TypeState {
         self.difference = None;
     }
 
-    fn unsubscribe(&mut self, names: &[Arc<str>]) {
+    fn unsubscribe(&mut self, names: &[Arc<str>], may_have_others: bool) {
         if names.is_empty() {
             return;
         }
@@ -248,10 +263,12 @@ impl TypeState {
             for name in names.iter().filter(|name| !subscription.names().contains(*name)) {
                 self.known.set(name, ProxyHas::UnknownVersion);
             }
-        } else {
+        } else if may_have_others {
             self.known.retain(|name| subscription.wants(name));
-            self.rejected.retain(|name, _| subscription.wants(name));
+        } else {
+            names.iter().for_each(|name| self.known.set(name, ProxyHas::Nothing));
         }
+        self.rejected.retain(|name, _| subscription.wants(name));
     }
 
     fn take_answer(&mut self, request: &DeltaRequest) -> RequestKind {
@@ -289,7 +306,7 @@ impl TypeState {
         self.heal(config, withholds_removals);
         let due = self.difference(config);
         let removes = !due.removals.is_empty() && !withholds_removals;
-        if !due.upserts.is_empty() || removes || self.owes_answer {
+        if due.upserts_len() > 0 || removes || self.owes_answer {
             return;
         }
         match self.in_flight.last_mut() {

@@ -8,8 +8,8 @@ use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
 use model::{Labels, Resource};
 use policy::label_index::LabelIndex;
-use policy::selection::{Selection, select};
-use policy::{Policy, PolicyRole, ProxySubject};
+use policy::selection::{Selection, required_labels, select};
+use policy::{Policy, ProxySubject};
 
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
@@ -19,8 +19,6 @@ use crate::proxy_config::digest::InputsHash;
 
 /// Label with the display name of a resource.
 const DISPLAY_NAME: &str = "kuma.io/display-name";
-/// Label with the Kubernetes namespace of a resource.
-const NAMESPACE: &str = "k8s.kuma.io/namespace";
 
 /// A parsed Dataplane.
 #[derive(Clone, Debug)]
@@ -137,40 +135,36 @@ impl Dataplanes {
         self.by_label.select(wanted)
     }
 
-    pub(super) fn put(&mut self, entry: Arc<DataplaneEntry>) {
-        self.remove(entry.name());
-        let name = Arc::clone(entry.name());
-        self.by_label.insert(&name, &entry.labels);
-        if entry.has_direct_access() {
-            self.direct_access.insert(Arc::clone(&name));
+    /// Adds, replaces or removes a dataplane. Returns the former one.
+    pub(super) fn set(&mut self, name: &Arc<str>, entry: Option<&Arc<DataplaneEntry>>) -> Option<Arc<DataplaneEntry>> {
+        let gone = match entry {
+            Some(entry) => self.by_name.insert(Arc::clone(name), Arc::clone(entry)),
+            None => self.by_name.remove(name),
+        };
+        if gone.as_ref().map(|gone| &gone.labels) != entry.map(|entry| &entry.labels) {
+            gone.iter().for_each(|gone| self.by_label.remove(name, &gone.labels));
+            entry.iter().for_each(|entry| self.by_label.insert(name, &entry.labels));
         }
-        if entry.spec.is_zone_proxy() {
-            self.zone_proxies.insert(Arc::clone(&name));
+        for (names, is_member) in [
+            (&mut self.direct_access, entry.is_some_and(|entry| entry.has_direct_access())),
+            (&mut self.zone_proxies, entry.is_some_and(|entry| entry.spec.is_zone_proxy())),
+        ] {
+            if is_member {
+                names.insert(Arc::clone(name));
+            } else {
+                names.remove(name);
+            }
         }
-        self.by_name.insert(name, entry);
-    }
-
-    pub(super) fn remove(&mut self, name: &Arc<str>) -> Option<Arc<DataplaneEntry>> {
-        let entry = self.by_name.remove(name)?;
-        self.by_label.remove(name, &entry.labels);
-        self.direct_access.remove(name);
-        self.zone_proxies.remove(name);
-        Some(entry)
+        gone
     }
 
     /// Marks all dataplanes that the top-level `targetRef` of a policy selects.
     pub(super) fn touch_selected(&self, policy: &Policy, touched: &mut Touched) {
         let target = &policy.spec.target_ref;
-        let mut wanted = match target.kind {
-            RefKind::Mesh => Labels::new(),
-            RefKind::Dataplane => target.labels.clone().unwrap_or_default(),
-            _ => return,
-        };
-        if let (PolicyRole::Consumer | PolicyRole::WorkloadOwner, Some(namespace)) =
-            (policy.role, policy.resource.label(NAMESPACE))
-        {
-            wanted.insert(NAMESPACE.to_owned(), namespace.to_owned());
+        if *touched == Touched::All || !matches!(target.kind, RefKind::Mesh | RefKind::Dataplane) {
+            return;
         }
+        let wanted: Labels = required_labels(policy).map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         if wanted.is_empty() && target.section().is_none() {
             *touched = Touched::All;
             return;

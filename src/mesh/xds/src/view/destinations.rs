@@ -53,7 +53,7 @@ pub enum Details {
         selector: MeshServiceSelector,
         /// Whether all of its workloads accept mTLS.
         tls_ready: bool,
-        /// Whether it has a healthy endpoint in its own zone.
+        /// Whether it has a healthy endpoint in its own zone. Always true in this zone, whose endpoints are known.
         available: bool,
         /// SPIFFE IDs of its workloads.
         spiffe_ids: Arc<BTreeSet<String>>,
@@ -87,7 +87,7 @@ impl Destination {
             key: resource.key.clone(),
             kri: Kri::of(resource),
             labels: labels_of(resource),
-            is_local: matches!(resource.label("kuma.io/origin"), None | Some("" | "zone")),
+            is_local: is_local(resource),
             ports,
             vips: vips.into_iter().filter(|vip| !vip.is_empty()).collect(),
             creation_time: resource.meta.creation_time,
@@ -112,6 +112,10 @@ impl Destination {
     pub fn port_kri(&self, port: &Port) -> Kri {
         Kri { section: Arc::clone(&port.section), ..self.kri.clone() }
     }
+}
+
+fn is_local(resource: &Resource) -> bool {
+    matches!(resource.label("kuma.io/origin"), None | Some("" | "zone"))
 }
 
 struct Parts {
@@ -145,7 +149,7 @@ fn service(resource: &Resource) -> Option<Parts> {
             selector: spec.selector.clone(),
             // Until a controller has decided, nothing is sent in plain text.
             tls_ready: status.and_then(|s| s.tls.status.as_ref()).is_none_or(|tls| *tls == TlsStatus::Ready),
-            available: spec.state == ServiceState::Available,
+            available: is_local(resource) || spec.state == ServiceState::Available,
             spiffe_ids: Arc::new(spec.identities.iter().map(|identity| identity.value.clone()).collect()),
         },
     })
@@ -205,6 +209,11 @@ impl Destinations {
     pub(super) fn by_kri(&self, kri: &Kri) -> Option<&Arc<Destination>> {
         let keys = if kri.section.is_empty() { self.by_kri.get(kri) } else { self.by_kri.get(&kri.with_section("")) };
         keys?.get_min().and_then(|key| self.by_key.get(key))
+    }
+
+    /// All destinations with this identifier, which has no section. Usually that is one.
+    pub(super) fn all_by_kri<'a>(&'a self, kri: &Kri) -> impl Iterator<Item = &'a Arc<Destination>> + use<'a> {
+        self.by_kri.get(kri).into_iter().flatten().filter_map(|key| self.get(key))
     }
 
     /// All destinations of a kind, by name.
@@ -288,7 +297,8 @@ impl Destinations {
     }
 }
 
-fn forget<I: Ord + Clone>(index: &mut OrdMap<I, OrdSet<Key>>, at: &I, key: &Key) {
+/// Removes a key from an index.
+pub(super) fn forget<I: Ord + Clone>(index: &mut OrdMap<I, OrdSet<Key>>, at: &I, key: &Key) {
     let Some(keys) = index.get_mut(at) else { return };
     keys.remove(key);
     if keys.is_empty() {

@@ -220,7 +220,7 @@ impl MeshView {
         for member in selected.iter().filter_map(|kri| self.destinations.by_kri(kri)) {
             let Details::Service { available, spiffe_ids, .. } = &member.details else { continue };
             ids.extend(spiffe_ids.iter().cloned());
-            called.extend(self.endpoints_of(&member.key).filter(|_| member.is_local || *available));
+            called.extend(self.endpoints_of(&member.key).filter(|_| *available));
         }
         (called, Arc::new(ids))
     }

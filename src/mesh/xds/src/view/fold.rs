@@ -8,7 +8,6 @@ use model::kinds::config::Config;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::references::authority_secrets;
 use model::{Change, Key, Kind, Kri, Resource, registry};
-use policy::target_ref::service_kind;
 use policy::{Policy, PolicyTargets};
 
 use super::dataplanes::DataplaneEntry;
@@ -17,11 +16,8 @@ use super::endpoints::{DestinationEndpoints, secrets_of};
 use super::identities::{Trust, identity_of, trusted_cas, zone_egresses};
 use super::policies::PolicyChanges;
 use super::scope::ScopeChanges;
-use super::vips::is_headless;
-use super::{MeshView, Touched, ViewSettings};
-
-/// The callers of so many items of changed policies are searched. Beyond that, all proxies that a policy selects are affected.
-const SEARCHES_MAX: usize = 64;
+use super::vips::{addressing, is_headless};
+use super::{MeshView, Touched, ViewSettings, affected};
 
 pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     if let Some(rebuilt) = with_reserved_ranges(before, changes) {
@@ -54,8 +50,10 @@ struct Fold<'a> {
     touched: Touched,
     /// Destinations whose endpoints or identities may have changed.
     stale: BTreeSet<Key>,
-    /// Destinations that changed for their callers: the old and the new one.
-    changed: BTreeMap<Key, Vec<Arc<Destination>>>,
+    /// Destinations that changed for their callers.
+    changed: BTreeSet<Kri>,
+    /// Services, routes and the Mesh, if they changed for the policies that refer to them.
+    targets: BTreeSet<Key>,
     /// They are applied together at the end, because each change sorts all policies of its kind.
     policies: BTreeMap<Kind, PolicyChanges>,
     /// Whether a destination changed, apart from endpoints.
@@ -72,7 +70,8 @@ impl<'a> Fold<'a> {
             view: before.clone(),
             touched: Touched::None,
             stale: BTreeSet::new(),
-            changed: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            targets: BTreeSet::new(),
             policies: BTreeMap::new(),
             has_new_destinations: false,
             are_egresses_stale: false,
@@ -88,7 +87,7 @@ impl<'a> Fold<'a> {
         self.view.invalid.remove(key);
         match key.kind {
             kind if kind == registry::DATAPLANE => self.dataplane(key, after),
-            kind if kind.is_destination => self.destination(key, after, stored.as_ref()),
+            kind if kind.is_destination => self.destination(key, after),
             kind if kind.is_policy => self.policy(key, after, stored.as_ref()),
             kind if kind == registry::MESH_IDENTITY => self.identity(key, after),
             kind if kind == registry::MESH_TRUST => self.trust(key, after),
@@ -109,10 +108,7 @@ impl<'a> Fold<'a> {
                 None
             }
         });
-        let gone = self.view.dataplanes.remove(&key.name);
-        if let Some(entry) = &entry {
-            self.view.dataplanes.put(Arc::clone(entry));
-        }
+        let gone = self.view.dataplanes.set(&key.name, entry.as_ref());
         let is_same = match (&gone, &entry) {
             (Some(gone), Some(entry)) => gone.same(entry),
             (None, None) => true,
@@ -137,11 +133,11 @@ impl<'a> Fold<'a> {
         let headless = self.view.destinations.of_dataplane(&key.name).filter(|service| is_headless(service));
         let headless: Vec<_> = headless.filter_map(|service| self.view.resources.get(&service.key)).cloned().collect();
         for service in &headless {
-            self.destination(&service.key, Some(service), Some(service));
+            self.destination(&service.key, Some(service));
         }
     }
 
-    fn destination(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {
+    fn destination(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
         let read = after.and_then(|resource| match Destination::read(resource) {
             Ok(destination) => Some(Arc::new(self.view.with_confirmed_addresses(destination))),
             Err(why) => {
@@ -149,7 +145,7 @@ impl<'a> Fold<'a> {
                 None
             }
         });
-        self.referable(key, after, stored);
+        self.referable(key, after);
         // Most changes are those of the number of dataplanes in a status.
         if self.view.destinations.get(key) == read.as_ref() {
             return;
@@ -158,31 +154,40 @@ impl<'a> Fold<'a> {
         if let Some(destination) = &read {
             self.view.destinations.put(Arc::clone(destination));
         }
-        self.view.vips = Arc::default();
+        if gone.as_deref().map(addressing) != read.as_deref().map(addressing) {
+            self.view.vips = Arc::default();
+        }
         self.for_scopes.destinations.insert(key.clone());
         self.has_new_destinations = true;
         self.stale.insert(key.clone());
         for destination in [gone, read].into_iter().flatten() {
             self.stale.extend(self.view.destinations.with_member(&destination.kri).cloned());
-            self.changed.entry(key.clone()).or_default().push(destination);
+            self.changed.insert(destination.kri.clone());
         }
     }
 
-    /// Updates the destinations that policies can refer to. Status changes do not matter.
-    fn referable(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {
-        if let (Some(after), Some(stored)) = (after, stored)
-            && after.spec == stored.spec
-            && after.meta.labels == stored.meta.labels
-            && after.meta.creation_time == stored.meta.creation_time
-        {
+    /// Notes a change of something that policies can refer to. Its state, identities and status do not matter.
+    fn referable(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
+        if !after.is_some_and(|after| self.before.policies.destinations().has_equivalent(after)) {
+            self.targets.insert(key.clone());
+            self.has_new_destinations |= key.kind.is_destination;
+        }
+    }
+
+    fn apply_targets(&mut self) {
+        if self.targets.is_empty() {
             return;
         }
-        let mut destinations = PolicyTargets::clone(self.view.policies.destinations());
-        match after {
-            Some(after) => destinations.put(after),
-            None => destinations.remove(key),
+        let mut all = PolicyTargets::clone(self.view.policies.destinations());
+        for key in &self.targets {
+            match self.view.resource(key) {
+                Some(resource) => all.put(resource),
+                None => all.remove(key),
+            }
         }
-        self.view.policies = Arc::new(self.view.policies.with_destinations(destinations));
+        let changed = [self.before, &self.view]
+            .map(|view| PolicyTargets::new(self.targets.iter().filter_map(|key| view.resource(key))));
+        self.view.policies = Arc::new(self.view.policies.with_destinations(all, &changed));
     }
 
     fn policy(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {
@@ -194,7 +199,7 @@ impl<'a> Fold<'a> {
         }
         self.policies.entry(key.kind).or_default().insert(key.clone(), after.cloned());
         if key.kind == registry::MESH_HTTP_ROUTE {
-            self.referable(key, after, stored);
+            self.referable(key, after);
         }
     }
 
@@ -211,7 +216,7 @@ impl<'a> Fold<'a> {
         }
         let policies = &self.view.policies;
         if policies.should_evict() {
-            self.view.policies = Arc::new(policies.with_destinations(PolicyTargets::clone(policies.destinations())));
+            self.view.policies = Arc::new(policies.without_rules());
         }
         changed
     }
@@ -308,15 +313,11 @@ impl<'a> Fold<'a> {
             return;
         }
         self.touched = Touched::All;
-        let mut destinations = PolicyTargets::clone(self.view.policies.destinations());
-        match after {
-            Some(after) => destinations.put(after),
-            None => destinations.remove(&Key::global(registry::MESH, &self.view.mesh)),
-        }
-        self.view.policies = Arc::new(self.view.policies.with_destinations(destinations));
+        self.targets.insert(Key::global(registry::MESH, &self.view.mesh));
     }
 
     fn finish(mut self) -> (MeshView, Touched) {
+        self.apply_targets();
         let policies = self.apply_policies();
         if self.are_egresses_stale {
             let proxies = self.view.dataplanes.zone_proxies();
@@ -328,11 +329,17 @@ impl<'a> Fold<'a> {
             }
         }
         self.refresh_endpoints();
-        self.has_new_destinations |= !self.before.policies.has_same_destinations(&self.view.policies);
-        self.view.cache = self.before.cache.next(self.has_new_destinations);
+        if self.has_new_destinations {
+            self.view.versions.change_ports();
+        }
+        if !self.changed.is_empty() {
+            self.view.versions.change_endpoints(self.changed.iter().cloned().collect());
+        }
+        self.view.cache = self.before.cache.next();
         self.for_scopes.apply(&policies, self.before, &mut self.view, &mut self.touched);
-        self.touch_callers();
-        self.touch_policies(&policies);
+        for view in [self.before, &self.view] {
+            affected::touch(view, &self.changed, &policies, &mut self.touched);
+        }
         (self.view, self.touched)
     }
 
@@ -370,88 +377,8 @@ impl<'a> Fold<'a> {
             self.view.destination_endpoints.get(key).map(clients_see) != Some(clients_see(&resolved));
         let resolved = share(self.view.destination_endpoints.get(key), resolved);
         self.view.destination_endpoints.insert(key.clone(), resolved);
-        self.changed.entry(key.clone()).or_default().push(destination);
+        self.changed.insert(destination.kri.clone());
         true
-    }
-
-    fn touch_callers(&mut self) {
-        if self.touched == Touched::All {
-            return;
-        }
-        let changed: Vec<&Destination> = self.changed.values().flatten().map(|destination| &**destination).collect();
-        for view in [self.before, &self.view] {
-            view.touch_callers(&changed, &mut self.touched);
-            if self.touched == Touched::All {
-                return;
-            }
-            let routes = changed.iter().flat_map(|destination| view.policies.routes_to(&destination.labels)).collect();
-            view.policies.routes(&routes).for_each(|route| view.dataplanes.touch_selected(route, &mut self.touched));
-        }
-        for (listener, is_external) in [(ListenerType::ZoneEgress, true), (ListenerType::ZoneIngress, false)] {
-            if changed.iter().any(|destination| matches!(destination.details, Details::External(_)) == is_external) {
-                self.view.dataplanes.touch_zone_proxies(listener, &mut self.touched);
-            }
-        }
-    }
-
-    fn touch_policies(&mut self, policies: &[Arc<Policy>]) {
-        let mut searches = 0;
-        for policy in policies {
-            if self.touched == Touched::All {
-                return;
-            }
-            let mut selected = Touched::None;
-            self.view.dataplanes.touch_selected(policy, &mut selected);
-            searches += policy.spec.to.len();
-            if searches <= SEARCHES_MAX
-                && let Some(callers) = self.callers_of_targets(policy)
-            {
-                selected = both(selected, callers);
-            }
-            self.touched = std::mem::take(&mut self.touched).or(selected);
-        }
-    }
-
-    /// The callers of the destinations that the policy applies to; `None` when it applies to more than
-    /// destinations, or when routes lead the callers of others there.
-    fn callers_of_targets(&self, policy: &Policy) -> Option<Touched> {
-        let frame = &policy.spec;
-        if !frame.rules.is_empty() || frame.default.is_some() || policy.shadow {
-            return None;
-        }
-        let mut callers = Touched::None;
-        for view in [self.before, &self.view] {
-            let mut keys = BTreeSet::new();
-            for item in &frame.to {
-                let (kind, labels) = (service_kind(&item.target_ref.kind)?, item.target_ref.labels.clone());
-                let found = view.policies.destinations().select(kind, &labels.unwrap_or_default());
-                keys.extend(found.iter().map(|target| target.resource.key.clone()));
-            }
-            let targets: Vec<&Destination> =
-                keys.iter().filter_map(|key| Some(&**view.destinations.get(key)?)).collect();
-            if targets.iter().any(|target| view.policies.routes_to(&target.labels).next().is_some()) {
-                return None;
-            }
-            view.touch_callers(&targets, &mut callers);
-            if !targets.is_empty() {
-                // A zone proxy has filter chains for these destinations, whether it calls them or not.
-                view.dataplanes.touch_zone_proxies(ListenerType::ZoneEgress, &mut callers);
-                view.dataplanes.touch_zone_proxies(ListenerType::ZoneIngress, &mut callers);
-            }
-        }
-        Some(callers)
-    }
-}
-
-/// The proxies that are in both.
-fn both(a: Touched, b: Touched) -> Touched {
-    match (a, b) {
-        (Touched::None, _) | (_, Touched::None) => Touched::None,
-        (Touched::All, other) | (other, Touched::All) => other,
-        (Touched::Some(a), Touched::Some(b)) => {
-            let names: BTreeSet<_> = a.intersection(&b).cloned().collect();
-            if names.is_empty() { Touched::None } else { Touched::Some(names) }
-        }
     }
 }
 

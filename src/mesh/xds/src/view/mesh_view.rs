@@ -9,11 +9,11 @@ use model::kinds::mesh_service::MeshService;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
 use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
-use policy::PolicyTargets;
 
 use super::dataplanes::{DataplaneEntry, Dataplanes};
 use super::destinations::Destinations;
 use super::scope::{AccessTable, ScopeGroups, ServiceAddresses};
+use super::versions::Versions;
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, vips};
 use crate::redact::Redactor;
@@ -33,6 +33,7 @@ pub struct MeshView {
     pub(super) dataplanes: Dataplanes,
     pub(super) destinations: Destinations,
     pub(super) destination_endpoints: OrdMap<Key, DestinationEndpoints>,
+    pub(super) versions: Versions,
     pub(super) identities: Identities,
     pub(super) trusts: OrdMap<Arc<str>, Arc<Trust>>,
     pub(super) trusted_cas: Arc<BTreeMap<String, Vec<String>>>,
@@ -46,25 +47,11 @@ pub struct MeshView {
     /// Computed on first use.
     pub(super) service_addresses: Arc<OnceLock<ServiceAddresses>>,
     /// Virtual addresses of all destinations, computed on first use.
-    pub(super) vips: Arc<OnceLock<vips::Vips>>,
+    pub(super) vips: Arc<OnceLock<vips::Outbounds>>,
     /// The cache that all proxies of the mesh share.
     pub(crate) cache: crate::proxy_builder::MeshCache,
     /// Invalid resources, with the reason. They are ignored.
     pub(super) invalid: OrdMap<Key, String>,
-}
-
-/// Identifies the destinations of a view with their endpoints, and all that policies can refer to.
-#[derive(Debug)]
-pub(crate) struct DestinationsVersion {
-    targets: Arc<PolicyTargets>,
-    endpoints: OrdMap<Key, DestinationEndpoints>,
-}
-
-impl DestinationsVersion {
-    /// Whether nothing has changed between both. Equal content is not enough.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.targets, &other.targets) && self.endpoints.ptr_eq(&other.endpoints)
-    }
 }
 
 impl MeshView {
@@ -76,6 +63,7 @@ impl MeshView {
             dataplanes: Dataplanes::default(),
             destinations: Destinations::default(),
             destination_endpoints: OrdMap::new(),
+            versions: Versions::default(),
             identities: OrdMap::new(),
             trusts: OrdMap::new(),
             trusted_cas: Arc::default(),
@@ -194,11 +182,6 @@ impl MeshView {
         self.destination_endpoints.get(&destination.key)?.port(&port.section)
     }
 
-    pub(crate) fn destinations_version(&self) -> DestinationsVersion {
-        let targets = Arc::clone(self.policies.destinations());
-        DestinationsVersion { targets, endpoints: self.destination_endpoints.clone() }
-    }
-
     /// The MeshIdentity that applies to a dataplane, ready or not.
     pub fn identity_of(&self, dataplane: &DataplaneEntry) -> Option<&Arc<Resource>> {
         identities::identity_of(&self.identities, &dataplane.labels)
@@ -229,7 +212,7 @@ impl MeshView {
     }
 
     /// The virtual addresses and names of all destinations. The pointer changes when any of them changes, or the scope of a proxy.
-    pub(crate) fn vips(&self) -> &Arc<OnceLock<vips::Vips>> {
+    pub(crate) fn vips(&self) -> &Arc<OnceLock<vips::Outbounds>> {
         &self.vips
     }
 

@@ -8,6 +8,7 @@
 //! A view is built by applying all resources to an empty one. A test checks that the order of changes
 //! does not matter.
 
+mod affected;
 mod dataplanes;
 mod destinations;
 mod endpoints;
@@ -22,6 +23,7 @@ mod settings;
 mod tests;
 mod touched;
 mod unapplied;
+mod versions;
 pub(crate) mod vips;
 
 pub use dataplanes::DataplaneEntry;
@@ -29,10 +31,11 @@ pub(crate) use dataplanes::InboundFields;
 pub use destinations::{Destination, Details, Port};
 pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints};
 pub use identities::ZoneEgress;
+pub(crate) use mesh_view::DESTINATION_KINDS;
 pub use mesh_view::MeshView;
-pub(crate) use mesh_view::{DESTINATION_KINDS, DestinationsVersion};
 pub use policies::Policies;
 pub use reachable_backends::{BackendSelector, ReachableBackends};
 pub use settings::{Mode, ViewSettings};
 pub use touched::Touched;
+pub use versions::{EndpointsVersion, PortsVersion};
 pub use vips::Outbounds;

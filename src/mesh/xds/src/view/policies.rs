@@ -1,14 +1,15 @@
 //! The policies of a mesh and their rules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
 use policy::backend::of_route;
 use policy::label_index::SelectorIndex;
-use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ResourceRules, RuleOrigin};
+use policy::target_ref::includes;
+use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ProxyConf, ResourceRules, RuleOrigin};
 
 use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 
@@ -21,40 +22,38 @@ pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;
 /// Hashes of rules, by their target.
 type DigestsByKri = Arc<BTreeMap<Kri, InputsHash>>;
 
-/// Rules with their hash.
-type Digested<R, D> = (Arc<R>, D);
-
-/// Hashes of rules, by their address. The rules are kept, so that an address is never reused.
-#[derive(Debug, Default)]
-struct Digests {
-    to: Mutex<BTreeMap<usize, Digested<ResourceRules, DigestsByKri>>>,
-    inbound: Mutex<BTreeMap<usize, Digested<InboundRules, InputsHash>>>,
-}
+/// A route with the labels of each of its backends.
+type Route = (Arc<Policy>, Arc<[Labels]>);
 
 /// All policies of a mesh and everything that they can refer to. It is immutable: while two views share
 /// it, unchanged dataplanes have the same rules in both.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Policies {
     sets: OrdMap<Kind, Arc<PolicySet>>,
     destinations: Arc<PolicyTargets>,
-    /// Made when first asked for; shared by views in which neither a kind's policies nor what they can
+    /// Made when first asked for; shared by views in which neither a kind's policies nor what they
     /// refer to differ.
     rules_by_kind: BTreeMap<Kind, Arc<OnceLock<MeshRules>>>,
-    digests: Digests,
+    routes: OrdMap<Key, Route>,
     /// Routes, by the labels of their backends.
-    routes: SelectorIndex<Key>,
+    by_backend: SelectorIndex<Key>,
 }
 
 impl Policies {
-    /// The same policies with other destinations.
-    pub(super) fn with_destinations(&self, destinations: PolicyTargets) -> Self {
-        Self {
-            sets: self.sets.clone(),
-            destinations: Arc::new(destinations),
-            rules_by_kind: self.sets.keys().map(|kind| (*kind, Arc::default())).collect(),
-            digests: Digests::default(),
-            routes: self.routes.clone(),
+    /// The same policies with other destinations. `changed` has the old and the new versions of those that differ.
+    pub(super) fn with_destinations(&self, destinations: PolicyTargets, changed: &[PolicyTargets]) -> Self {
+        let mut next = Self { destinations: Arc::new(destinations), ..self.clone() };
+        for (kind, set) in &self.sets {
+            if changed.iter().any(|targets| set.refers_to(targets)) {
+                next.rules_by_kind.insert(*kind, Arc::default());
+            }
         }
+        next
+    }
+
+    /// The same policies, whose rules are built again.
+    pub(super) fn without_rules(&self) -> Self {
+        Self { rules_by_kind: self.sets.keys().map(|kind| (*kind, Arc::default())).collect(), ..self.clone() }
     }
 
     /// The policies after changes of some of one kind, and these policies as they were and are.
@@ -66,28 +65,23 @@ impl Policies {
             Some(set) => (set.with(changes), changed(set)),
             None => (PolicySet::new(kind, changes.values().flatten()), Vec::new()),
         };
-        let (after, mut routes) = (changed(&set), self.routes.clone());
-        for route in &before {
-            backends_of(route).iter().for_each(|labels| routes.remove(&route.resource.key, labels));
+        let (after, mut next) = (changed(&set), self.clone());
+        for (route, backends) in changes.keys().filter_map(|key| next.routes.remove(key)) {
+            backends.iter().for_each(|labels| next.by_backend.remove(&route.resource.key, labels));
         }
-        for route in &after {
-            backends_of(route).iter().for_each(|labels| routes.insert(&route.resource.key, labels));
+        for route in after.iter().filter(|_| ROUTES.contains(&kind)) {
+            let backends = backends_of(route);
+            backends.iter().for_each(|labels| next.by_backend.insert(&route.resource.key, labels));
+            next.routes.insert(route.resource.key.clone(), (Arc::clone(route), backends));
         }
-        let mut sets = self.sets.clone();
         if set.policies().is_empty() && set.invalid().is_empty() {
-            sets.remove(&kind);
+            next.sets.remove(&kind);
+            next.rules_by_kind.remove(&kind);
         } else {
-            sets.insert(kind, Arc::new(set));
+            next.sets.insert(kind, Arc::new(set));
+            next.rules_by_kind.insert(kind, Arc::default());
         }
-        let kept = |other: &Kind| self.rules_by_kind.get(other).filter(|_| *other != kind).cloned().unwrap_or_default();
-        let policies = Self {
-            rules_by_kind: sets.keys().map(|kind| (*kind, kept(kind))).collect(),
-            sets,
-            destinations: Arc::clone(&self.destinations),
-            digests: Digests::default(),
-            routes,
-        };
-        (policies, [before, after].concat())
+        (next, [before, after].concat())
     }
 
     /// See [`MeshRules::should_evict`].
@@ -100,13 +94,9 @@ impl Policies {
         Arc::ptr_eq(&self.destinations, &other.destinations)
     }
 
-    /// Whether unchanged dataplanes have the same rules of this kind in both.
-    pub(crate) fn has_same_book(&self, other: &Self, kind: Kind) -> bool {
-        match (self.rules_by_kind.get(&kind), other.rules_by_kind.get(&kind)) {
-            (Some(kind_rules), Some(other)) => Arc::ptr_eq(kind_rules, other),
-            (None, None) => true,
-            (Some(_), None) | (None, Some(_)) => false,
-        }
+    /// For each kind, a pointer that stays the same while unchanged dataplanes have the same rules of that kind.
+    pub(crate) fn rule_versions(&self) -> &BTreeMap<Kind, Arc<OnceLock<MeshRules>>> {
+        &self.rules_by_kind
     }
 
     /// The policies of a kind; `None` when there are none.
@@ -131,28 +121,41 @@ impl Policies {
         Some(kind_rules.get_or_init(|| MeshRules::new(Arc::clone(set), Arc::clone(&self.destinations))))
     }
 
-    /// The hash of each rule, by its target. Computed once per set of rules.
+    /// The hash of each rule, by its target. It is that of its items. The merged conf is not enough: items are merged again for
+    /// routes, those of producers are restricted, and routes and errors have the names of their policies.
     pub(crate) fn digests(&self, rules: &Arc<ResourceRules>) -> DigestsByKri {
-        let mut digests = self.digests.to.lock().unwrap_or_else(PoisonError::into_inner);
-        let (_, made) = digests
-            .entry(Arc::as_ptr(rules) as usize)
-            .or_insert_with(|| (Arc::clone(rules), Arc::new(rule_digests(rules))));
-        Arc::clone(made)
+        let mut known = BTreeMap::new();
+        let mut of_item = |RuleOrigin { policy, rule_index }: &RuleOrigin| {
+            *known
+                .entry((Arc::as_ptr(policy), *rule_index))
+                .or_insert_with(|| digest(policy.cache_key_of_item(*rule_index)))
+        };
+        Arc::clone(rules.digests(|items| digest(items.iter().map(&mut of_item).collect::<Vec<_>>())))
+    }
+
+    /// A hash of all [`Self::digests`]. Computed once per set of rules.
+    pub(crate) fn to_digest(&self, rules: &Arc<ResourceRules>) -> InputsHash {
+        rules.digest(|| digest(self.digests(rules)))
+    }
+
+    /// A hash of the conf for a whole proxy, and of its policies, which errors name. Computed once per conf.
+    pub(crate) fn proxy_digest(&self, conf: &ProxyConf) -> InputsHash {
+        let policies =
+            conf.origin.iter().map(|it| (&it.resource.key, it.spec.default.as_ref().map(ToString::to_string)));
+        conf.digest(|| digest(policies.collect::<Vec<_>>()))
     }
 
     /// A hash of the rules for an inbound. Computed once per set of rules.
     pub(crate) fn inbound_digest(&self, rules: &Arc<InboundRules>) -> InputsHash {
-        let mut digests = self.digests.inbound.lock().unwrap_or_else(PoisonError::into_inner);
-        let (_, made) = digests.entry(Arc::as_ptr(rules) as usize).or_insert_with(|| {
+        rules.digest(|rules| {
             let mut hasher = InputsHasher::default();
-            for rule in &rules.rules {
+            for rule in rules {
                 let matched = serde_json::to_string(&rule.matched).unwrap_or_default();
                 let origin = rule.origin.policy.cache_key();
                 (matched, rule.conf.value().to_string(), origin, rule.origin.rule_index).hash(&mut hasher);
             }
-            (Arc::clone(rules), hasher.digest())
-        });
-        *made
+            hasher.digest()
+        })
     }
 
     /// The destinations that policies and backends can refer to.
@@ -165,34 +168,16 @@ impl Policies {
     }
 
     /// Routes that may send traffic to a destination with these labels.
-    pub(super) fn routes_to<'a>(&'a self, labels: &'a Labels) -> impl Iterator<Item = &'a Key> {
-        self.routes.candidates(labels)
+    pub(super) fn routes_to<'a>(&'a self, labels: &'a Labels) -> impl Iterator<Item = &'a Arc<Policy>> {
+        let candidates = self.by_backend.candidates(labels).filter_map(|key| self.routes.get(key));
+        candidates
+            .filter(|(_, backends)| backends.iter().any(|wanted| includes(labels, wanted)))
+            .map(|(route, _)| route)
     }
-
-    /// The routes with these keys.
-    pub(super) fn routes<'a>(&'a self, keys: &'a BTreeSet<&Key>) -> impl Iterator<Item = &'a Arc<Policy>> {
-        let sets = ROUTES.iter().filter(|_| !keys.is_empty()).filter_map(|kind| self.sets.get(kind));
-        sets.flat_map(|set| set.policies()).filter(|route| keys.contains(&route.resource.key))
-    }
-}
-
-/// The hash of each rule is that of its items. The merged conf is not enough: items are merged again for routes, those of producers
-/// are restricted, and routes and errors have the names of their policies.
-fn rule_digests(rules: &ResourceRules) -> BTreeMap<Kri, InputsHash> {
-    let mut known = BTreeMap::new();
-    let mut of_item = |RuleOrigin { policy, rule_index }: &RuleOrigin| {
-        *known
-            .entry((Arc::as_ptr(policy), *rule_index))
-            .or_insert_with(|| digest(policy.cache_key_of_item(*rule_index)))
-    };
-    rules
-        .iter()
-        .map(|(kri, rule)| (kri.clone(), digest(rule.origin.iter().map(&mut of_item).collect::<Vec<_>>())))
-        .collect()
 }
 
 /// The labels of all backends of a route.
-fn backends_of(policy: &Policy) -> Vec<Labels> {
-    let items = policy.spec.to.iter().filter(|_| ROUTES.contains(&policy.resource.key.kind));
-    items.flat_map(|item| of_route(&item.conf)).map(|backend| backend.target.labels.unwrap_or_default()).collect()
+fn backends_of(route: &Policy) -> Arc<[Labels]> {
+    let backends = route.spec.to.iter().flat_map(|item| of_route(&item.conf));
+    backends.map(|backend| backend.target.labels.unwrap_or_default()).collect()
 }

@@ -1,6 +1,8 @@
 //! Properties of the fold: whatever changes come, in whatever order, the view is the one that would
 //! be built from what there is, and who is not touched runs what it ran before.
 
+mod cost;
+
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -71,7 +73,7 @@ fn backends() -> Vec<Vec<Value>> {
         vec![dataplane("backend", "10.0.1.1"), dataplane("backend", "10.0.1.2"), backend_down],
         vec![dataplane("db", "10.0.2.1"), dataplane("db", "not-an-address")],
         vec![service("backend", "backend", "241.0.0.1"), backend_tcp, backend_plain, backend_other],
-        vec![service("db", "db", "241.0.0.2")],
+        vec![service("db", "db", "241.0.0.2"), service("db", "db", "")],
         vec![of_pod("backend", "10.0.1.1"), of_pod("backend", "10.0.1.2")],
     ]
 }
@@ -235,11 +237,13 @@ fn every_single_change_gives_scoped_proxies_what_a_rebuild_gives() {
     let mut world = World::new(&first);
     for (resource, variants) in universe.iter().enumerate() {
         for step in (1..=variants.len()).flat_map(|variant| [(resource, variant), (resource, 0)]) {
-            let before = world.config("web");
+            let before = PROXIES.map(|name| world.config(name));
             let touched = take(&mut world, &universe, step);
             assert_eq!(world.view.difference(&world.view.rebuilt()), None, "{step:?}");
             assert!(world.config("web") == world.config_anew("web"), "{step:?}");
-            assert!(touched.contains("web") || world.config("web") == before, "{step:?}");
+            for (name, before) in PROXIES.into_iter().zip(before) {
+                assert!(touched.contains(name) || world.config(name) == before, "{name} {step:?}");
+            }
         }
     }
 }

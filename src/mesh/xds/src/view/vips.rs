@@ -17,12 +17,14 @@ use crate::proxy_config::digest::{InputsHash, digest};
 pub struct Outbounds {
     /// In the order of [`MeshView::destinations`].
     pub list: Arc<Vec<OutboundListener>>,
-    /// Those without a listener, because their address is the proxy's own or has one already. Their DNS names resolve.
+    /// Those without a listener, because their address has one already. Their DNS names resolve.
     pub names_only: Arc<Vec<OutboundListener>>,
     /// Why outbounds are left out.
     pub unapplied: Vec<Unapplied>,
-    /// A hash of the other fields.
+    /// A hash of the fields above.
     pub hash: InputsHash,
+    /// A hash of the DNS names of their destinations, for outbounds at virtual addresses.
+    pub hostnames: InputsHash,
 }
 
 impl Outbounds {
@@ -32,33 +34,7 @@ impl Outbounds {
         unapplied: Vec<Unapplied>,
     ) -> Self {
         let hash = digest((&list, &names_only, &unapplied));
-        Self { list: Arc::new(list), names_only: Arc::new(names_only), unapplied, hash }
-    }
-
-    /// The same without listeners at these addresses.
-    pub(crate) fn without(&self, addresses: &BTreeSet<&str>) -> Self {
-        let is_left_out = |outbound: &OutboundListener| addresses.contains(outbound.address.as_str());
-        if !self.list.iter().any(is_left_out) {
-            return self.clone();
-        }
-        let (mut names_only, list): (Vec<_>, _) = self.list.iter().cloned().partition(is_left_out);
-        names_only.extend_from_slice(&self.names_only);
-        Self::new(list, names_only, self.unapplied.clone())
-    }
-}
-
-/// All destination ports with their virtual addresses.
-#[derive(Debug)]
-pub(crate) struct Vips {
-    all: Outbounds,
-    addresses: BTreeSet<String>,
-}
-
-impl Vips {
-    fn of(view: &MeshView) -> Self {
-        let all = view.one_for_each_address(view.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
-        let addresses = all.list.iter().map(|outbound| outbound.address.clone()).collect();
-        Self { all, addresses }
+        Self { list: Arc::new(list), names_only: Arc::new(names_only), unapplied, hash, hostnames: 0 }
     }
 }
 
@@ -70,6 +46,16 @@ pub(crate) fn vip_outbounds(destination: &Destination, ports: &[Port]) -> impl I
             ..OutboundListener::new(vip, port.number, destination.port_kri(port))
         })
     })
+}
+
+/// All of a destination that decides about the outbounds and the DNS names of proxies.
+pub(super) fn addressing(destination: &Destination) -> impl PartialEq {
+    let Destination { key, kri, labels, is_local, ports, vips, creation_time, hostnames, details } = destination;
+    let pod = match details {
+        Details::Service { selector, .. } => selector.dataplane_ref.as_ref(),
+        Details::External(_) | Details::MultiZone(_) => None,
+    };
+    (key, kri, labels, is_local, ports, vips, creation_time, hostnames, pod)
 }
 
 pub(super) fn is_headless(service: &Destination) -> bool {
@@ -112,11 +98,13 @@ impl MeshView {
             }
         }
         let kept: BTreeSet<_> = owners.into_values().collect();
+        let destinations = list.iter().filter_map(|outbound| self.destination(&outbound.destination));
+        let hostnames = digest(destinations.map(|it| (it.vips.first(), &it.hostnames)).collect::<Vec<_>>());
         let (mut listeners, mut names_only) = (Vec::new(), Vec::new());
         for (index, outbound) in list.into_iter().enumerate() {
             if kept.contains(&index) { listeners.push(outbound) } else { names_only.push(outbound) }
         }
-        Outbounds::new(listeners, names_only, Vec::new())
+        Outbounds { hostnames, ..Outbounds::new(listeners, names_only, Vec::new()) }
     }
 
     /// The known addresses of a proxy's machine. Headless services have them too, also the second one of a dual-stack Pod.
@@ -129,12 +117,9 @@ impl MeshView {
         of_inbounds.chain([entry.spec.address()]).chain(of_services).collect()
     }
 
-    /// The outbounds of a proxy that can call every destination, without those at its own addresses.
-    pub(crate) fn vip_outbounds_without(&self, own: &BTreeSet<&str>) -> Outbounds {
-        let vips = self.vips.get_or_init(|| Vips::of(self));
-        if !own.iter().any(|address| vips.addresses.contains(*address)) {
-            return vips.all.clone();
-        }
-        vips.all.without(own)
+    /// The outbounds of a proxy that can call every destination.
+    pub(crate) fn all_outbounds(&self) -> Outbounds {
+        let all = || self.one_for_each_address(self.destinations().flat_map(|d| vip_outbounds(d, &d.ports)).collect());
+        self.vips.get_or_init(all).clone()
     }
 }

@@ -107,7 +107,7 @@ where
             let mut http2 = builder.http2();
             http2.timer(TokioTimer::new()).keep_alive_interval(Some(ping_interval)).keep_alive_timeout(pong_timeout);
             http2.initial_stream_window_size(windows.0).initial_connection_window_size(windows.1);
-            http2.max_concurrent_streams(streams_max);
+            http2.max_concurrent_streams(streams_max).max_send_buf_size(conf.send_buffer_bytes);
             let service = tower::service_fn(move |request| requests.clone().answer(request));
             let service = TowerToHyperService::new(service);
             let served = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);

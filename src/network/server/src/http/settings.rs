@@ -48,6 +48,8 @@ pub struct Http2Settings {
     pub pong_timeout: Duration,
     /// Flow control windows of a stream and of a connection, in bytes.
     pub windows: (u32, u32),
+    /// How many bytes of a response are taken from its body before the socket has room for them.
+    pub send_buffer_bytes: usize,
     /// Maximum number of open streams of a connection.
     pub streams_max: u32,
     /// The size of the kernel's receive buffers.

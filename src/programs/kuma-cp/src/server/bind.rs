@@ -38,6 +38,7 @@ const PROXIES: Http2Settings = Http2Settings {
     ping_interval: Duration::from_secs(300),
     pong_timeout: Duration::from_secs(15),
     windows: (64 * 1024, 128 * 1024),
+    send_buffer_bytes: 30 * 1024,
     streams_max: 16,
     receive_buffers: ReceiveBuffers::Small,
 };
@@ -47,6 +48,7 @@ const ZONES: Http2Settings = Http2Settings {
     ping_interval: Duration::from_secs(5),
     pong_timeout: Duration::from_secs(10),
     windows: (1024 * 1024, 1024 * 1024),
+    send_buffer_bytes: 400 * 1024,
     streams_max: 64,
     receive_buffers: ReceiveBuffers::Large,
     ..PROXIES
@@ -164,6 +166,8 @@ async fn dataplanes(
         ..context.http_settings("dataplane server", Server::Proxies, versions, conf.graceful_shutdown_timeout)
     };
     let bound = bind(&conf.listener, http).await?;
+    let bound =
+        if std::env::var_os("SAME_THREAD").is_some() { bound.on_runtimes(proxies.runtimes().await) } else { bound };
     let bootstrap = BootstrapService {
         store: Arc::clone(store),
         certificate,

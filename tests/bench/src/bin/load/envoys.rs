@@ -9,8 +9,9 @@ use futures::StreamExt;
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox, Upstream};
 use serde_json::{Value, json};
 
-use crate::measure::percentiles;
-use crate::target::{MESH, identity};
+use crate::figures::percentiles;
+use crate::mesh::MESH;
+use crate::mesh::policies::{identity, timeout};
 
 /// How long a change may take.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -51,11 +52,11 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
     eprintln!("{} Envoys are ready", mesh.clients.len());
     let mut waits = Vec::new();
     for round in 0..flags.rounds {
-        let mut took = mesh.round(round).await.with_context(|| format!("round {round}"))?;
-        eprintln!("round {round}: {}", percentiles(&mut took));
+        let took = mesh.round(round).await.with_context(|| format!("round {round}"))?;
+        eprintln!("round {round}: {}", percentiles(&took));
         waits.extend(took);
     }
-    let results = json!({"envoys": flags.envoys, "rounds": flags.rounds, "wait_ms": percentiles(&mut waits)});
+    let results = json!({"envoys": flags.envoys, "rounds": flags.rounds, "wait_ms": percentiles(&waits)});
     println!("{results:#}");
     Ok(())
 }
@@ -124,17 +125,6 @@ fn permission() -> Value {
         "spec": {"rules": [{"default": {"allow": [
             {"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local"}},
         ]}}]},
-    })
-}
-
-/// A timeout towards every destination, which changes all clusters.
-fn timeout(seconds: usize) -> Value {
-    json!({
-        "type": "MeshTimeout", "mesh": MESH, "name": "connections",
-        "spec": {
-            "targetRef": {"kind": "Mesh"},
-            "to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": format!("{seconds}s")}}],
-        },
     })
 }
 

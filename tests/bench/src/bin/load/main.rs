@@ -1,25 +1,23 @@
-//! The load tool: simulated proxies on real TLS delta streams against a real control plane, and a
-//! bare server that pushes bytes of the same size to the same streams, so that every figure is also
-//! a ratio to what this machine can do at all in that run.
+//! The load tool: measures a real control plane with simulated proxies, real Envoys or simulated zones.
 
-mod changes;
+mod compare;
 mod envoys;
-mod fleet;
-mod floor;
-mod measure;
+mod figures;
+mod mesh;
 mod plan;
-mod proxy;
+mod proxies;
 mod run;
 mod scenarios;
+mod sidecar;
 mod target;
-mod tls;
 mod usage;
 mod zones;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::{Parser, Subcommand};
+use tokio::signal::unix::{SignalKind, signal};
 
-/// Measures a control plane under many proxies. Results are JSON on standard output.
+/// Measures a control plane. Results go to standard output, progress to standard error.
 #[derive(Debug, Parser)]
 #[command(name = "load")]
 struct Cli {
@@ -29,24 +27,37 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Starts a control plane, connects proxies and runs scenarios
-    Run(plan::Plan),
+    /// Starts a control plane, connects simulated proxies and runs scenarios
+    ///
+    /// Times run from the start of the API call to the last ACK. CPU time is that of the control plane, until it is idle
+    /// again. The run fails if a proxy lacks a service or a change, or if a policy is not in effect.
+    Run(run::Flags),
+    /// Runs the scenarios on two versions in turn, and prints medians and ratios
+    Compare(compare::Flags),
+    /// Starts one real sidecar in the production mesh, and measures Envoy's memory and CPU time
+    Sidecar(sidecar::Flags),
     /// Runs real Envoys and measures how long a change takes to reach each of them
     Envoys(envoys::Flags),
     /// Connects simulated zones to a global control plane
     Zones(zones::Flags),
-    /// A minimal server that sends a given number of bytes to all streams
-    Floor(floor::Flags),
 }
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    // An error says that this process has chosen its TLS implementation before.
-    rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-    match Cli::parse().command {
-        Command::Run(plan) => run::run(plan).await,
-        Command::Envoys(flags) => envoys::run(flags).await,
-        Command::Zones(flags) => zones::run(flags).await,
-        Command::Floor(flags) => floor::serve(flags).await,
+    let command = async {
+        match Cli::parse().command {
+            Command::Run(flags) => run::run(flags).await,
+            Command::Compare(flags) => compare::run(flags).await,
+            Command::Sidecar(flags) => sidecar::run(flags).await,
+            Command::Envoys(flags) => envoys::run(flags).await,
+            Command::Zones(flags) => zones::run(flags).await,
+        }
+    };
+    // Dropping the command kills its processes, which do not get our signals.
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        result = command => result,
+        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
+        _ = terminate.recv() => bail!("terminated"),
     }
 }

@@ -1,102 +1,87 @@
-//! What a run does.
+//! The sizes and scenarios of a run.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Result;
-use clap::{Args, ValueEnum};
+use anyhow::{Result, ensure};
+use clap::{Args, ValueEnum, value_parser};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use serde_json::{Value, json};
 
-/// How long anything may take.
-pub(crate) const LIMIT: Duration = Duration::from_secs(180);
+/// How long any step may take.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Descriptors that a process has open beside its proxies' connections.
-const OTHER_FILES: u64 = 1024;
+/// File descriptors that a process needs in addition to one for each proxy.
+const OTHER_FILES: u64 = 512;
 
 /// What to run.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Plan {
-    /// How many proxies connect.
+    /// The kuma-cp to measure [default: the one beside this program]
+    #[arg(long)]
+    pub(crate) program: Option<PathBuf>,
+    /// Number of proxies. All connect at once before the first scenario, with up to 1,000 handshakes at a time
     #[arg(long, default_value_t = 1000)]
     pub(crate) proxies: usize,
-    /// How many services there are; proxies are spread over them.
+    /// Number of services. The proxies are spread over them
     #[arg(long, default_value_t = 100)]
     pub(crate) services: usize,
-    /// How many services each proxy can reach; all when absent.
+    /// Each service may call this many others, and a MeshScope gives it only those [default: it gets all]
     #[arg(long)]
-    pub(crate) reachable: Option<usize>,
-    /// Rounds of each change.
-    #[arg(long, default_value_t = 10)]
-    pub(crate) rounds: usize,
-    /// For how many seconds nothing is done, and for how many proxies come and go.
-    #[arg(long, default_value_t = 10)]
-    pub(crate) seconds: u64,
-    /// How many proxies leave, and as many come, each second while they come and go.
-    #[arg(long, default_value_t = 5)]
-    pub(crate) churn: usize,
-    /// How many more proxies connect in `storm-change`.
-    #[arg(long, default_value_t = 1000)]
-    pub(crate) storm: usize,
-    /// How many more proxies take a second for each response. Figures leave them out.
-    #[arg(long, default_value_t = 0)]
-    pub(crate) slow: usize,
-    /// How many services that no proxy reaches come in `flatness`.
-    #[arg(long, default_value_t = 1000)]
-    pub(crate) unrelated: usize,
-    /// Only these scenarios; all when absent. Connecting is always one.
-    #[arg(long, value_delimiter = ',')]
+    pub(crate) permitted: Option<usize>,
+    /// Store the Dataplanes before the proxies connect, as on Kubernetes [default: each proxy registers its own]
+    #[arg(long)]
+    pub(crate) stored: bool,
+    /// Repetitions of each change, and three times as many of `endpoint` and `permission`. Figures are medians
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
+    pub(crate) rounds: u8,
+    /// Duration of `rolling` and `idle`
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
+    pub(crate) seconds: u16,
+    /// Pods that `rolling` replaces each second
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
+    pub(crate) rate: u16,
+    /// The scenarios. They run in the order of this list
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "endpoint,permission,timeout,overlap,service,permission-one,rolling"
+    )]
     pub(crate) only: Vec<Scenario>,
 }
 
-/// What can be done to a control plane, in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+/// What is done to a control plane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
-    /// Dataplanes are written over the API
-    Register,
-    /// Nothing happens
+    /// Nothing but connecting, which every run begins with
+    Connect,
+    /// Nothing changes
     Idle,
-    /// A policy on the inbounds of all
-    PolicyAll,
-    /// A policy on all that is called
-    PolicyOutbounds,
-    /// An endpoint of a service that all call moves
+    /// An instance of one service gets another address
     Endpoint,
-    /// A policy on the inbounds of one service
-    PolicyOne,
-    /// A service comes and goes
+    /// A mesh-wide MeshTrafficPermission allows another client, which changes every inbound
+    Permission,
+    /// A mesh-wide MeshTimeout changes the connect timeout of every cluster
+    Timeout,
+    /// `endpoint` and `permission`, as soon as the API has accepted `timeout`
+    Overlap,
+    /// A MeshService is created
     Service,
-    /// Services that nobody calls come, and an endpoint moves as before
-    Flatness,
-    /// Proxies come and go while an endpoint moves
-    Churn,
-    /// Many more proxies connect at once while an endpoint moves
-    StormChange,
-    /// The authority of all identities is made anew
+    /// One service permits another caller
+    PermissionOne,
+    /// The certificate authority is replaced
     Rotation,
-    /// The control plane restarts
+    /// The control plane restarts, and all proxies reconnect
     Reconnect,
-    /// The same bytes from the bare server
-    Floor,
+    /// New Pods start at a fixed rate, and an old one is deleted whenever a new one is configured
+    Rolling,
 }
 
 impl Plan {
-    /// Whether a scenario is wanted. Flatness makes sense only where not all is reachable.
-    pub(crate) fn has(&self, scenario: Scenario) -> bool {
-        if self.only.is_empty() {
-            scenario != Scenario::Flatness || self.reachable.is_some()
-        } else {
-            self.only.contains(&scenario)
-        }
-    }
-
-    /// Raises the limit of open files, here and for the control plane, which inherits it.
-    pub(crate) fn raise_file_limit(&self) -> Result<Value> {
-        let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
-        let needed = u64::try_from(self.proxies + self.storm + self.slow)? + OTHER_FILES;
-        anyhow::ensure!(hard >= needed, "the limit of open files is {hard}, {needed} are needed: raise `ulimit -Hn`");
-        if soft < needed {
-            setrlimit(Resource::RLIMIT_NOFILE, needed, hard)?;
-        }
-        Ok(json!({"needed": needed, "soft": soft.max(needed), "hard": hard}))
+    /// Raises the limit of open files, also for the control plane, which inherits it.
+    pub(crate) fn raise_file_limit(&self) -> Result<()> {
+        let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+        let needed = u64::try_from(self.proxies)? + OTHER_FILES;
+        ensure!(hard >= needed, "the limit of open files is {hard}, {needed} are needed: raise `ulimit -Hn`");
+        Ok(setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?)
     }
 }

@@ -18,8 +18,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zones::zone::{AdminPage, ConfigQuestion, GlobalStatus, GlobalTrust, ZoneAnswers, ZoneFacts, ZoneSettings};
 
-use crate::measure::percentiles;
-use crate::target::{MESH, address, dataplane, workload};
+use crate::figures::percentiles;
+use crate::mesh::{MESH, address, bare_dataplane, workload};
 use crate::usage::Usage;
 
 /// How long anything may take.
@@ -109,15 +109,16 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
     for round in 0..flags.rounds {
         waits.extend(round_trip(&global, &zones, round).await.with_context(|| format!("round {round}"))?);
     }
-    let policy = percentiles(&mut waits);
+    let policy = percentiles(&waits);
     eprintln!("a policy is in all zones after {policy}");
     let quiet = Usage::of(pid)?;
     tokio::time::sleep(Duration::from_secs(flags.seconds)).await;
-    let idle = Usage::of(pid)?.cpu_s_since(quiet) / flags.seconds as f64 * 100.0;
+    let idle = Usage::of(pid)?.cpu_since(&quiet).as_secs_f64() / flags.seconds as f64 * 100.0;
     stop.cancel();
     let results = json!({
         "zones": flags.zones, "dataplanes": all, "services": services,
-        "sync_ms": sync.as_millis() as u64, "sync": after.since(before), "policy_ms": policy, "idle_cpu_percent": idle,
+        "sync_ms": sync.as_millis() as u64, "policy_ms": policy, "idle_cpu_percent": idle,
+        "sync": {"cpu_s": after.cpu_since(&before).as_secs_f64(), "rss_mib": after.rss_mib.round()},
     });
     println!("{results:#}");
     Ok(())
@@ -157,7 +158,7 @@ impl SimulatedZone {
         let mut txn = Txn::new();
         for at in 0..flags.dataplanes {
             let own = format!("dataplane-{at}");
-            let resource = dataplane(&own, at % flags.services, &address(number * flags.dataplanes + at), None);
+            let resource = bare_dataplane(&own, at % flags.services, &address(number * flags.dataplanes + at));
             txn = txn.put(Key::new(DATAPLANE, MESH, &own), labels(&own), decode(DATAPLANE, resource)?);
         }
         for at in 0..flags.services {

@@ -39,7 +39,7 @@ pub fn generate(listener: &ZoneListener, destinations: &[IngressDestination]) ->
         set.add_cluster(ClusterResource::new(Origin::Ingress, cluster));
         set.add_endpoints(EndpointsResource {
             origin: Origin::Ingress,
-            destination: None,
+            destination: Some(destination.kri.clone()),
             endpoints: Arc::clone(&destination.endpoints),
         });
         let chain = Chain {

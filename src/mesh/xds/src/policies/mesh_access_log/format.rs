@@ -1,10 +1,9 @@
 //! The format of log lines. Envoy's operators are kept, and Kuma's are replaced by their values.
 
-use std::net::IpAddr;
-
 use model::envoy::format::{literal, substitute};
 
 use crate::policies::ProxyTraits;
+use crate::proxy_config::ProxyVariable;
 
 const TCP: &str = "[%START_TIME%] %RESPONSE_FLAGS% %KUMA_MESH% %KUMA_SOURCE_ADDRESS_WITHOUT_PORT%(%KUMA_SOURCE_SERVICE%)->%UPSTREAM_HOST%(%KUMA_DESTINATION_SERVICE%) took %DURATION%ms, sent %BYTES_SENT% bytes, received: %BYTES_RECEIVED% bytes";
 const HTTP: &str = "[%START_TIME%] %KUMA_MESH% \"%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL%\" %RESPONSE_CODE% %RESPONSE_FLAGS% %BYTES_RECEIVED% %BYTES_SENT% %DURATION% %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \"%REQ(X-FORWARDED-FOR)%\" \"%REQ(USER-AGENT)%\" \"%REQ(X-B3-TRACEID?X-DATADOG-TRACEID)%\" \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \"%KUMA_SOURCE_SERVICE%\" \"%KUMA_DESTINATION_SERVICE%\" \"%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%\" \"%UPSTREAM_HOST%\"";
@@ -39,26 +38,22 @@ impl Operators {
         destination: &str,
         is_http: bool,
     ) -> Self {
-        let address = match proxy.address.parse() {
-            Ok(IpAddr::V6(ip)) => format!("[{ip}]:0"),
-            Ok(IpAddr::V4(_)) | Err(_) => format!("{}:0", proxy.address),
-        };
         let logs_original_path = direction != Direction::Inbound;
         let direction = match direction {
             Direction::Inbound => "INBOUND",
             Direction::Outbound => "OUTBOUND",
             Direction::Unspecified => "UNSPECIFIED",
         };
-        let zone = proxy.labels.get(model::labels::ZONE).cloned().unwrap_or_default();
+        let own = |variable| proxy.value(variable).to_owned();
         let values = [
-            ("%KUMA_SOURCE_ADDRESS%", address),
-            ("%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%", proxy.address.to_owned()),
+            ("%KUMA_SOURCE_ADDRESS%", own(ProxyVariable::SocketAddress)),
+            ("%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%", own(ProxyVariable::Address)),
             ("%KUMA_SOURCE_SERVICE%", source.to_owned()),
             ("%KUMA_DESTINATION_SERVICE%", destination.to_owned()),
             ("%KUMA_MESH%", proxy.mesh.to_owned()),
             ("%KUMA_TRAFFIC_DIRECTION%", direction.to_owned()),
-            ("%KUMA_ZONE%", zone),
-            ("%KUMA_WORKLOAD%", proxy.workload_kri()),
+            ("%KUMA_ZONE%", own(ProxyVariable::Zone)),
+            ("%KUMA_WORKLOAD%", own(ProxyVariable::WorkloadKri)),
         ];
         Self { values, is_http, logs_original_path }
     }
@@ -71,7 +66,16 @@ impl Operators {
 
     /// The default format.
     pub(super) fn default_line(&self) -> String {
-        let line = self.replace(if self.is_http { HTTP } else { TCP });
+        // These formats are known to be valid, and checking them would take most of the time for a listener.
+        let mut rest = if self.is_http { HTTP } else { TCP };
+        let mut line = String::new();
+        while let Some(at) = rest.find("%KUMA_")
+            && let Some((name, value)) = self.values.iter().find(|(name, _)| rest[at..].starts_with(name))
+        {
+            line.extend([&rest[..at], &literal(value)]);
+            rest = &rest[at + name.len()..];
+        }
+        line.push_str(rest);
         if self.logs_original_path { line } else { line.replace(ORIGINAL_PATH, "%REQ(:PATH)%") }
     }
 

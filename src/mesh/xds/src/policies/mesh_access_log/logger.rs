@@ -14,6 +14,7 @@ use crate::envoy::core::{DataSource, GrpcService, SubstitutionFormatString};
 use crate::envoy::{Struct, Value, pack, value};
 use crate::policies::ProxyTraits;
 use crate::policies::otel::{Collector, clean_name};
+use crate::proxy_config::ProxyVariable;
 use crate::resource_set::{ClusterResource, Origin};
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::{FileAccessLog, file_access_log::AccessLogFormat};
 use envoy_types::pb::envoy::extensions::access_loggers::open_telemetry::v3::OpenTelemetryAccessLogConfig;
@@ -21,11 +22,23 @@ use envoy_types::pb::opentelemetry::proto::common::v1::{
     AnyValue, ArrayValue, KeyValue as OtlpKeyValue, KeyValueList, any_value,
 };
 
-/// Loggers and the clusters that they use.
+/// The clusters of the OpenTelemetry collectors of a conf.
+pub(super) fn clusters(conf: &AccessLogConf, proxy: &ProxyTraits<'_>) -> impl Iterator<Item = ClusterResource> {
+    let backends = conf.backends.iter().flatten().filter(|backend| backend.kind == AccessLogBackendType::OpenTelemetry);
+    backends.filter_map(|backend| {
+        let collector = Collector::find(proxy, backend.open_telemetry.as_ref()?.backend_ref.as_ref()?)?;
+        Some(collector.cluster(&cluster_name(&collector), Origin::MeshAccessLog, proxy))
+    })
+}
+
+fn cluster_name(collector: &Collector) -> String {
+    format!("system_meshaccesslog_otel_{}", clean_name(&collector.name))
+}
+
+/// The loggers of one listener.
 #[derive(Default)]
 pub(super) struct Loggers {
     pub(super) loggers: Vec<AccessLog>,
-    pub(super) clusters: Vec<ClusterResource>,
 }
 
 impl Loggers {
@@ -60,9 +73,9 @@ impl Loggers {
                 let address = value::Kind::StringValue(tcp.address.clone());
                 let fields = [("address", address), ("message", message)];
                 let fields = fields.map(|(key, kind)| (key.to_owned(), Value { kind: Some(kind) }));
-                let pipe = proxy.socket(&format!("kuma-al-{}-{}", proxy.name, proxy.mesh));
+                let pipe = proxy.value(ProxyVariable::AccessLogSocket);
                 let layout = Layout::JsonFormat(Struct { fields: fields.into() });
-                self.loggers.push(file_logger(&pipe, layout, tcp.format.as_ref()));
+                self.loggers.push(file_logger(pipe, layout, tcp.format.as_ref()));
             }
             (AccessLogBackendType::OpenTelemetry, _, _, Some(conf)) => self.add_collector(conf, operators, proxy),
             _ => {}
@@ -73,8 +86,6 @@ impl Loggers {
         let Some(collector) = conf.backend_ref.as_ref().and_then(|reference| Collector::find(proxy, reference)) else {
             return;
         };
-        let cluster = format!("system_meshaccesslog_otel_{}", clean_name(&collector.name));
-        self.clusters.push(collector.cluster(&cluster, Origin::MeshAccessLog, proxy));
         let attribute = |KeyValue { key, value }: &KeyValue| string_pair(key, &operators.replace(value));
         let resource = [
             ("kuma.mesh", operators.value("%KUMA_MESH%")),
@@ -86,7 +97,7 @@ impl Loggers {
             log_name: "MeshAccessLog".to_owned(),
             grpc_service: Some(GrpcService {
                 target_specifier: Some(TargetSpecifier::EnvoyGrpc(EnvoyGrpc {
-                    cluster_name: cluster,
+                    cluster_name: cluster_name(&collector),
                     ..Default::default()
                 })),
                 ..Default::default()

@@ -15,7 +15,7 @@ use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::http::lua::v3::Lua;
 use crate::envoy::{pack, string_struct};
 use crate::policies::{ProxyTraits, UnappliedPolicies};
-use crate::resource_set::{ClusterResource, add_http_filter_first, routes_mut};
+use crate::resource_set::{add_http_filter_first, routes_mut};
 
 const LUA: &str = "envoy.filters.http.lua";
 const SCRIPT: &str = "function envoy_on_request(handle)
@@ -35,7 +35,7 @@ pub(super) fn log(
     operators: &Operators,
     proxy: &ProxyTraits<'_>,
     unapplied: &mut UnappliedPolicies,
-) -> Vec<ClusterResource> {
+) {
     hcm.access_log.extend(shared.filtered(Some(&of_other_routes())));
     let mut own: BTreeMap<String, Loggers> = BTreeMap::new();
     for route in routes_mut(hcm) {
@@ -52,17 +52,14 @@ pub(super) fn log(
         own.entry(text).or_insert_with(|| Loggers::of(&conf, operators, proxy));
     }
     if own.is_empty() {
-        return Vec::new();
+        return;
     }
     // The script is needed even if no backend exists: otherwise the loggers for all routes would log
     // these requests as well.
     let source = DataSource { specifier: Some(Specifier::InlineString(SCRIPT.to_owned())), ..Default::default() };
     let lua = Lua { default_source_code: Some(source), ..Default::default() };
     add_http_filter_first(hcm, LUA, pack(&lua));
-    let mut clusters = Vec::new();
     for (kri, loggers) in own {
         hcm.access_log.extend(loggers.filtered(Some(&of_route(&kri))));
-        clusters.extend(loggers.clusters);
     }
-    clusters
 }

@@ -41,7 +41,7 @@ pub(super) fn routes(
     rules: &HttpRules,
     own: &Backend,
     destinations: &dyn Destinations,
-    clusters: &mut Clusters,
+    clusters: &mut Clusters<'_>,
 ) -> Vec<Route> {
     let mut entries: Vec<Entry<'_>> = Vec::new();
     for (rule, source) in rules.iter() {
@@ -82,7 +82,7 @@ fn splits(
     source: &RuleSource,
     own: &Backend,
     destinations: &dyn Destinations,
-    clusters: &mut Clusters,
+    clusters: &mut Clusters<'_>,
 ) -> (Vec<Split>, u32) {
     let refs = rule.default.backend_refs.as_deref().unwrap_or_default();
     if refs.is_empty() {
@@ -104,7 +104,7 @@ fn filters<'a>(
     source: &RuleSource,
     own: &Backend,
     destinations: &dyn Destinations,
-    clusters: &mut Clusters,
+    clusters: &mut Clusters<'_>,
 ) -> Vec<RouteFilter<'a>> {
     let mut resolved = Vec::new();
     for filter in rule.default.filters.iter().flatten() {

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::envoy::core::RuntimeFractionalPercent;
-use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::envoy::matcher::string_matcher::MatchPattern;
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
 use crate::envoy::route::query_parameter_matcher::QueryParameterMatchSpecifier;
@@ -48,10 +47,6 @@ impl Destinations for Services {
         let name = backend.target.label("kuma.io/display-name")?;
         Some(service(name, &backend.port.map(|port| port.to_string()).unwrap_or_default()))
     }
-
-    fn load_assignment(&self, cluster: &str, _destination: &Kri) -> Arc<ClusterLoadAssignment> {
-        Arc::new(ClusterLoadAssignment { cluster_name: cluster.to_owned(), ..Default::default() })
-    }
 }
 
 fn generated(rules: Value) -> ResourceSet {
@@ -60,8 +55,7 @@ fn generated(rules: Value) -> ResourceSet {
     let sources = vec![source; conf.rules.len()];
     let rules = HttpRules { conf: Arc::new(conf), sources };
     let outbounds = [OutboundListener::new("241.0.0.1", 80, service("web", "80"))];
-    let traits =
-        OutboundTraits { bind_to_port: false, internal: Default::default(), kuma_tags: Some("&a=b&".to_owned()) };
+    let traits = OutboundTraits { kuma_tags: Some("&a=b&".to_owned()), ..Default::default() };
     let inputs = OutboundInputs { outbounds: &outbounds, traits: &traits, identity: None, destinations: &Services };
     let mut set = ResourceSet::new();
     generate(&inputs, |_| Some(rules.clone()), &mut set);
@@ -247,7 +241,7 @@ fn traffic_is_split_by_weight_and_external_hosts_are_named() {
     check(
         json!([{"matches": prefix("/"), "default": {"backendRefs": refs}}]),
         expect![[r#"
-        /* => kri_msvc_m___api_8080:7,kri_extsvc_m___out_:2 host=auto [r]
+        /* => kri_msvc_m___api_http:7,kri_extsvc_m___out_443:2 host=auto [r]
     "#]],
     );
 }
@@ -259,9 +253,9 @@ fn the_share_of_missing_backends_is_refused() {
         json!([{"matches": prefix("/a"), "default": {"backendRefs": refs}}]),
         expect![[r#"
         /a 50/Hundred => 500 [r]
-        /a => kri_msvc_m___api_8080 [r]
+        /a => kri_msvc_m___api_http [r]
         /a/* 50/Hundred => 500 [r]
-        /a/* => kri_msvc_m___api_8080 [r]
+        /a/* => kri_msvc_m___api_http [r]
         /* => 404 [catch-all]
     "#]],
     );
@@ -270,7 +264,7 @@ fn the_share_of_missing_backends_is_refused() {
         json!([{"matches": prefix("/"), "default": {"backendRefs": refs}}]),
         expect![[r#"
         /* 333333/Million => 500 [r]
-        /* => kri_msvc_m___api_8080 [r]
+        /* => kri_msvc_m___api_http [r]
     "#]],
     );
 }
@@ -401,7 +395,7 @@ fn mirrors_get_their_share_and_unreadable_ones_nothing() {
     check(
         json!([{"matches": prefix("/"), "default": {"filters": filters}}]),
         expect![[r#"
-        /* => kri_msvc_m___web_80 mirror=kri_msvc_m___api_8080 5/Hundred mirror=kri_msvc_m___api_8080 9990/TenThousand mirror=kri_msvc_m___api_8080 1/Million [r]
+        /* => kri_msvc_m___web_80 mirror=kri_msvc_m___api_http 5/Hundred mirror=kri_msvc_m___api_http 9990/TenThousand mirror=kri_msvc_m___api_http 1/Million [r]
     "#]],
     );
 }
@@ -426,7 +420,7 @@ fn every_cluster_has_endpoints_and_only_used_ones_are_made() {
     let refs = json!([backend("api", 8080, 1)]);
     let set = generated(json!([{"matches": prefix("/"), "default": {"backendRefs": refs}}]));
     let names: Vec<_> = set.clusters.keys().collect();
-    assert_eq!(names, ["kri_msvc_m___api_8080"]);
+    assert_eq!(names, ["kri_msvc_m___api_http"]);
     assert_eq!(set.endpoints.keys().collect::<Vec<_>>(), names);
 }
 

@@ -20,6 +20,9 @@ const CONVERTED_FACTOR: usize = 16;
 /// must not switch off the patches of the operator that way.
 const FREE_PATCHES: usize = 16;
 
+/// The values of a policy must fit into the budget for so many clusters and listeners.
+pub(super) const USUAL_RESOURCES: usize = 64;
+
 /// How much one `copy` may add.
 const COPIED_LEN_MAX: usize = 256 << 10;
 
@@ -31,9 +34,15 @@ const ADD_TOO_MUCH: &str = "add too much: this modification and all later ones a
 const CHANGE_TOO_MUCH: &str =
     "change too much: this modification and all later ones with the operation Patch are left out";
 
-/// What patches may still do for one proxy, in bytes.
+/// How much patches may add to so many clusters and listeners together, in bytes.
+pub(crate) fn added_len_max(resources: usize) -> usize {
+    ADDED_LEN_MAX + resources * ADDED_LEN_MAX_BY_RESOURCE
+}
+
+/// What patches may still do for one part of a configuration, in bytes.
 #[derive(Debug)]
 pub(super) struct Budget {
+    limit: usize,
     to_add: Cell<usize>,
     to_convert: Cell<usize>,
     /// How many modifications with the operation `Patch` have begun.
@@ -41,10 +50,15 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// The budget of a proxy with so many clusters and listeners.
+    /// The budget of a part with so many clusters and listeners.
     pub(super) fn of(resources: usize) -> Self {
-        let to_add = ADDED_LEN_MAX + resources * ADDED_LEN_MAX_BY_RESOURCE;
-        Self { to_add: Cell::new(to_add), to_convert: Cell::new(CONVERTED_FACTOR * to_add), patches: Cell::new(0) }
+        let to_add = added_len_max(resources);
+        Self {
+            limit: to_add,
+            to_add: Cell::new(to_add),
+            to_convert: Cell::new(CONVERTED_FACTOR * to_add),
+            patches: Cell::new(0),
+        }
     }
 
     /// Whether no further modification is applied.
@@ -66,9 +80,14 @@ impl Budget {
         spend(&self.to_convert, len(message), CHANGE_TOO_MUCH)
     }
 
-    /// Counts a text that is parsed. That is done again for each message that it changes.
-    pub(super) fn parse(&self, text: &str) -> Result<(), String> {
-        spend(&self.to_add, text.len(), ADD_TOO_MUCH)
+    /// What has been added so far.
+    pub(super) fn added(&self) -> usize {
+        self.limit - self.to_add.get()
+    }
+
+    /// Counts a value whose length is known.
+    pub(super) fn add_len(&self, len: usize) -> Result<(), String> {
+        spend(&self.to_add, len, ADD_TOO_MUCH)
     }
 
     /// Counts a value that is put at a JSON pointer.

@@ -4,7 +4,7 @@ use model::Violations;
 use model::kinds::mesh_proxy_patch::{JsonPatch, MeshProxyPatch, ModOperation, Modification};
 use prost::{Message, Name};
 
-use super::budget::Budget;
+use super::budget::{Budget, USUAL_RESOURCES};
 use super::patch::{pointer_fault, read_json};
 use crate::constraints;
 use crate::envoy::cluster::Cluster;
@@ -13,9 +13,6 @@ use crate::envoy::listener::{Filter, Listener};
 use crate::envoy::route::VirtualHost;
 use crate::json::from_json;
 use crate::resource_set::Origin;
-
-/// The values of a policy must fit into the budget of a proxy with so many clusters and listeners.
-const USUAL_RESOURCES: usize = 64;
 
 /// Messages that Envoy would reject. A change of an existing message may be only a part of one, so only its syntax is
 /// checked.

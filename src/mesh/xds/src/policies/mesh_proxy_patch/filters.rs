@@ -2,21 +2,20 @@
 
 use model::kinds::mesh_proxy_patch::{FilterMod, ModOperation};
 
-use super::budget::Budget;
-use super::patch::Change;
+use super::patch::{Change, ConfiguredFilter};
 use super::{is, listener_matches, unsupported};
 use crate::envoy::hcm::HttpFilter;
 use crate::envoy::listener::Filter;
 use crate::resource_set::{ListenerResource, NetworkFilter, ResourceSet};
 
 /// Modifies the network filters of all matching listeners.
-pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
+pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, change: Change<'_>) -> Result<bool, String> {
     let mut found = false;
     for listener in matching(conf, set) {
         for chain in &mut listener.chains {
             let mut filters: Vec<Filter> =
                 std::mem::take(&mut chain.filters).into_iter().map(NetworkFilter::pack).collect();
-            let outcome = modify(conf, budget, &mut filters, |filter| &filter.name);
+            let outcome = modify(conf, change, &mut filters, |filter| &filter.name);
             chain.filters = filters.into_iter().map(NetworkFilter::unpack).collect();
             found |= outcome?;
         }
@@ -25,11 +24,11 @@ pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, budget: &B
 }
 
 /// Modifies the HTTP filters of all matching listeners.
-pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet, budget: &Budget) -> Result<bool, String> {
+pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet, change: Change<'_>) -> Result<bool, String> {
     let mut found = false;
     for listener in matching(conf, set) {
         for hcm in listener.hcms_mut() {
-            found |= modify(conf, budget, &mut hcm.http_filters, |filter: &HttpFilter| &filter.name)?;
+            found |= modify(conf, change, &mut hcm.http_filters, |filter: &HttpFilter| &filter.name)?;
         }
     }
     Ok(found)
@@ -41,14 +40,13 @@ fn matching<'a>(conf: &'a FilterMod, set: &'a mut ResourceSet) -> impl Iterator<
 
 fn modify<T>(
     conf: &FilterMod,
-    budget: &Budget,
+    change: Change<'_>,
     filters: &mut Vec<T>,
     name_of: fn(&T) -> &String,
 ) -> Result<bool, String>
 where
-    T: prost::Message + prost::Name + Default,
+    T: ConfiguredFilter,
 {
-    let change = Change { value: conf.value.as_deref(), json_patches: conf.json_patches.as_deref(), budget };
     let name = conf.matched.as_ref().and_then(|matched| matched.name.as_deref());
     let matches = |filter: &T| is(name, name_of(filter));
     let position = |filters: &[T]| filters.iter().position(&matches);

@@ -1,14 +1,20 @@
 //! Modifies a message in its JSON form, by merging or by JSON Patch (RFC 6902).
 
+use std::sync::OnceLock;
+
 use json_patch::PatchOperation;
 use model::kinds::mesh_proxy_patch::{JsonPatch, PatchOp};
 use prost::{Message, Name};
 use serde_json::{Value, json};
 
-use super::budget::{Budget, DEPTH_MAX, levels};
+use super::budget::{Budget, DEPTH_MAX, USUAL_RESOURCES, levels};
+use super::fields::TouchedFields;
 use super::merge::merge_fields;
 use crate::constraints;
-use crate::json::{descriptor, from_json, to_json};
+use crate::envoy::Any;
+use crate::envoy::hcm::{HttpFilter, http_filter};
+use crate::envoy::listener::{Filter, filter};
+use crate::json::{bytes_to_json, descriptor, from_json, to_json};
 
 /// Fields with keys and with other values of Secrets. Answers of the API hide these values where they belong, but could
 /// not in a name or in an error.
@@ -19,9 +25,10 @@ const NO_SECRETS: &str = "must not lead to keys or certificates: they cannot be 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Change<'a> {
     /// YAML of a message to merge.
-    pub(super) value: Option<&'a str>,
+    pub(super) value: &'a Option<String>,
     /// Or JSON Patch operations.
-    pub(super) json_patches: Option<&'a [JsonPatch]>,
+    pub(super) json_patches: &'a Option<Vec<JsonPatch>>,
+    pub(super) parsed: &'a ParsedValue,
     pub(super) budget: &'a Budget,
 }
 
@@ -30,74 +37,131 @@ pub(super) fn read_json(yaml: Option<&str>) -> Result<Value, String> {
     model::yaml::read(yaml).map_err(|e| e.message)
 }
 
-impl Change<'_> {
-    /// Reads the value as a whole message, which must keep the constraints of Envoy.
-    pub(super) fn read<T: Message + Name + Default>(&self) -> Result<T, String> {
-        let message = self.parse()?;
-        constraints::check(&message).map_err(|broken| broken.to_string())?;
-        Ok(message)
+/// The value of a modification, once it is needed.
+#[derive(Debug, Default)]
+pub(super) struct ParsedValue(OnceLock<Result<Parsed, String>>);
+
+#[derive(Debug)]
+struct Parsed {
+    encoded: Vec<u8>,
+    /// With the standard spelling of fields.
+    json: Value,
+    /// What each use takes from a budget.
+    len: usize,
+    /// Whether it keeps the constraints of Envoy as a whole message.
+    constraints: Result<(), String>,
+}
+
+impl<'a> Change<'a> {
+    /// The value as a message, perhaps only the part of it that changes. `T` is the same in all calls.
+    fn parse<T: Message + Name + Default>(&self) -> Result<&'a Parsed, String> {
+        let parsed = self.parsed.0.get_or_init(|| {
+            let (json, budget) = (read_json(self.value.as_deref())?, Budget::of(USUAL_RESOURCES));
+            budget.add("", &json)?;
+            let message: T = from_json(&json).map_err(|e| e.to_string())?;
+            Ok(Parsed {
+                encoded: message.encode_to_vec(),
+                json: to_json(&message).map_err(|e| e.to_string())?,
+                len: budget.added(),
+                constraints: constraints::check(&message).map_err(|broken| broken.to_string()),
+            })
+        });
+        parsed.as_ref().map_err(String::clone)
     }
 
-    /// The value as a message, perhaps only the part of it that changes.
-    fn parse<T: Message + Name + Default>(&self) -> Result<T, String> {
-        self.budget.parse(self.value.unwrap_or_default())?;
-        let json = read_json(self.value)?;
-        self.budget.add("", &json)?;
-        from_json(&json).map_err(|e| e.to_string())
+    /// The same, to be added to a message.
+    fn spend<T: Message + Name + Default>(&self) -> Result<&'a Parsed, String> {
+        let parsed = self.parse::<T>()?;
+        self.budget.add_len(parsed.len).map(|()| parsed)
+    }
+
+    /// The name in the value.
+    pub(super) fn name<T: Message + Name + Default>(&self) -> Result<&'a str, String> {
+        Ok(self.parse::<T>()?.json["name"].as_str().unwrap_or_default())
+    }
+
+    /// The value as a whole message, which must keep the constraints of Envoy.
+    pub(super) fn read<T: Message + Name + Default>(&self) -> Result<T, String> {
+        let parsed = self.spend::<T>()?;
+        parsed.constraints.clone()?;
+        T::decode(&*parsed.encoded).map_err(|e| e.to_string())
+    }
+
+    /// What [`Self::apply`] reads or changes.
+    pub(super) fn fields<T: Message + Name + Default>(&self) -> Result<TouchedFields<'a>, String> {
+        Ok(match self.json_patches {
+            Some(patches) => TouchedFields::of_operations(patches),
+            None => TouchedFields::of_merge(&self.parse::<T>()?.json),
+        })
     }
 
     /// The modified message.
     pub(super) fn apply<T: Message + Name + Default>(&self, message: &T) -> Result<T, String> {
-        let mut json = to_json(message).map_err(|e| e.to_string())?;
+        let name = T::full_name();
+        let (touched, others) = self.fields::<T>()?.split(&name, &message.encode_to_vec());
+        let mut json = bytes_to_json(&name, &touched).map_err(|e| e.to_string())?;
         self.budget.convert(&json)?;
         match self.json_patches {
             Some(patches) => apply_patches(&mut json, patches, self.budget)?,
-            // Converting it to a message first allows both spellings of field names.
-            None => merge_fields(
-                descriptor(&T::full_name()).ok().as_ref(),
-                &mut json,
-                to_json(&self.parse::<T>()?).map_err(|e| e.to_string())?,
-            ),
+            None => merge_fields(descriptor(&name).ok().as_ref(), &mut json, self.spend::<T>()?.json.clone()),
         }
-        from_json(&json).map_err(|e| e.to_string())
+        let mut patched: T = from_json(&json).map_err(|e| e.to_string())?;
+        patched.merge(&*others).map_err(|e| e.to_string())?;
+        Ok(patched)
     }
 
-    /// Modifies the configuration inside the filter `T`. Without one in the change, the filter stays as
-    /// it is.
-    pub(super) fn apply_to_config<T: Message + Name + Default>(&self, filter: &T) -> Result<T, String> {
-        let mut json = to_json(filter).map_err(|e| e.to_string())?;
+    /// Modifies the configuration inside the filter `T`. Without one in the change, the filter stays as it is.
+    pub(super) fn apply_to_config<T: ConfiguredFilter>(&self, filter: &T) -> Result<T, String> {
+        let mut reduced = filter.clone();
+        let packed = reduced.config_mut().ok_or("the filter has no typedConfig")?;
+        let (fields, change) = match self.json_patches {
+            Some(patches) => (TouchedFields::of_operations(patches), &Value::Null),
+            None => match self.spend::<T>()?.json.get("typedConfig") {
+                Some(change) => (TouchedFields::of_merge(change), change),
+                None => return Ok(reduced),
+            },
+        };
+        let name = packed.type_url.rsplit('/').next().unwrap_or_default().to_owned();
+        let (touched, others) = fields.split(&name, &packed.value);
+        packed.value = touched;
+        let mut json = to_json(&reduced).map_err(|e| e.to_string())?;
         self.budget.convert(&json)?;
-        let Some(config) = json.get_mut("typedConfig") else { return Err("the filter has no typedConfig".to_owned()) };
+        let config = &mut json["typedConfig"];
         match self.json_patches {
             Some(patches) => apply_patches(config, patches, self.budget)?,
+            None if change["@type"] == config["@type"] => {
+                merge_fields(descriptor(&name).ok().as_ref(), config, change.clone())
+            }
             None => {
-                let mut change = to_json(&self.parse::<T>()?).map_err(|e| e.to_string())?;
-                let Some(change) = change.get_mut("typedConfig").map(Value::take) else {
-                    return Ok(filter.clone_by_bytes());
-                };
-                if change["@type"] != config["@type"] {
-                    return Err(format!(
-                        "could not patch the resource: type URL of dst {} is different than src {}",
-                        config["@type"], change["@type"]
-                    ));
-                }
-                let name = config["@type"].as_str().and_then(|url| url.rsplit('/').next()).unwrap_or_default();
-                let descriptor = descriptor(name).ok();
-                merge_fields(descriptor.as_ref(), config, change);
+                let (own, other) = (&config["@type"], &change["@type"]);
+                return Err(format!(
+                    "could not patch the resource: type URL of dst {own} is different than src {other}"
+                ));
             }
         }
-        from_json(&json).map_err(|e| e.to_string())
+        let mut patched: T = from_json(&json).map_err(|e| e.to_string())?;
+        patched.config_mut().into_iter().for_each(|packed| packed.value.extend_from_slice(&others));
+        Ok(patched)
     }
 }
 
-/// Copies a message without requiring `Clone`.
-trait CloneByBytes: Sized {
-    fn clone_by_bytes(&self) -> Self;
+/// A network filter or an HTTP filter.
+pub(super) trait ConfiguredFilter: Message + Name + Default + Clone {
+    /// Its `typed_config`.
+    fn config_mut(&mut self) -> Option<&mut Any>;
 }
 
-impl<T: Message + Default> CloneByBytes for T {
-    fn clone_by_bytes(&self) -> Self {
-        T::decode(self.encode_to_vec().as_slice()).unwrap_or_default()
+impl ConfiguredFilter for Filter {
+    fn config_mut(&mut self) -> Option<&mut Any> {
+        let Some(filter::ConfigType::TypedConfig(config)) = &mut self.config_type else { return None };
+        Some(config)
+    }
+}
+
+impl ConfiguredFilter for HttpFilter {
+    fn config_mut(&mut self) -> Option<&mut Any> {
+        let Some(http_filter::ConfigType::TypedConfig(config)) = &mut self.config_type else { return None };
+        Some(config)
     }
 }
 

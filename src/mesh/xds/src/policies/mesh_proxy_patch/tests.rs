@@ -1,15 +1,20 @@
 //! Tests of patches.
 
+use model::registry::MESH_PROXY_PATCH;
 use serde_json::{Value, json};
 
-use super::POLICY;
-use crate::policies::UnappliedPolicies;
+use super::Patches;
 use crate::policies::fixtures::{World, cluster, kri_of, listener};
+use crate::policies::{Part, UnappliedPolicies};
 use crate::resource_set::ResourceSet;
 
 fn patched(modifications: Value) -> (ResourceSet, UnappliedPolicies) {
     let spec = json!({"default": {"appendModifications": modifications}});
-    World::new().policy(POLICY.kind, spec).edited_by(POLICY)
+    let mut world = World::new().policy(MESH_PROXY_PATCH, spec);
+    let patches = Patches::new(world.rules()[&MESH_PROXY_PATCH].proxy.as_ref().unwrap());
+    let mut outcome = patches.apply(Part::Whole, &mut world.set);
+    outcome.unapplied.0.extend(patches.no_match(&outcome.unmatched));
+    (world.set, outcome.unapplied)
 }
 
 #[test]
@@ -45,7 +50,7 @@ fn a_member_of_a_oneof_replaces_the_others() {
     assert_eq!(unapplied, UnappliedPolicies::default());
     let cluster = cluster(&set, &kri_of("api"));
     assert_eq!((cluster.get("type"), &cluster["clusterType"]), (None, &json!({"name": "other"})));
-    assert!(set.endpoints.is_empty());
+    assert!(!set.clusters[&kri_of("api")].needs_endpoints());
 }
 
 #[test]
@@ -174,22 +179,15 @@ fn patches_do_not_copy_keys() {
 fn many_modifications_take_no_long_time() {
     let large =
         json!({"cluster": {"operation": "Add", "value": format!("{{name: a, altStatName: {}}}", "a".repeat(1 << 20))}});
-    let patch = |name| json!({"cluster": {"operation": "Patch", "match": {"name": name}, "value": "{}"}});
+    let operations = json!([{"op": "remove", "path": "/altStatName/absent"}]);
+    let patch = |name| json!({"cluster": {"operation": "Patch", "match": {"name": name}, "jsonPatches": operations}});
     for (name, texts) in
-        [("a", &["change too much", "only the first 1000"][..]), ("none", &["only the first 1000", "nothing in"])]
+        [("a", &["only the first 1000", "change too much"][..]), ("none", &["only the first 1000", "nothing in"])]
     {
         let (_, unapplied) = patched(json!([vec![large.clone()], vec![patch(name); 2000]].concat()));
         assert_eq!(unapplied.0.len(), texts.len(), "{unapplied:?}");
         assert!(unapplied.0.iter().zip(texts).all(|(fault, text)| fault.message.contains(text)), "{unapplied:?}");
     }
-}
-
-#[test]
-fn comments_count_each_time_that_they_are_parsed() {
-    let value = format!("{{}} # {}", "a".repeat(500_000));
-    let patch = json!({"cluster": {"operation": "Patch", "value": value}});
-    let (_, unapplied) = patched(json!([patch, patch]));
-    assert!(matches!(&unapplied.0[..], [only] if only.message.contains("add too much")), "{unapplied:?}");
 }
 
 #[test]

@@ -1,13 +1,10 @@
 //! Tests of TCP routes.
 
-use std::sync::Arc;
-
 use model::kinds::target_ref::BackendRef;
 use model::registry::MESH_SERVICE;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::envoy::tcp_proxy::tcp_proxy::ClusterSpecifier;
 use crate::generators::outbound::{DestinationPort, OutboundTraits};
 use crate::names::Kri;
@@ -35,10 +32,6 @@ impl Destinations for Services {
     fn resolve(&self, _namespace: &str, _called: &Kri, backend: &BackendRef) -> Option<Kri> {
         backend.target.label("kuma.io/display-name").map(service)
     }
-
-    fn load_assignment(&self, cluster: &str, _destination: &Kri) -> Arc<ClusterLoadAssignment> {
-        Arc::new(ClusterLoadAssignment { cluster_name: cluster.to_owned(), ..Default::default() })
-    }
 }
 
 /// The clusters of the listener towards `name`; `None` when there is no listener.
@@ -46,7 +39,7 @@ fn clusters(name: &str, refs: Option<Value>, has_http_route: bool) -> Option<Vec
     let rule = refs.map(|refs| serde_json::from_value(json!({"default": {"backendRefs": refs}})).expect("a rule"));
     let rules = TcpRules { rule, namespace: String::new(), has_http_route };
     let outbounds = [OutboundListener::new("241.0.0.1", 80, service(name))];
-    let traits = OutboundTraits { bind_to_port: false, internal: Default::default(), kuma_tags: None };
+    let traits = OutboundTraits::default();
     let inputs = OutboundInputs { outbounds: &outbounds, traits: &traits, identity: None, destinations: &Services };
     let mut set = ResourceSet::new();
     generate(&inputs, |_| rules.clone(), &mut set);

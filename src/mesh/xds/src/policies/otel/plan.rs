@@ -11,10 +11,12 @@ use model::{Kind, registry};
 use policy::{Conf, Rules};
 use serde::{Deserialize, Serialize};
 
-use super::{Collector, HTTPS_PORT};
+use super::{Collector, HTTPS_PORT, SOCKET_PREFIX};
 use crate::bootstrap::{OtelEnvInventory, OtelSignalEnv};
 use crate::generators::dynamic_config::{self, ListenerLocation};
 use crate::policies::ProxyTraits;
+use crate::policies::edit::SOCKET_PATH_LEN_MAX;
+use crate::proxy_config::ProxyVariable;
 use crate::resource_set::ResourceSet;
 
 /// A type of telemetry.
@@ -128,7 +130,11 @@ pub(crate) fn publish<'a>(
     // The types contain no maps, so JSON can represent them.
     let body = serde_json::to_string(&Document { backends }).unwrap_or_default();
     let place = ListenerLocation { work_dir: &proxy.metadata.work_dir, ipv6: proxy.metadata.ipv6_enabled };
-    dynamic_config::add(set, place, "otel", body);
+    // The placeholder for the working directory must not be escaped, and its value may be longer.
+    let work_dir = proxy.value(ProxyVariable::WorkDir);
+    let body = body.replace(&work_dir.replace('\0', r"\u0000"), work_dir);
+    let len_max = body.len() + uses.len() * SOCKET_PATH_LEN_MAX;
+    dynamic_config::add_with_len(set, place, "otel", body, len_max);
 }
 
 fn gather(conf: &Conf, signal: Signal, proxy: &ProxyTraits<'_>, uses: &mut Uses) {
@@ -165,7 +171,7 @@ fn planned(
     };
     Planned {
         name: collector.name.clone(),
-        socket_path: proxy.socket(&format!("kuma-otel-{}", collector.name)),
+        socket_path: proxy.socket(&format!("{SOCKET_PREFIX}{}", collector.name)),
         endpoint: format!("{}:{}", collector.address, collector.port),
         use_http: collector.is_http,
         use_https: collector.is_http && collector.port == HTTPS_PORT,

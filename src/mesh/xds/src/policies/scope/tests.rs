@@ -60,15 +60,9 @@ fn documents(set: &ResourceSet) -> Vec<Value> {
 
 /// The resources of a part.
 fn part_of(set: &ResourceSet, part: Part) -> ResourceSet {
-    let is_in = |origin: Origin| match part {
-        Part::Whole => true,
-        Part::Inbounds => origin == Origin::Inbound,
-        Part::Base => !matches!(origin, Origin::Inbound | Origin::Outbound),
-        Part::Outbound | Part::Endpoints => origin == Origin::Outbound,
-    };
     let mut set = set.clone();
-    set.listeners.retain(|_, listener| is_in(listener.origin) && part != Part::Endpoints);
-    set.clusters.retain(|_, cluster| is_in(cluster.origin) && part != Part::Endpoints);
+    set.listeners.retain(|_, listener| part.has(listener.origin));
+    set.clusters.retain(|_, cluster| part.has(cluster.origin));
     set.endpoints.retain(|_, _| part == Part::Endpoints);
     set
 }
@@ -76,28 +70,12 @@ fn part_of(set: &ResourceSet, part: Part) -> ResourceSet {
 #[test]
 fn no_policy_edits_or_reads_what_it_does_not_declare() {
     for (policy, conf) in POLICIES.iter().zip(confs()) {
-        for part in [Part::Inbounds, Part::Base, Part::Outbound, Part::Endpoints] {
+        for part in [Part::Inbounds, Part::Passthrough, Part::Documents, Part::Base, Part::Outbound, Part::Endpoints] {
             let world = world(policy, Some(conf.clone()));
             let before = part_of(&world.set, part);
             let (free, scoped) = world.edited_freely_and_in_scope(policy, part, &before);
-            if policy.edits.iter().any(|(edited, _)| *edited == part) {
-                assert_eq!(
-                    documents(&scoped),
-                    documents(&free),
-                    "{} reads more for {part:?} than it declares",
-                    policy.kind
-                );
-            } else {
-                let mut changed = free;
-                changed.listeners.retain(|name, _| before.listeners.contains_key(name));
-                changed.clusters.retain(|name, _| before.clusters.contains_key(name));
-                assert_eq!(
-                    documents(&changed),
-                    documents(&before),
-                    "{} does not declare that it edits {part:?}",
-                    policy.kind
-                );
-            }
+            let kind = policy.kind;
+            assert_eq!(documents(&scoped), documents(&part_of(&free, part)), "{kind} declares too little for {part:?}");
         }
     }
 }

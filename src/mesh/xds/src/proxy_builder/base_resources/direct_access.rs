@@ -9,13 +9,26 @@ use crate::envoy::canonical_ip;
 use crate::generators::dataplane::peer_inbounds;
 use crate::generators::direct_access::{self, PeerInbound};
 use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::ResourceSet;
 
 impl ProxyContext<'_> {
-    pub(super) fn direct_access(&self) -> ResourceSet {
+    /// `directAccessServices` of a transparent proxy.
+    pub(super) fn direct_access_services(&self) -> &[String] {
         let redirection = self.entry.spec.networking.as_ref().and_then(|n| n.transparent_proxying.as_ref());
-        let services = redirection.map(|r| r.direct_access_services.as_slice()).unwrap_or_default();
-        if !self.is_transparent || services.is_empty() {
+        redirection.filter(|_| self.is_transparent).map(|r| r.direct_access_services.as_slice()).unwrap_or_default()
+    }
+
+    /// Hash of the inputs of [`Self::direct_access`]; `None` without direct access.
+    pub(super) fn direct_access_key(&self) -> Option<InputsHash> {
+        let services = Some(self.direct_access_services()).filter(|services| !services.is_empty())?;
+        let peers = self.peers(services).into_iter().filter(direct_access::selector(services));
+        Some(digest((self.outbounds.hash, peers.map(|peer| (peer.address, peer.port)).collect::<Vec<_>>())))
+    }
+
+    pub(super) fn direct_access(&self) -> ResourceSet {
+        let services = self.direct_access_services();
+        if services.is_empty() {
             return ResourceSet::new();
         }
         let taken = self.outbounds.list.iter().map(|outbound| (outbound.address.as_str(), outbound.port)).collect();

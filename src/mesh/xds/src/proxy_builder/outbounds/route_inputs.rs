@@ -1,9 +1,9 @@
 //! The further inputs of an outbound that has routes: their backends, and the policies for these routes. It is generated again only if
 //! they change.
 
-use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::hash::Hash;
+use std::sync::Arc;
 
 use model::Kri;
 use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
@@ -13,42 +13,33 @@ use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 use crate::view::MeshView;
 
-/// Computes them for the outbounds of one proxy.
-pub(super) struct RouteInputs<'a> {
-    proxy: &'a ProxyContext<'a>,
-    /// The hash of the rules for each HTTP route and its sections.
-    rules_by_route: OnceCell<BTreeMap<Kri, InputsHash>>,
-}
-
-impl<'a> RouteInputs<'a> {
-    pub(super) fn new(proxy: &'a ProxyContext<'a>) -> Self {
-        Self { proxy, rules_by_route: OnceCell::new() }
-    }
-
-    /// Their hash; `None` if the destination has no routes. `rules` is the hash of its rules.
-    pub(super) fn of(&self, called: &Kri, rules: InputsHash) -> Option<InputsHash> {
-        let routes = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].map(|kind| self.proxy.rules.get(&kind)?.to.compute(called));
+impl ProxyContext<'_> {
+    /// Their hash; `None` if the destination has no routes. `rules` is the hash of its rules. Shared values are added to `used`.
+    pub(super) fn route_inputs(
+        &self,
+        called: &Kri,
+        rules: InputsHash,
+        used: &mut Vec<Arc<InputsHash>>,
+    ) -> Option<InputsHash> {
+        let routes = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].map(|kind| self.rules.get(&kind)?.to.compute(called));
         let items: Vec<_> = routes.into_iter().flatten().flat_map(|rule| &rule.origin).collect();
         if items.is_empty() {
             return None;
         }
-        let view = self.proxy.view;
-        let backends = view.cache.backends(digest((called, rules)), || backends(view, called, &items));
-        let by_route = self.rules_by_route.get_or_init(|| rules_by_route(self.proxy));
-        Some(digest((backends, items.iter().map(|item| by_route.get(&item.policy.kri)).collect::<Vec<_>>())))
-    }
-}
-
-fn rules_by_route(proxy: &ProxyContext<'_>) -> BTreeMap<Kri, InputsHash> {
-    let mut by_route = BTreeMap::new();
-    for rules in proxy.rules.values().filter(|rules| !rules.to.is_empty()) {
-        let digests = proxy.view.policies().digests(&rules.to);
-        for (route, rule) in digests.iter().filter(|(kri, _)| kri.kind == MESH_HTTP_ROUTE) {
-            let all = by_route.entry(route.with_section("")).or_default();
-            *all = digest((*all, &route.section, rule));
+        let key = digest((self.view.ports_version(), called, rules));
+        let backends = self.shared().backends.get_or_make(key, || backends(self.view, called, &items));
+        let mut hasher = InputsHasher::default();
+        backends.hash(&mut hasher);
+        used.push(backends);
+        for rules in self.destination_rules() {
+            let digests = self.view.policies().digests(&rules.to);
+            for route in items.iter().map(|item| &item.policy.kri) {
+                let sections = digests.range(route..).take_while(|(kri, _)| kri.with_section("") == *route);
+                sections.for_each(|section| (rules.kind, section).hash(&mut hasher));
+            }
         }
+        Some(hasher.digest())
     }
-    by_route
 }
 
 /// The hash of what the backends of these items resolve to. After the merge, a backend of one item can have the namespace of another.

@@ -111,8 +111,10 @@ fn a_removed_policy_makes_what_it_shaped_anew_and_encodes_no_endpoints() {
 #[test]
 fn a_service_without_dataplanes_has_an_explicit_empty_endpoint_set() {
     let mut world = settled();
-    let before = world.config("web").unwrap().get(ResourceType::Endpoint, "kri_msvc_m_east__db_http").unwrap().clone();
+    let before =
+        world.config("web").unwrap().get(ResourceType::Endpoint, "kri_msvc_m_east__db_http").unwrap().bytes().len();
     world.delete(&dataplane("db", "10.0.2.1"));
-    let after = world.config("web").unwrap().get(ResourceType::Endpoint, "kri_msvc_m_east__db_http").unwrap().clone();
-    assert!(after.resource.body.len() < before.resource.body.len(), "there, and without the endpoint");
+    let after =
+        world.config("web").unwrap().get(ResourceType::Endpoint, "kri_msvc_m_east__db_http").unwrap().bytes().len();
+    assert!(after < before, "there, and without the endpoint");
 }

@@ -38,7 +38,7 @@ fn services(count: usize) -> impl Iterator<Item = Value> {
 }
 
 fn body(world: &mut World, ty: ResourceType, name: &str) -> Vec<u8> {
-    world.config("web").unwrap().get(ty, name).unwrap().resource.body.bytes().into_owned()
+    world.config("web").unwrap().get(ty, name).unwrap().bytes().into_owned()
 }
 
 fn occurrences(body: &[u8], text: &str) -> usize {
@@ -116,7 +116,7 @@ fn direct_access_reaches_all_instances() {
     assert_eq!(names.iter().filter(|name| name.starts_with("direct_access_")).count(), 1500);
 }
 
-/// A real sidecar needed 325 MiB for this mesh.
+/// A real sidecar needed 237 MiB for this mesh with access logs and traces.
 #[test]
 fn the_memory_estimate_is_close_to_a_measurement_and_only_warns() {
     let pods = instances(2).map(|mut pod| {
@@ -129,15 +129,16 @@ fn the_memory_estimate_is_close_to_a_measurement_and_only_warns() {
     });
     let mut world = world(pods.chain(services));
     let config = world.config("web").unwrap();
-    assert!((290..360).contains(&(config.estimated_memory(2) >> 20)), "{}", config.estimated_memory(2) >> 20);
+    assert!((215..260).contains(&(config.estimated_memory(2) >> 20)), "{}", config.estimated_memory(2) >> 20);
     assert_eq!(config.memory_warning(&world.inputs("web").metadata), None);
     assert_eq!(config.memory_warning(&Default::default()), None, "its memory is unknown");
 
-    world.set_memory("web", 384 << 20);
+    world.set_memory("web", 256 << 20);
     assert!(config.memory_warning(&world.inputs("web").metadata).unwrap().contains("MeshScope"));
     assert!(world.config("web").unwrap() == config);
 
-    world.set_memory("web", 512 << 20);
+    world.set_memory("web", 384 << 20);
+    assert_eq!(config.memory_warning(&world.inputs("web").metadata), None);
     world.put(&policy("MeshHealthCheck", "p", &json!({"kind": "Mesh"}), &json!({"http": {"path": "/"}})));
     assert!(world.config("web").unwrap().memory_warning(&world.inputs("web").metadata).is_some());
 }

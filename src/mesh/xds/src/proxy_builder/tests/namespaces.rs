@@ -133,7 +133,7 @@ fn a_producer_repeats_no_request_that_a_route_leads_elsewhere() {
     ]);
     let config = world.config("web").unwrap();
     let listener = config.get(ResourceType::Listener, "kri_msvc_m_east_evil_api_http").unwrap();
-    let listener = to_json(&Listener::decode(&*listener.resource.body.bytes()).unwrap()).unwrap();
+    let listener = to_json(&Listener::decode(&*listener.bytes()).unwrap()).unwrap();
     let hcm = &listener["filterChains"][0]["filters"][0]["typedConfig"];
     let routes = hcm["routeConfig"]["virtualHosts"][0]["routes"].as_array().unwrap();
     for (path, expected) in [("/a", 2), ("/b", 100)] {

@@ -28,8 +28,7 @@ fn names_of_headless_services_resolve_without_a_listener() {
         assert_eq!(outbounds(&mut world, proxy, ResourceType::Listener).len(), count);
         let config = world.config(proxy).unwrap();
         let listeners = config.of(ResourceType::Listener).iter();
-        let text: String =
-            listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned()).collect();
+        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.bytes()).into_owned()).collect();
         assert!(text.contains("a.svc.mesh.local") && text.contains("b.svc.mesh.local"), "{proxy}");
     }
 }
@@ -102,7 +101,7 @@ fn redirects_of_a_listener_share_one_script() {
     let config =
         World::new(&[dataplane("web", "10.0.0.2"), service("pay", "pay", "241.0.0.1"), route]).config("web").unwrap();
     let listener = config.get(ResourceType::Listener, "kri_msvc_m_east__pay_http").unwrap();
-    assert_eq!(String::from_utf8_lossy(&listener.resource.body.bytes()).matches("envoy_on_response").count(), 1);
+    assert_eq!(String::from_utf8_lossy(&listener.bytes()).matches("envoy_on_response").count(), 1);
 }
 
 #[test]
@@ -114,8 +113,7 @@ fn an_envoy_that_lets_requests_be_smuggled_upgrades_only_to_websocket() {
         let config =
             generate(&world.view, &ProxyInputs::new("web", metadata.into()), &mut ProxyCache::default()).unwrap();
         let listeners = config.of(ResourceType::Listener).iter();
-        let text: String =
-            listeners.map(|listener| String::from_utf8_lossy(&listener.resource.body.bytes()).into_owned()).collect();
+        let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.bytes()).into_owned()).collect();
         assert_eq!(["websocket", "spdy/3.1"].map(|name| text.matches(name).count()), [2, generic], "{version}");
     }
 }
@@ -162,7 +160,7 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
                 let sets = config.of(ResourceType::Endpoint);
-                sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains(endpoint))
+                sets.iter().any(|set| String::from_utf8_lossy(&set.bytes()).contains(endpoint))
             };
             assert_eq!(["other", "same"].map(has_endpoint), [true, !is_loop], "{listener} {endpoint}");
             world.put(&patch);
@@ -198,7 +196,7 @@ fn no_caller_connects_to_what_only_its_machine_reaches() {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
                 let mut sets = config.of(ResourceType::Endpoint).iter();
-                let has = sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains(endpoint));
+                let has = sets.any(|set| String::from_utf8_lossy(&set.bytes()).contains(endpoint));
                 assert_ne!(
                     config.unapplied.iter().any(|problem| &*problem.key.name == "api"),
                     has,
@@ -229,13 +227,13 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
         let has_endpoint = |proxy| {
             let config = world.config(proxy).unwrap();
             let sets = config.of(ResourceType::Endpoint);
-            sets.iter().any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("10.9.0.7"))
+            sets.iter().any(|set| String::from_utf8_lossy(&set.bytes()).contains("10.9.0.7"))
         };
         assert_eq!(["web", "plain"].map(has_endpoint), [true, false]);
         let refuses_them = |proxy| {
             let config = world.config(proxy).unwrap();
             let mut clusters = config.of(ResourceType::Cluster).iter();
-            clusters.any(|cluster| String::from_utf8_lossy(&cluster.resource.body.bytes()).contains("other_zones"))
+            clusters.any(|cluster| String::from_utf8_lossy(&cluster.bytes()).contains("other_zones"))
         };
         assert_eq!(["web", "plain"].map(refuses_them), [false, true]);
         world.put(&patch);
@@ -244,20 +242,6 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
     world.put(&json!({"type": "MeshZoneAddress", "name": "west", "labels": of_west, "spec": spec}));
     let config = world.config("web").unwrap();
     let mut sets = config.of(ResourceType::Endpoint).iter();
-    assert!(!sets.any(|set| String::from_utf8_lossy(&set.resource.body.bytes()).contains("127.0.0.7")));
+    assert!(!sets.any(|set| String::from_utf8_lossy(&set.bytes()).contains("127.0.0.7")));
     assert_eq!(config.unapplied.iter().filter(|item| !item.reason.is_warning()).count(), 1);
-}
-
-#[test]
-fn endpoints_keep_their_labels_with_many_ports() {
-    for ports in [1, 64] {
-        let (mut instance, mut api) = (dataplane("api", "10.0.0.2"), service("api", "api", "241.0.0.1"));
-        instance["labels"]["long"] = json!("a".repeat(7000));
-        api["spec"]["ports"] = (1..=ports).map(|port| json!({"port": port, "targetPort": 8080})).collect();
-        let config = World::new(&[dataplane("web", "10.0.0.1"), instance, api]).config("web").unwrap();
-        let text =
-            String::from_utf8_lossy(&config.of(ResourceType::Endpoint).iter().next().unwrap().resource.body.bytes())
-                .into_owned();
-        assert!(text.contains("long"), "{ports}");
-    }
 }

@@ -73,7 +73,7 @@ fn for_all(kind: Kind) -> Value {
 }
 
 /// The smallest specs of a kind: one for each of its parts.
-fn specs(kind: Kind) -> Vec<Value> {
+pub(super) fn specs(kind: Kind) -> Vec<Value> {
     /// Of these, `to` is accepted and has no effect, as in Kuma.
     const ONLY_RULES: [Kind; 2] = [registry::MESH_FAULT_INJECTION, registry::MESH_RATE_LIMIT];
     let mut specs = Vec::new();

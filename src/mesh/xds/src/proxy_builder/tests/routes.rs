@@ -42,6 +42,26 @@ fn a_change_generates_only_the_routed_outbounds_that_depend_on_it() {
     }
 }
 
+#[test]
+fn a_backend_by_port_number_has_a_cluster_of_its_own_only_if_a_patch_names_it() {
+    const COPY: &str = "kri_msvc_m_east__backend_80";
+    let mut by_number = to("backend");
+    by_number["backendRefs"][0]["port"] = json!(80);
+    let mut world = World::new(&[mesh(), vec![route("a", "db", &by_number)]].concat());
+    assert_eq!(world.names("web", ResourceType::Endpoint), [BACKEND]);
+    let matching =
+        |name| json!({"cluster": {"operation": "Patch", "match": {"name": name}, "value": "connectTimeout: 7s"}});
+    let routes = format!("routes: [{{match: {{prefix: /}}, route: {{cluster: {COPY}}}}}]");
+    let calling = json!({"virtualHost": {"operation": "Patch", "match": {"name": BACKEND}, "value": routes}});
+    for (modification, clusters) in
+        [(matching(COPY), &[COPY, BACKEND][..]), (matching(BACKEND), &[BACKEND]), (calling, &[COPY, BACKEND])]
+    {
+        world.put(&json!({"type": "MeshProxyPatch", "name": "p", "spec": {"default": {"appendModifications": [modification]}}}));
+        assert_eq!(world.names("web", ResourceType::Endpoint), clusters);
+        assert_eq!(world.config("web").unwrap().unapplied, []);
+    }
+}
+
 const SERVICES: &[&str] = &["api", "cache"];
 
 fn any_service() -> impl Strategy<Value = Value> {
@@ -144,25 +164,5 @@ fn clients_prefer_their_own_node_however_many_nodes_there_are() {
             String::from_utf8_lossy(&endpoints.body.bytes()).contains(&format!("node={node}"))
         });
         assert_eq!(prefers_own_node, expected);
-    }
-}
-
-#[test]
-fn proxies_with_listeners_of_their_own_share_the_routes() {
-    let header = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "x".repeat(9000)}]}});
-    let log = json!({"backends": [{"type": "File", "file": {"path": "/log"}}]});
-    let log = policy("MeshAccessLog", "log", &json!({"kind": "Mesh"}), &log);
-    let patch = json!({"type": "MeshProxyPatch", "name": "p", "spec": {"default": {"appendModifications": []}}});
-    let mut world = World::new(&[mesh(), vec![route("a", "db", &json!({"filters": [header]}))]].concat());
-    for policy in [log, patch] {
-        world.put(&policy);
-        let configs = ["web", "web-2"].map(|name| world.config(name).unwrap());
-        let [first, second] = configs
-            .each_ref()
-            .map(|config| &config.get(ResourceType::Listener, "kri_msvc_m_east__db_http").unwrap().resource);
-        let shared = first.body.pieces().zip(second.body.pieces()).filter(|(a, b)| a.as_ptr() == b.as_ptr());
-        assert!(first.body != second.body && shared.map(|(piece, _)| piece.len()).sum::<usize>() > 9000);
-        assert_eq!(crate::encode::hash(first.ty, &first.body.bytes()), first.hash, "the bytes are unchanged");
-        assert!(first.body == first.body.bytes().to_vec().into());
     }
 }

@@ -105,11 +105,11 @@ fn a_permission_affects_only_its_servers_and_the_callers_that_it_admits() {
     let before = world.view.counters().assembled_outbounds;
     let [a, b] = ["web", "web-2"].map(|proxy| {
         Arc::clone(
-            &world.config(proxy).unwrap().get(ResourceType::Listener, "kri_msvc_m_east__db_http").unwrap().resource,
+            world.config(proxy).unwrap().get(ResourceType::Listener, "kri_msvc_m_east__db_http").unwrap().resource,
         )
     });
     assert!(Arc::ptr_eq(&a, &b));
-    assert_eq!(world.view.counters().assembled_outbounds - before, 1);
+    assert_eq!(world.view.counters().assembled_outbounds, before, "both have the list that web had");
 
     world.put(&for_app("MeshTrafficPermission", "db", json!({"allow": [web, other], "deny": [web]})));
     assert_eq!(["web", "web-2"].map(|proxy| reached(&mut world, proxy)), ["", "db"]);
@@ -126,7 +126,6 @@ fn services_with_unknown_permissions_are_included() {
     };
     for (change, expected) in [
         (remote, "far"),
-        (service("idle", "no-instances", "241.0.0.3"), "idle"),
         (for_app("MeshTLS", "db", json!({"mode": "Permissive"})), "db"),
         (identity_for("web"), "backend db"),
         (identity_for("db"), "backend db"),

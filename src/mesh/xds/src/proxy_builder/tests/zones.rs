@@ -41,9 +41,9 @@ fn a_zone_ingress_passes_on_only_the_tls_of_the_mesh() {
     let listeners = json!([{"type": "ZoneIngress", "address": "10.9.0.1", "port": 8080}]);
     let ingress = json!({"type": "Dataplane", "name": "a", "spec": {"networking": {"address": "10.9.0.1", "listeners": listeners}}});
     let config = World::new(&[ingress, service("web", "web", "241.0.0.1"), identity()]).config("a").unwrap();
-    let body = |ty, name: &str| &config.of(ty).get(name).unwrap().resource.body.pieces().next().unwrap()[..];
-    let listener = Listener::decode(body(ResourceType::Listener, &crate::names::zone_ingress("8080"))).unwrap();
+    let body = |ty, name: &str| config.get(ty, name).unwrap().bytes();
+    let listener = Listener::decode(&*body(ResourceType::Listener, &crate::names::zone_ingress("8080"))).unwrap();
     assert_eq!(listener.filter_chains[0].filter_chain_match.as_ref().unwrap().application_protocols, ["kuma"]);
-    let cluster = Cluster::decode(body(ResourceType::Cluster, "kri_msvc_m_east__web_http")).unwrap();
+    let cluster = Cluster::decode(&*body(ResourceType::Cluster, "kri_msvc_m_east__web_http")).unwrap();
     assert!(cluster.circuit_breakers.unwrap().thresholds[0].max_connections.unwrap().value > 100_000);
 }

@@ -39,16 +39,15 @@ impl World {
             let endpoints = if *has_endpoints { "endpoints" } else { "" };
             let cluster = entry(Cluster, &format!("c{n}"), &format!("v={version} {quality:?} {endpoints} secret=c"));
             if *has_endpoints {
-                let mut endpoints = entry(Endpoint, &format!("c{n}"), &format!("v={}", self.endpoints));
-                endpoints.version = endpoints.version.mix(cluster.version);
-                entries.push(endpoints);
+                entries.push(entry(Endpoint, &format!("c{n}"), &format!("v={}", self.endpoints)));
             }
             entries.push(cluster);
         }
         for (n, (version, quality)) in &self.listeners {
             let uses: Vec<String> = self.clusters.keys().filter(|c| *c >= n).map(|c| format!("c{c}")).collect();
             let text = format!("v={version} {quality:?} refs={} secret=l{}", uses.join(","), self.secret % 2);
-            entries.push(listener(&format!("l{n}"), &text, &self.ports[usize::from(*n)].to_string()));
+            let name = if n % 2 == 0 { format!("l{n}") } else { crate::names::inbound(&n.to_string()) };
+            entries.push(listener(&name, &text, &self.ports[usize::from(*n)].to_string()));
         }
         for name in ["c", "l0", "l1"] {
             entries.push(entry(Secret, name, &format!("v={}", self.secret)));
@@ -137,14 +136,24 @@ struct Net {
     /// Nothing happened that lets a listener lead nowhere for a while.
     is_undisturbed: bool,
     has_refused: bool,
+    /// The hash of endpoints by their version on the wire.
+    endpoints: BTreeMap<u64, u64>,
 }
 
 impl Net {
     fn new(names_culprits: bool) -> Self {
         let (session, envoy) = (Session::new(), Envoy::new());
         let (to_envoy, to_session) = (VecDeque::new(), VecDeque::new());
-        let mut net =
-            Self { session, envoy, names_culprits, to_envoy, to_session, is_undisturbed: true, has_refused: false };
+        let mut net = Self {
+            session,
+            envoy,
+            names_culprits,
+            to_envoy,
+            to_session,
+            is_undisturbed: true,
+            has_refused: false,
+            endpoints: BTreeMap::new(),
+        };
         let requests = net.envoy.connect();
         net.hear(requests);
         net
@@ -156,8 +165,12 @@ impl Net {
         self.to_session.extend(requests.into_iter().map(heard_by_session));
     }
 
-    fn send(&mut self) {
-        while let Some(response) = self.session.next_response() {
+    /// Sends the responses with at most so many clusters or listeners.
+    fn send(&mut self, len_max: usize) {
+        while let Some(response) = self.session.next_up_to(len_max) {
+            if response.ty == Endpoint {
+                self.endpoints.extend(response.upserts.iter().map(|entry| (entry.version.0, entry.resource.hash.0)));
+            }
             let unread = self.to_envoy.iter().filter(|other| other.ty == response.ty).count();
             let len_max = if response.ty == Cluster { 4 } else { 1 };
             assert!(unread < len_max, "{unread} unread responses of {:?}", response.ty);
@@ -209,7 +222,7 @@ impl Net {
     /// Until nobody has anything to say.
     fn drain(&mut self) {
         for _ in 0..3_000 {
-            self.send();
+            self.send(usize::MAX);
             if self.step_session() | self.step_envoy() {
                 continue;
             }
@@ -231,7 +244,7 @@ impl Net {
 #[derive(Clone, Debug)]
 enum Action {
     Offer(World),
-    Send,
+    Send(usize),
     EnvoyReceives,
     SessionReceives,
     AskAgain(bool, u8),
@@ -256,7 +269,8 @@ fn world() -> impl Strategy<Value = World> {
 fn action() -> impl Strategy<Value = Action> {
     prop_oneof![
         3 => world().prop_map(Action::Offer),
-        6 => Just(Action::Send),
+        5 => Just(Action::Send(usize::MAX)),
+        2 => Just(Action::Send(1)),
         6 => Just(Action::EnvoyReceives),
         8 => Just(Action::SessionReceives),
         1 => (any::<bool>(), any::<u8>()).prop_map(|(secret, nth)| Action::AskAgain(secret, nth)),
@@ -292,7 +306,8 @@ fn check_has_newest(net: &Net, config: &ProxyConfig) {
             let name = &entry.resource.name;
             let wants = matches!(ty, Cluster | Listener) || net.envoy.wanted(of_envoy).contains(name);
             if wants && !rejected.contains_key(&(ty, &**name)) {
-                assert_eq!(has.get(name), Some(&entry.version.0), "{ty:?} {name}");
+                let has = has.get(name).map(|version| if ty == Endpoint { &net.endpoints[version] } else { version });
+                assert_eq!(has, Some(&entry.version.0), "{ty:?} {name}");
             }
         }
     }
@@ -335,7 +350,7 @@ proptest! {
                     net.session.offer(revision, Arc::clone(&config));
                     history.push((revision, config));
                 }
-                Action::Send => net.send(),
+                Action::Send(len_max) => net.send(len_max),
                 Action::EnvoyReceives => drop(net.step_envoy()),
                 Action::SessionReceives => drop(net.step_session()),
                 Action::AskAgain(secret, nth) => {

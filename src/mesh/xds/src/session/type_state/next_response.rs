@@ -4,16 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::TypeState;
-use crate::names::{PASSTHROUGH_OUTBOUND, controls_access};
-use crate::proxy_config::{ResourceType, TypeConfig, VersionedResource};
+use crate::names::{PASSTHROUGH_OUTBOUND, controls_access, has_permissions};
+use crate::proxy_config::{ProxyResource, ResourceType, TypeConfig, VersionedResource};
 use crate::session::addresses::GivenUp;
+use crate::session::due::Due;
 use crate::session::in_flight::{Change, SentResponse};
 use crate::session::known_versions::ProxyHas;
 use crate::session::message::{Nonce, RevisionRange};
-
-/// Maximum number of clusters that one response replaces. Envoy keeps both versions until the new one is warm,
-/// so replacing all clusters at once would nearly double its memory.
-const REPLACED_CLUSTERS_MAX: usize = 128;
 
 /// The part of the difference that a response contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,9 +21,11 @@ pub(in crate::session) enum Part {
     Removals,
     /// Both.
     All,
+    /// Only [`Due::permissions`].
+    Permissions,
 }
 
-/// The changes that the proxy still needs.
+/// The changes in one response.
 #[derive(Clone, Debug, Default)]
 pub(in crate::session) struct Difference {
     /// New and changed resources.
@@ -37,32 +36,35 @@ pub(in crate::session) struct Difference {
 
 impl TypeState {
     /// The difference between `config` and what the proxy has or will have.
-    pub(in crate::session) fn difference(&mut self, config: &TypeConfig) -> &Difference {
+    pub(in crate::session) fn difference(&mut self, config: &TypeConfig) -> &Due {
         if self.difference.is_none() {
             self.difference = Some(self.compare(config));
         }
         self.difference.get_or_insert_default()
     }
 
-    fn compare(&self, config: &TypeConfig) -> Difference {
+    fn compare(&self, config: &TypeConfig) -> Due {
+        let mut due = Due::default();
         if !self.opened {
-            return Difference::default();
+            return due;
         }
-        let (mut upserts, mut removals) = (Vec::new(), Vec::new());
         let mut get = config.get_in_order();
         for (name, has) in self.known.differences() {
             let held_back = self.rejected.get(name).filter(|refused| !refused.is_retried);
             let is_held_back =
-                |entry: &VersionedResource| held_back.is_some_and(|r| r.rejection.version == entry.version);
+                |entry: ProxyResource<'_>| held_back.is_some_and(|r| r.rejection.version == entry.version);
             match get(name) {
                 Some(entry) if self.subscription.wants(name) && !is_held_back(entry) => {
-                    upserts.push(entry.clone());
+                    due.add(self.ty, entry.versioned(), *has);
                 }
-                None if *has != ProxyHas::Nothing => removals.push(Arc::clone(name)),
+                None if *has != ProxyHas::Nothing => due.removals.push(Arc::clone(name)),
                 Some(_) | None => {}
             }
         }
-        Difference { upserts, removals }
+        if let Some(name) = &self.last_replaced {
+            due.continue_after(name);
+        }
+        due
     }
 
     /// Whether there is something to add, or a request to answer.
@@ -72,7 +74,7 @@ impl TypeState {
 
     /// Whether there is something to add.
     pub(in crate::session) fn has_upserts(&mut self, config: &TypeConfig) -> bool {
-        !self.difference(config).upserts.is_empty()
+        self.difference(config).upserts_len() > 0
     }
 
     /// Whether there is something to remove.
@@ -99,7 +101,6 @@ impl TypeState {
         nonce: Nonce,
         revision: u64,
     ) -> Difference {
-        let is_partial = self.ty == ResourceType::Cluster && part != Part::Removals && self.keep_one_batch(config);
         let mut sent = if self.refused_removals.is_empty() {
             self.take_due(config, part)
         } else {
@@ -109,40 +110,44 @@ impl TypeState {
             removals.iter().for_each(|name| self.known.set(name, ProxyHas::Nothing));
             Difference { upserts: Vec::new(), removals }
         };
-        let upserts = sent.upserts.iter().map(|e| (&e.resource.name, ProxyHas::Version(e.version)));
-        let changes = upserts.chain(sent.removals.iter().map(|name| (name, ProxyHas::Nothing)));
-        let changes = changes.map(|(name, after)| {
-            let before = self.known.get(name);
-            self.known.set(name, after);
-            Change { name: Arc::clone(name), before, after }
-        });
-        let changes: Vec<_> = changes.collect();
-        if self.ty == ResourceType::Listener && !sent.removals.is_empty() {
-            successors_first(&mut sent.upserts, &changes);
+        let mut changes = Vec::with_capacity(sent.upserts.len() + sent.removals.len());
+        for entry in &sent.upserts {
+            let name = Arc::clone(&entry.resource.name);
+            changes.push(Change { before: self.known.catch_up(&name), name, after: ProxyHas::Version(entry.version) });
+        }
+        for name in &sent.removals {
+            changes.push(Change { name: Arc::clone(name), before: self.known.get(name), after: ProxyHas::Nothing });
+            self.known.set(name, ProxyHas::Nothing);
+        }
+        if self.ty == ResourceType::Listener {
+            urgent_first(&mut sent.upserts, &changes);
         }
         let mut response = SentResponse::new(nonce, self.unanswered(revision), changes);
-        if is_partial {
-            self.difference = None;
-            response.is_batch = !self.in_flight.has_warming_batch();
-        }
+        response.is_batch = self.ty == ResourceType::Cluster
+            && !sent.upserts.is_empty()
+            && self.last_replaced.is_some()
+            && !self.in_flight.has_warming_batch();
         self.in_flight.push(response);
         sent
     }
 
     fn take_due(&mut self, config: &TypeConfig, part: Part) -> Difference {
-        let displaced = if self.ty == ResourceType::Listener { self.displaced(config) } else { BTreeSet::new() };
-        self.difference(config);
-        let due = self.difference.get_or_insert_default();
-        let mut sent = Difference::default();
+        let moves_listeners = self.ty == ResourceType::Listener && part != Part::Permissions;
+        let displaced = if moves_listeners { self.displaced(config) } else { BTreeSet::new() };
+        let mut due = self.difference.take().unwrap_or_else(|| self.compare(config));
+        let (mut sent, mut upserts) = (Difference::default(), Vec::new());
         if part != Part::Removals {
             self.owes_answer = false;
-            sent.upserts = self.suspects.take_next(&mut due.upserts);
+            upserts = self.take_upserts(&mut due, part);
+            sent.upserts = self.suspects.take_next(&mut upserts);
         }
-        if part != Part::Additions {
+        if matches!(part, Part::Removals | Part::All) {
             self.tells_missing = false;
             sent.removals = std::mem::take(&mut due.removals);
         }
-        if self.ty == ResourceType::Listener {
+        // What the search for invalid resources has left out is found by the next comparison.
+        self.difference = upserts.is_empty().then_some(due);
+        if moves_listeners {
             self.delay_removals(&mut sent);
         }
         if !displaced.is_empty() {
@@ -154,25 +159,38 @@ impl TypeState {
         sent
     }
 
-    /// Whether all clusters to send are replacements that wait for the previous batch.
-    pub(in crate::session) fn waits_for_batch(&mut self, config: &TypeConfig) -> bool {
-        if self.owes_answer || !self.in_flight.has_warming_batch() {
-            return false;
+    /// Takes the new and changed resources that need not wait for a batch, ordered by name.
+    fn take_upserts(&mut self, due: &mut Due, part: Part) -> Vec<VersionedResource> {
+        if part == Part::Permissions {
+            return std::mem::take(&mut due.permissions);
         }
-        self.difference(config);
-        self.difference
-            .iter()
-            .flat_map(|due| &due.upserts)
-            .all(|e| self.known.get(&e.resource.name) != ProxyHas::Nothing)
+        let mut upserts = std::mem::take(&mut due.others);
+        if !self.in_flight.has_warming_batch() {
+            let batch = due.take_batch();
+            let last = batch.last().filter(|_| !due.replacements.is_empty());
+            self.last_replaced = last.map(|entry| Arc::clone(&entry.resource.name));
+            upserts.extend(batch);
+        }
+        upserts.extend(std::mem::take(&mut due.permissions));
+        upserts.sort_by(|a, b| a.resource.name.cmp(&b.resource.name));
+        upserts
     }
 
-    /// Keeps all new clusters in the difference, and at most one batch of replacements. Returns whether it left any out.
-    fn keep_one_batch(&mut self, config: &TypeConfig) -> bool {
-        let all = self.difference(config).upserts.len();
-        let mut slots = 0..if self.in_flight.has_warming_batch() { 0 } else { REPLACED_CLUSTERS_MAX };
-        let due = &mut self.difference.get_or_insert_default().upserts;
-        due.retain(|cluster| self.known.get(&cluster.resource.name) == ProxyHas::Nothing || slots.next().is_some());
-        due.len() < all
+    /// The number of new and changed resources that do not wait for a batch of clusters to warm.
+    pub(in crate::session) fn sendable_len(&mut self, config: &TypeConfig) -> usize {
+        let waits = self.in_flight.has_warming_batch();
+        let due = self.difference(config);
+        due.upserts_len() - if waits { due.replacements.len() } else { 0 }
+    }
+
+    /// Whether all clusters to send are replacements that wait for the previous batch.
+    pub(in crate::session) fn waits_for_batch(&mut self, config: &TypeConfig) -> bool {
+        !self.owes_answer && self.in_flight.has_warming_batch() && self.sendable_len(config) == 0
+    }
+
+    /// Whether the proxy has some version of each resource, or nothing waits for those that it lacks.
+    pub(in crate::session) fn lacks_none(&mut self, config: &TypeConfig) -> bool {
+        self.opened && !self.difference(config).may_bring_new() && !self.in_flight.is_waited_for_new()
     }
 
     /// Calls to a removed listener go to the passthrough, whose new version may close them. Envoy removes first, so such removals wait for
@@ -195,19 +213,23 @@ impl TypeState {
     /// Listeners that must be removed because others take over their addresses; they are added again at their new
     /// addresses. Rejected listeners whose address is free now are sent again.
     fn displaced(&mut self, config: &TypeConfig) -> BTreeSet<Arc<str>> {
+        let due = self.difference(config);
+        if due.others.is_empty() && self.rejected.is_empty() {
+            return BTreeSet::new();
+        }
         let given_up = GivenUp::find(&self.known, config);
         self.retry_where(|refused| given_up.is_free_for(refused.rejection.version));
-        given_up.displaced_by(&self.difference(config).upserts)
+        given_up.displaced_by(&self.difference(config).others)
     }
 }
 
 /// Envoy removes listeners first, and then adds the others in their order. Meanwhile calls to an address without a listener take the
-/// passthrough, so those that take over an address do not wait for hundreds of others.
-fn successors_first(upserts: &mut [VersionedResource], changes: &[Change]) {
+/// passthrough, so those that take over an address do not wait for hundreds of others. Permissions come next.
+fn urgent_first(upserts: &mut [VersionedResource], changes: &[Change]) {
     let freed = changes.iter().filter_map(|change| match (change.before, change.after) {
         (ProxyHas::Version(former), ProxyHas::Nothing) => Some(former.address_mark()),
         _ => None,
     });
     let freed: BTreeSet<_> = freed.collect();
-    upserts.sort_by_key(|listener| !freed.contains(&listener.version.address_mark()));
+    upserts.sort_by_key(|e| (!freed.contains(&e.version.address_mark()), !has_permissions(&e.resource.name)));
 }

@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::ListenerType;
 use model::registry::MESH_EXTERNAL_SERVICE;
-use model::{Key, sni};
-use policy::InboundKey;
+use model::{Key, Labels, sni};
 use policy::backend::of_route;
 use policy::target_ref::service_kind;
+use policy::{InboundKey, Policy};
 
-use super::callers::{Callers, ListenerRules};
+use super::callers::{Callers, ListenerRules, may_select, terminated};
+use crate::view::destinations::forget;
 use crate::view::policies::ROUTES;
 use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port};
 
@@ -22,6 +23,10 @@ pub(in crate::view) struct AccessTable {
     listeners: OrdMap<Arc<str>, Arc<BTreeMap<InboundKey, ListenerRules>>>,
     /// By destination and port number.
     ports: OrdMap<Key, Arc<BTreeMap<u16, Callers>>>,
+    /// The destinations by the [`Callers::prefixes`] of their ports.
+    by_prefix: OrdMap<Arc<str>, OrdSet<Key>>,
+    /// The services that have a port without instances, with the labels by which they select them.
+    without_instances: OrdMap<Key, Arc<Labels>>,
     /// The destinations to which routes send the calls for a destination.
     backends: Arc<BTreeMap<Key, BTreeSet<Key>>>,
 }
@@ -52,31 +57,92 @@ impl AccessTable {
         let multi_zone: Vec<_> =
             members.flat_map(|member| view.destinations.with_member(&member.kri)).cloned().collect();
         stale.extend(multi_zone);
+        let rerouted = self.update_backends(before, view);
+        stale.extend(rerouted.iter().cloned());
         stale.retain(|key| self.update_ports(view, key));
+        &self.with_routed(stale) | &rerouted
+    }
 
-        let has_same_routes = ROUTES.into_iter().all(|kind| before.policies.has_same_book(&view.policies, kind));
-        let old = Arc::clone(&self.backends);
-        if before.access.is_none() || !has_same_routes {
-            self.backends = Arc::new(route_backends(view));
-        } else if stale.is_empty() {
-            return stale;
+    /// The services without instances for whose future instances a policy may be.
+    pub(super) fn awaiting(&self, policy: &Policy) -> impl Iterator<Item = &Key> {
+        self.without_instances.iter().filter(|(_, labels)| may_select(policy, labels)).map(|(key, _)| key)
+    }
+
+    /// The destinations that may permit one of these SPIFFE IDs.
+    pub(super) fn candidates(&self, ids: &[String]) -> BTreeSet<Key> {
+        let mut found = BTreeSet::new();
+        for id in ids.iter().map(|id| terminated(id)) {
+            found.extend((0..=id.len()).filter_map(|len| self.by_prefix.get(id.get(..len)?)).flatten().cloned());
         }
-        let routed = old.iter().chain(self.backends.iter());
-        let routed =
-            routed.filter(|(key, backends)| old.get(key) != self.backends.get(key) || !backends.is_disjoint(&stale));
-        &routed.map(|(key, _)| key.clone()).collect::<BTreeSet<_>>() | &stale
+        self.with_routed(found)
+    }
+
+    /// The [`Callers::prefixes`] of a destination and of the backends of its routes.
+    pub(super) fn prefixes(&self, key: &Key) -> BTreeSet<String> {
+        self.backends.get(key).into_iter().flatten().chain([key]).flat_map(|key| self.own_prefixes(key)).collect()
+    }
+
+    fn own_prefixes(&self, key: &Key) -> BTreeSet<String> {
+        self.ports.get(key).into_iter().flat_map(|ports| ports.values()).flat_map(Callers::prefixes).collect()
+    }
+
+    /// These destinations, and those whose routes lead to them.
+    fn with_routed(&self, destinations: BTreeSet<Key>) -> BTreeSet<Key> {
+        if destinations.is_empty() {
+            return destinations;
+        }
+        let routed = self.backends.iter().filter(|(_, backends)| !backends.is_disjoint(&destinations));
+        routed.map(|(key, _)| key).chain(&destinations).cloned().collect()
+    }
+
+    /// Returns the destinations whose routes have other backends now.
+    fn update_backends(&mut self, before: &MeshView, view: &MeshView) -> BTreeSet<Key> {
+        let routes = |view: &MeshView| ROUTES.map(|kind| view.policies.rule_versions().get(&kind).map(Arc::as_ptr));
+        let has_same_routes = routes(before) == routes(view);
+        if before.access.is_some() && has_same_routes && before.policies.has_same_destinations(&view.policies) {
+            return BTreeSet::new();
+        }
+        let old = std::mem::replace(&mut self.backends, Arc::new(route_backends(view)));
+        old.keys().chain(self.backends.keys()).filter(|key| old.get(key) != self.backends.get(key)).cloned().collect()
     }
 
     /// Returns whether the callers of the destination have changed.
     fn update_ports(&mut self, view: &MeshView, key: &Key) -> bool {
-        let Some(service) = view.destinations.get(key) else { return self.ports.remove(key).is_some() };
-        let callers = |port: &Port| {
-            let server_name =
-                (key.kind == MESH_EXTERNAL_SERVICE).then(|| sni::server_name(&service.port_kri(port)).ok());
-            (port.number, Callers::of(self.listeners_of(view, service, port).into_iter(), server_name.flatten()))
+        self.without_instances.remove(key);
+        let ports = view.destinations.get(key).map(|service| {
+            Arc::new(service.ports.iter().map(|port| (port.number, self.evaluate(view, service, port))).collect())
+        });
+        if self.ports.get(key) == ports.as_ref() {
+            return false;
+        }
+        let old = self.own_prefixes(key);
+        match ports {
+            Some(ports) => self.ports.insert(key.clone(), ports),
+            None => self.ports.remove(key),
         };
-        let ports = Arc::new(service.ports.iter().map(callers).collect());
-        self.ports.insert(key.clone(), Arc::clone(&ports)) != Some(ports)
+        let new = self.own_prefixes(key);
+        old.difference(&new).for_each(|prefix| forget(&mut self.by_prefix, &prefix.as_str().into(), key));
+        for prefix in new.difference(&old) {
+            self.by_prefix.entry(prefix.as_str().into()).or_default().insert(key.clone());
+        }
+        true
+    }
+
+    /// The callers of a port. Notes the service if the port has no instances.
+    fn evaluate(&mut self, view: &MeshView, service: &Destination, port: &Port) -> Callers {
+        let (key, listeners) = (&service.key, self.listeners_of(view, service, port));
+        // A route can answer without any instance, for example with a redirect.
+        if listeners.is_empty()
+            && !self.backends.contains_key(key)
+            && let Details::Service { selector, .. } = &service.details
+            && selector.dataplane_ref.is_none()
+            && let Some(labels) = selector.dataplane_labels.as_ref().and_then(|labels| labels.match_labels.as_ref())
+        {
+            self.without_instances.insert(key.clone(), Arc::new(labels.clone()));
+            return view.possible_callers(labels);
+        }
+        let server_name = (key.kind == MESH_EXTERNAL_SERVICE).then(|| sni::server_name(&service.port_kri(port)).ok());
+        Callers::of(listeners.into_iter(), server_name.flatten())
     }
 
     /// The rules of the listeners behind a port, ready or not; `None` where they are unknown or not enforced.

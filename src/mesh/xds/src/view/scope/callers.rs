@@ -4,17 +4,29 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::Labels;
 use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_tls::{TlsConf, TlsMode};
 use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::registry::{MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::sni::is_external;
-use policy::{InboundKey, Shadow};
+use policy::selection::required_labels;
+use policy::{InboundKey, Policy, Shadow};
 
 use crate::view::{DataplaneEntry, MeshView};
 
 /// The permission rules of one listener.
 pub(super) type ListenerRules = Arc<[Arc<TrafficPermissionConf>]>;
+
+/// A SPIFFE ID with a terminator, so that indexes can treat an exact match as a prefix.
+pub(super) fn terminated(id: &str) -> String {
+    format!("{id}\0")
+}
+
+/// Whether a policy can select a dataplane that has these labels and any others.
+pub(super) fn may_select(policy: &Policy, labels: &Labels) -> bool {
+    !policy.shadow && required_labels(policy).all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
+}
 
 /// Who may call a port of a destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +54,17 @@ impl Callers {
         if listeners.is_empty() { Self::Anyone } else { Self::Allowed { listeners, server_name } }
     }
 
+    /// The [`terminated`] SPIFFE ID of every caller starts with one of these.
+    pub(super) fn prefixes(&self) -> Vec<String> {
+        let Self::Allowed { listeners, .. } = self else { return vec![String::new()] };
+        let prefix = |rule: &Match| match rule.spiffe_id.as_ref().map(|id| (&id.kind, &id.value)) {
+            Some((SpiffeMatchType::Exact, id)) => terminated(id),
+            Some((SpiffeMatchType::Prefix, prefix)) => prefix.clone(),
+            Some((SpiffeMatchType::Unknown(_), _)) | None => String::new(),
+        };
+        listeners.iter().flat_map(allowed).map(prefix).collect()
+    }
+
     /// Whether one of these SPIFFE IDs may call.
     pub(super) fn includes(&self, ids: &[String]) -> bool {
         let Self::Allowed { listeners, server_name } = self else { return true };
@@ -49,10 +72,13 @@ impl Callers {
     }
 }
 
+fn allowed(rules: &ListenerRules) -> impl Iterator<Item = &Match> {
+    rules.iter().flat_map(|conf| conf.allow.iter().chain(&conf.allow_with_shadow_deny)).flatten()
+}
+
 fn allows(rules: &ListenerRules, id: &str, server_name: Option<&str>) -> bool {
-    let mut allowed = rules.iter().flat_map(|conf| conf.allow.iter().chain(&conf.allow_with_shadow_deny)).flatten();
     let mut denied = rules.iter().flat_map(|conf| &conf.deny).flatten();
-    allowed.any(|rule| matches(rule, id, server_name) != Some(false))
+    allowed(rules).any(|rule| matches(rule, id, server_name) != Some(false))
         && !denied.any(|rule| matches(rule, id, server_name) == Some(true))
 }
 
@@ -73,6 +99,23 @@ fn matches(rule: &Match, id: &str, server_name: Option<&str>) -> Option<bool> {
 }
 
 impl MeshView {
+    /// Who may call a future dataplane with these labels: all that one of the permissions allows which can select it.
+    pub(super) fn possible_callers(&self, labels: &Labels) -> Callers {
+        /// With more, the permissions select by other labels, and together allow nearly all.
+        const PERMISSIONS_MAX: usize = 32;
+        let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
+            let all = self.policies.of_kind(kind).into_iter().flat_map(|set| set.policies());
+            all.filter(|policy| may_select(policy, labels)).map(|policy| &policy.spec.rules)
+        });
+        let mut modes = tls.flatten().filter_map(|rule| rule.conf.typed::<TlsConf>().ok());
+        let listeners = permissions.map(|rules| rules.iter().filter_map(|rule| rule.conf.typed().ok()).collect());
+        let listeners: Vec<ListenerRules> = listeners.take(PERMISSIONS_MAX + 1).collect();
+        if listeners.len() > PERMISSIONS_MAX || modes.any(|conf| conf.mode == Some(TlsMode::Permissive)) {
+            return Callers::Anyone;
+        }
+        Callers::Allowed { listeners, server_name: None }
+    }
+
     /// The rules of each listener of a dataplane that enforces permissions for all its clients.
     pub(super) fn enforced_rules(&self, entry: &DataplaneEntry) -> BTreeMap<InboundKey, ListenerRules> {
         if !self.gets_certificate(entry) {
@@ -85,7 +128,7 @@ impl MeshView {
                 .unwrap_or_default()
         });
         let is_strict = |key: &&InboundKey| {
-            let conf = tls.get(*key).and_then(|rules| rules.catch_all.typed::<TlsConf>().ok());
+            let conf = tls.get(*key).and_then(|rules| rules.catch_all().typed::<TlsConf>().ok());
             conf.is_none_or(|conf| conf.mode != Some(TlsMode::Permissive))
         };
         let with_rules = |key: &InboundKey| {

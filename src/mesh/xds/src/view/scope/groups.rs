@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
-use model::{Labels, Unapplied, UnappliedReason};
+use model::{Kri, Labels, Unapplied, UnappliedReason};
 use policy::Shadow;
 use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 
+use super::callers::terminated;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::view::vips::vip_outbounds;
 use crate::view::{
@@ -22,6 +23,8 @@ pub(in crate::view) struct ScopeGroups {
     pub(super) groups: OrdMap<InputsHash, Group>,
     /// Groups by the labels of the destinations that they may call.
     by_labels: SelectorIndex<InputsHash>,
+    /// Groups by each of their [`terminated`] SPIFFE IDs.
+    by_id: OrdSet<(Arc<str>, InputsHash)>,
 }
 
 #[derive(Clone, Debug)]
@@ -41,11 +44,21 @@ impl Group {
 /// The label selectors under which a scope is indexed.
 fn selectors(scope: &ReachableBackends) -> impl Iterator<Item = &Labels> {
     static ANY: Labels = Labels::new();
-    let any = (scope.all || !scope.spiffe_ids.is_empty()).then_some(&ANY);
+    let any = scope.all.then_some(&ANY);
     scope.refs.iter().map(|reference| &reference.labels).chain(any)
 }
 
+fn id_entries(scope: &ReachableBackends, group: InputsHash) -> impl Iterator<Item = (Arc<str>, InputsHash)> {
+    scope.spiffe_ids.iter().map(move |id| (terminated(id).into(), group))
+}
+
 impl ScopeGroups {
+    /// The groups with a [`terminated`] SPIFFE ID that starts with this prefix.
+    pub(super) fn with_prefix(&self, prefix: String) -> impl Iterator<Item = &InputsHash> {
+        let first: (Arc<str>, InputsHash) = (prefix.as_str().into(), 0);
+        self.by_id.range(first..).take_while(move |(id, _)| id.starts_with(&prefix)).map(|(_, group)| group)
+    }
+
     /// Sets the scope of a dataplane. Returns whether it had a different one.
     pub(super) fn put(&mut self, name: &Arc<str>, scope: ReachableBackends) -> bool {
         let (id, old) = (digest(&scope), self.by_dataplane.get(name).copied());
@@ -55,6 +68,7 @@ impl ScopeGroups {
         self.remove(name);
         let group = self.groups.entry(id).or_insert_with(|| {
             selectors(&scope).for_each(|labels| self.by_labels.insert(&id, labels));
+            self.by_id.extend(id_entries(&scope, id));
             Group { scope: Arc::new(scope), members: OrdSet::new(), outbounds: Arc::default() }
         });
         group.members.insert(Arc::clone(name));
@@ -68,6 +82,9 @@ impl ScopeGroups {
         group.members.remove(name);
         if group.members.is_empty() {
             selectors(&group.scope).for_each(|labels| self.by_labels.remove(&id, labels));
+            for entry in id_entries(&group.scope, id) {
+                self.by_id.remove(&entry);
+            }
             self.groups.remove(&id);
         }
     }
@@ -140,8 +157,8 @@ impl MeshView {
         };
         if scope.all {
             self.destinations().for_each(|service| service.ports.iter().for_each(|port| add(service, port)));
-        } else if !scope.spiffe_ids.is_empty() {
-            for service in self.destinations() {
+        } else if let Some(table) = &self.access {
+            for service in table.candidates(&scope.spiffe_ids).iter().filter_map(|key| self.destinations.get(key)) {
                 self.permitted_ports(service, &scope.spiffe_ids).for_each(|port| add(service, port));
             }
         }
@@ -154,20 +171,25 @@ impl MeshView {
         found.into_values().collect()
     }
 
-    /// The groups whose scope contains one of these destinations.
-    pub(super) fn groups_calling(&self, destinations: &[&Destination]) -> BTreeSet<InputsHash> {
+    /// The groups that can call one of these destinations. Without a virtual address, it must be named in an outbound.
+    pub(super) fn groups_calling(&self, destinations: &BTreeSet<Kri>) -> BTreeSet<InputsHash> {
         let mut found = BTreeSet::new();
-        for destination in destinations {
+        for destination in destinations.iter().flat_map(|kri| self.destinations.all_by_kri(kri)) {
+            let has_address = !destination.vips.is_empty();
             let calls = |Group { scope, .. }: &Group| {
-                scope.all
+                has_address && scope.all
                     || scope
                         .refs
                         .iter()
                         .any(|r| r.kind == destination.key.kind && includes(&destination.labels, &r.labels))
-                    || !scope.spiffe_ids.is_empty()
+                    || has_address
+                        && !scope.spiffe_ids.is_empty()
                         && self.permitted_ports(destination, &scope.spiffe_ids).next().is_some()
             };
-            for id in self.scopes.by_labels.candidates(&destination.labels) {
+            let prefixes =
+                self.access.iter().filter(|_| has_address).flat_map(|table| table.prefixes(&destination.key));
+            let permitted = prefixes.flat_map(|prefix| self.scopes.with_prefix(prefix));
+            for id in self.scopes.by_labels.candidates(&destination.labels).chain(permitted) {
                 if !found.contains(id) && self.scopes.groups.get(id).is_some_and(calls) {
                     found.insert(*id);
                 }
@@ -177,7 +199,10 @@ impl MeshView {
     }
 
     /// Marks all dataplanes that can call one of these destinations.
-    pub(in crate::view) fn touch_callers(&self, destinations: &[&Destination], touched: &mut Touched) {
+    pub(in crate::view) fn touch_callers(&self, destinations: &BTreeSet<Kri>, touched: &mut Touched) {
+        if *touched == Touched::All {
+            return;
+        }
         for group in self.groups_calling(destinations).iter().filter_map(|id| self.scopes.groups.get(id)) {
             if group.scope.all && self.scopes.groups.len() == 1 {
                 *touched = Touched::All;

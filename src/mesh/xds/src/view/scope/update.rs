@@ -43,10 +43,9 @@ impl ScopeChanges {
         let with_other_callers = self.update_access(policies, before, view);
         follow_access(&with_other_callers, before, view, touched);
 
-        let calling = [before, &*view].map(|view| {
-            let changed = self.destinations.iter().filter_map(|key| view.destinations.get(key));
-            view.groups_calling(&changed.map(AsRef::as_ref).collect::<Vec<_>>())
-        });
+        let changed = self.destinations.iter().flat_map(|key| [before, &*view].map(|view| view.destinations.get(key)));
+        let changed = changed.flatten().map(|destination| destination.kri.clone()).collect();
+        let calling = [before, &*view].map(|view| view.groups_calling(&changed));
         calling.into_iter().flatten().for_each(|id| view.scopes.invalidate(id));
 
         if self.destinations.iter().any(|key| addresses_of(before, key) != addresses_of(view, key)) {
@@ -75,7 +74,11 @@ impl ScopeChanges {
         let (mut table, dataplanes, destinations) = match view.access.take() {
             _ if !is_needed => return BTreeSet::new(),
             Some(table) => {
-                (table, self.affected(policies, &[MESH_TLS, MESH_TRAFFIC_PERMISSION], view), self.destinations.clone())
+                let kinds = [MESH_TLS, MESH_TRAFFIC_PERMISSION];
+                let deciding = policies.iter().filter(|policy| kinds.contains(&policy.resource.key.kind));
+                let awaiting = deciding.flat_map(|policy| table.awaiting(policy));
+                let destinations = awaiting.chain(&self.destinations).cloned().collect();
+                (table, self.affected(policies, &kinds, view), destinations)
             }
             None => (
                 Default::default(),
@@ -100,16 +103,22 @@ fn uses_permissions(view: &MeshView) -> bool {
 
 /// Updates the groups that gain or lose a port of one of these destinations.
 fn follow_access(destinations: &BTreeSet<Key>, before: &MeshView, view: &mut MeshView, touched: &mut Touched) {
-    let services: Vec<_> = destinations.iter().filter_map(|key| view.destinations.get(key)).cloned().collect();
-    if services.is_empty() {
-        return;
-    }
-    for (id, group) in before.scopes.groups.iter().filter(|(_, group)| !group.scope.spiffe_ids.is_empty()) {
-        let ids = &group.scope.spiffe_ids;
-        if services.iter().any(|service| before.permitted_ports(service, ids).ne(view.permitted_ports(service, ids))) {
-            group.touch(touched);
-            view.scopes.invalidate(*id);
-            view.vips = Arc::default();
+    let mut changed = BTreeSet::new();
+    let services = destinations.iter().filter_map(|key| view.destinations.get(key));
+    for service in services.filter(|service| !service.vips.is_empty()) {
+        let tables = before.access.iter().chain(&view.access);
+        let prefixes: BTreeSet<_> = tables.flat_map(|table| table.prefixes(&service.key)).collect();
+        for id in prefixes.into_iter().flat_map(|prefix| before.scopes.with_prefix(prefix)) {
+            let Some(group) = before.scopes.groups.get(id).filter(|_| !changed.contains(id)) else { continue };
+            let ids = &group.scope.spiffe_ids;
+            if before.permitted_ports(service, ids).ne(view.permitted_ports(service, ids)) {
+                group.touch(touched);
+                changed.insert(*id);
+            }
         }
+    }
+    for id in changed {
+        view.scopes.invalidate(id);
+        view.vips = Arc::default();
     }
 }

@@ -1,5 +1,7 @@
 //! What happens to the mesh in a run, and what is measured of it.
 
-pub(crate) mod churn;
+pub(crate) mod changes;
+pub(crate) mod connect;
+pub(crate) mod rolling;
 pub(crate) mod rounds;
-pub(crate) mod storm;
+mod stopwatch;

@@ -1,137 +1,74 @@
-//! Rounds of a change: how it spreads, and what it costs.
+//! Makes changes while the set of proxies stays the same.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
-use serde_json::{Value, json};
+use anyhow::{Result, ensure};
+use envoy_model::Type;
+use futures::future::try_join_all;
 
-use crate::changes::{Change, SERVICE_ADDED, SERVICE_REMOVED, Write};
-use crate::measure::{Board, Goal, percentiles};
-use crate::plan::LIMIT;
+use super::changes::{self, Change};
+use super::stopwatch::Stopwatch;
+use crate::figures::{Figures, ms};
+use crate::mesh::{MESH, Mesh};
+use crate::proxies::{Fleet, Goal, Subject};
 use crate::target::Target;
-use crate::usage::Usage;
 
-/// Histogram of what each hop takes.
-const HOPS: &str = "xds_propagation_hop_seconds";
+/// Beyond the rounds of [`repeat`], so that each write changes something.
+const FIRST_OVERLAP_ROUND: usize = 1000;
 
-/// What the rounds of one change have shown so far.
-#[derive(Debug, Default)]
-pub(crate) struct Rounds {
-    first: Vec<Duration>,
-    last: Vec<Duration>,
-    written: Vec<Duration>,
-    /// Bytes that a proxy got for the change.
-    pub(crate) bytes: u64,
-    others: usize,
-}
-
-impl Rounds {
-    /// One round: the change is written, and has reached `concerned` proxies.
-    pub(crate) async fn one(
-        &mut self,
-        target: &Target,
-        board: &Board,
-        write: &Write,
-        goal: Goal,
-        concerned: usize,
-    ) -> Result<()> {
-        board.begin(goal, concerned);
-        let writing = async {
-            let began = Instant::now();
-            target.write(write).await.map(|()| began.elapsed())
-        };
-        let (written, spread) = tokio::join!(writing, board.until_reached(LIMIT));
-        let (written, spread) = (written?, spread?);
-        self.written.push(written);
-        self.first.push(spread.first);
-        self.last.push(spread.last);
-        Ok(())
-    }
-
-    /// One round, and what came of it in all.
-    async fn whole(
-        &mut self,
-        target: &Target,
-        board: &Board,
-        write: &Write,
-        goal: Goal,
-        concerned: usize,
-    ) -> Result<()> {
-        let before = board.bytes.load(Ordering::SeqCst);
-        self.one(target, board, write, goal, concerned).await?;
-        board.quiet().await;
-        self.others = self.others.max(board.woken().saturating_sub(concerned));
-        self.bytes = (board.bytes.load(Ordering::SeqCst) - before) / concerned.max(1) as u64;
-        Ok(())
-    }
-
-    /// The results, beside what the control plane used meanwhile.
-    pub(crate) fn summary(mut self, concerned: usize, cpu_s: f64) -> Value {
-        let rounds = self.last.len().max(1) as f64;
-        json!({
-            "proxies": concerned,
-            "others_reached": self.others,
-            "bytes_per_proxy": self.bytes,
-            "write_ms": percentiles(&mut self.written),
-            "first_ack_ms": percentiles(&mut self.first),
-            "last_ack_ms": percentiles(&mut self.last),
-            "cpu_ms_per_round": (cpu_s * 1e6 / rounds).round() / 1e3,
-        })
-    }
-}
-
-/// Makes a change `rounds` times; the summary, and how many bytes a proxy got for one.
-pub(crate) async fn rounds(
+/// Measures a change several times, each time on an idle control plane.
+pub(crate) async fn repeat(
     target: &Target,
-    board: &Board,
-    change: Change,
-    concerned: usize,
+    fleet: &Fleet,
+    change: fn(Mesh, usize) -> Change,
     rounds: usize,
-) -> Result<(Value, u64)> {
-    // The first write creates what the others change.
-    let goal = (change.goal)(0);
-    Rounds::default().whole(target, board, &(change.write)(0), goal, concerned).await?;
-    let mut seen = Rounds::default();
-    let hops = target.histogram(HOPS, "hop").await?;
-    let used = Usage::of(target.pid)?;
-    for round in 1..=rounds {
-        seen.whole(target, board, &(change.write)(round), (change.goal)(round), concerned).await?;
-    }
-    let cpu_s = Usage::of(target.pid)?.cpu_s_since(used);
-    let bytes = seen.bytes;
-    let mut summary = seen.summary(concerned, cpu_s);
-    summary["hop_ms_mean"] = means(&hops, &target.histogram(HOPS, "hop").await?);
-    Ok((summary, bytes))
-}
-
-/// A service comes and goes `rounds` times; the summaries of both, and the bytes of its coming.
-pub(crate) async fn service(
-    target: &Target,
-    board: &Board,
-    concerned: usize,
-    rounds: usize,
-) -> Result<(Value, Value, u64)> {
-    let mut seen = [(SERVICE_ADDED, Rounds::default(), 0.0), (SERVICE_REMOVED, Rounds::default(), 0.0)];
+) -> Result<Figures> {
+    let mut figures = Figures::default();
     for round in 0..rounds {
-        for (change, rounds, cpu_s) in &mut seen {
-            let used = Usage::of(target.pid)?;
-            rounds.whole(target, board, &(change.write)(round), (change.goal)(round), concerned).await?;
-            *cpu_s += Usage::of(target.pid)?.cpu_s_since(used);
-        }
+        let change = change(target.mesh, round);
+        let (name, stopwatch) = (change.name, Stopwatch::start(target, fleet)?);
+        write(target, fleet, change).await?.await?;
+        let traffic = stopwatch.stop(target, fleet, name, &mut figures).await?;
+        ensure!(traffic.failed_streams == 0, "{} streams have ended", traffic.failed_streams);
     }
-    let [(_, added, added_cpu), (_, removed, removed_cpu)] = seen;
-    let bytes = added.bytes;
-    Ok((added.summary(concerned, added_cpu), removed.summary(concerned, removed_cpu), bytes))
+    Ok(figures)
 }
 
-/// The mean of a histogram between two looks, in milliseconds, by label.
-fn means(before: &BTreeMap<String, (f64, f64)>, after: &BTreeMap<String, (f64, f64)>) -> Value {
-    let mean = |(label, (sum, count)): (&String, &(f64, f64))| {
-        let (old_sum, old_count) = before.get(label).copied().unwrap_or_default();
-        let mean_ms = (sum - old_sum) / (count - old_count) * 1000.0;
-        mean_ms.is_finite().then(|| (label.clone(), json!((mean_ms * 1000.0).round() / 1000.0)))
-    };
-    Value::Object(after.iter().filter_map(mean).collect())
+/// Measures how long small changes take while a large one is being sent.
+pub(crate) async fn overlap(target: &Target, fleet: &Fleet, rounds: usize) -> Result<Figures> {
+    let (mesh, mut figures) = (target.mesh, Figures::default());
+    for round in (FIRST_OVERLAP_ROUND..).take(rounds) {
+        let stopwatch = Stopwatch::start(target, fleet)?;
+        let timeout = write(target, fleet, changes::timeout(mesh, round)).await?;
+        let (endpoint, permission) = tokio::try_join!(
+            write(target, fleet, changes::endpoint(mesh, round)),
+            write(target, fleet, changes::permission(mesh, round)),
+        )?;
+        figures.add("endpoint right after timeout for all: last ACK, ms", ms(endpoint.await?));
+        figures.add("permission right after timeout for all: last ACK, ms", ms(permission.await?));
+        timeout.await?;
+        stopwatch.stop(target, fleet, "these three changes", &mut figures).await?;
+    }
+    Ok(figures)
+}
+
+/// Deletes the certificate authority. The control plane creates another one, and a certificate for each proxy.
+pub(crate) async fn rotation(target: &Target, fleet: &Fleet) -> Result<Figures> {
+    let (stopwatch, mut figures) = (Stopwatch::start(target, fleet)?, Figures::default());
+    let goal =
+        fleet.board.track(Goal::new(target.mesh, Type::Secret, Subject::Named("_identity_".to_owned()), |_| true));
+    for part in ["root-ca", "private-key"] {
+        target.control_plane.delete(&format!("/meshes/{MESH}/secrets/identity-{part}")).await?;
+    }
+    goal.await?;
+    stopwatch.stop(target, fleet, "new certificate authority", &mut figures).await?;
+    Ok(figures)
+}
+
+/// Writes a change. The returned future tells how long it took from the API call to the last of its goals.
+async fn write(target: &Target, fleet: &Fleet, change: Change) -> Result<impl Future<Output = Result<Duration>>> {
+    let goals: Vec<_> = change.goals.into_iter().map(|goal| fleet.board.track(goal)).collect();
+    let start = Instant::now();
+    target.control_plane.apply(&change.resource).await?;
+    Ok(async move { Ok(try_join_all(goals).await?.into_iter().fold(start, Instant::max) - start) })
 }

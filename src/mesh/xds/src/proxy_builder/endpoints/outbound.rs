@@ -11,17 +11,16 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::sync::Arc;
 
 use model::address::is_ipv6;
-use model::kinds::target_ref::BackendRef;
 use model::{Kri, Unapplied, UnappliedReason};
 
-use super::context::ProxyContext;
+use super::{EndpointSource, Selection};
 use crate::envoy::canonical_ip;
-use crate::envoy::endpoint::ClusterLoadAssignment;
-use crate::generators::outbound::{self, DestinationPort, Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
-use crate::policies::destinations::Destinations;
+use crate::generators::outbound::{Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
+use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_config::digest::{InputsHash, digest};
+use crate::resource_set::Origin;
 use crate::view::{MeshView, ViewSettings};
 
 /// Where a proxy may send bytes that others choose.
@@ -59,7 +58,7 @@ pub(super) struct UsableEndpoints<'a> {
 
 impl ProxyContext<'_> {
     /// The known addresses of the proxy's machine if an outbound listens at all of them; otherwise none.
-    pub(super) fn addresses_with_outbounds(&self) -> Vec<IpAddr> {
+    fn addresses_with_outbounds(&self) -> Vec<IpAddr> {
         if !self.bound_outbounds().any(|listener| is_unspecified(&listener.address)) {
             return Vec::new();
         }
@@ -67,7 +66,7 @@ impl ProxyContext<'_> {
     }
 
     /// `kuma-dp` does not count `::1` as an IPv6 address of its machine.
-    pub(super) fn takes_ipv6_endpoints(&self) -> bool {
+    fn takes_ipv6_endpoints(&self) -> bool {
         self.inputs.metadata.ipv6_enabled || is_ipv6(self.entry.spec.address())
     }
 
@@ -82,13 +81,20 @@ impl ProxyContext<'_> {
         }
     }
 
-    pub(super) fn outbound_scope(&self) -> AddressScope {
+    fn outbound_scope(&self) -> AddressScope {
         self.address_scope([self.entry.spec.address()])
     }
 
     /// The listeners of a transparent proxy have no sockets.
     fn bound_outbounds(&self) -> impl Iterator<Item = &OutboundListener> {
         self.outbound_traits.bind_to_port.then(|| self.outbounds.list.iter()).into_iter().flatten()
+    }
+
+    /// Hash of the inputs of [`Self::usable_endpoints`].
+    pub(super) fn usable_endpoints_key(&self) -> InputsHash {
+        let listeners =
+            self.outbound_traits.bind_to_port.then(|| (self.outbounds.hash, self.addresses_with_outbounds()));
+        digest((listeners, self.identity.is_some(), self.takes_ipv6_endpoints(), self.outbound_scope()))
     }
 
     pub(super) fn usable_endpoints(&self) -> UsableEndpoints<'_> {
@@ -112,30 +118,27 @@ impl ProxyContext<'_> {
     }
 }
 
-impl UsableEndpoints<'_> {
+impl EndpointSource for UsableEndpoints<'_> {
+    const ORIGIN: Origin = Origin::Outbound;
+
     /// Reports the destination if it loses endpoints because they are not on other machines.
-    pub(super) fn problem(&self, destination: &Kri) -> Option<Unapplied> {
+    fn select(&self, port: &Kri) -> Option<Selection<'_>> {
         const WHY: &str = "callers connect to no link-local address, to none in ipam.*.cidr, and to loopback only if they are on \
             loopback themselves: give its Dataplanes, or the MeshZoneAddress of its zone, other addresses";
-        let endpoints = &self.view.port(destination)?.endpoints;
-        let loses_one = !endpoints.are_remote && !endpoints.endpoints.iter().all(|endpoint| self.is_in_scope(endpoint));
-        let service = self.view.destination(destination).filter(|_| loses_one)?;
-        Some(Unapplied { key: service.key.clone(), reason: UnappliedReason::UnusableEndpoint, message: WHY.to_owned() })
-    }
-
-    /// The endpoints of a destination that the proxy does not get.
-    pub(super) fn unusable(&self, destination: &Kri) -> Vec<&Endpoint> {
-        let Some(set) = self.view.port(destination).map(|port| &port.endpoints) else { return Vec::new() };
-        if self.listeners.is_empty() && self.has_identity && set.are_remote && (self.takes_ipv6 || !set.has_ipv6) {
-            return Vec::new();
+        let all = &self.view.port(port)?.endpoints;
+        if self.listeners.is_empty() && self.has_identity && all.are_remote && (self.takes_ipv6 || !all.has_ipv6) {
+            return Some(Selection { all, unusable: Vec::new(), problem: None });
         }
-        set.endpoints.iter().filter(|endpoint| !self.is_usable(endpoint, set.are_remote)).collect()
+        let unusable = (0..all.endpoints.len()).filter(|at| !self.is_usable(&all.endpoints[*at], all.are_remote));
+        let loses_one = !all.are_remote && !all.endpoints.iter().all(|endpoint| self.is_in_scope(endpoint));
+        let service = self.view.destination(port).filter(|_| loses_one);
+        let problem =
+            service.map(|service| Unapplied::new(&service.key, UnappliedReason::UnusableEndpoint, WHY.to_owned()));
+        Some(Selection { all, unusable: unusable.collect(), problem })
     }
+}
 
-    fn endpoints(&self, destination: &Kri) -> &[Endpoint] {
-        self.view.port(destination).map_or(&[], |port| &port.endpoints.endpoints)
-    }
-
+impl UsableEndpoints<'_> {
     /// `is_remote` saves parsing its address.
     fn is_usable(&self, endpoint: &Endpoint, is_remote: bool) -> bool {
         let has_usable_family = self.takes_ipv6 || !is_ipv6(&endpoint.address);
@@ -159,24 +162,6 @@ impl UsableEndpoints<'_> {
         let address = if address == any { localhost } else { address };
         let listens_at = |address| addresses.binary_search(&address).is_ok();
         listens_at(address) || address.is_loopback() && listens_at(any)
-    }
-}
-
-impl Destinations for UsableEndpoints<'_> {
-    fn port(&self, kri: &Kri) -> Option<DestinationPort> {
-        Destinations::port(self.view, kri)
-    }
-
-    fn resolve(&self, namespace: &str, called: &Kri, backend: &BackendRef) -> Option<Kri> {
-        Destinations::resolve(self.view, namespace, called, backend)
-    }
-
-    fn load_assignment(&self, cluster: &str, destination: &Kri) -> Arc<ClusterLoadAssignment> {
-        if self.unusable(destination).is_empty() {
-            return Destinations::load_assignment(self.view, cluster, destination);
-        }
-        let usable = self.endpoints(destination).iter().filter(|endpoint| self.is_usable(endpoint, false));
-        Arc::new(outbound::load_assignment(cluster, &usable.cloned().collect::<Vec<_>>()))
     }
 }
 

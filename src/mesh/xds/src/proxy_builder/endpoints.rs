@@ -1,0 +1,208 @@
+//! The endpoints of the clusters of a proxy. They are generated after listeners and clusters, which do not depend on them.
+
+mod affinity;
+mod ingress;
+mod outbound;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::registry::MESH_LOAD_BALANCING_STRATEGY;
+use model::{Kri, Unapplied};
+
+pub(crate) use self::affinity::Affinity;
+use super::context::ProxyContext;
+use super::mesh_cache::{InputsHash, digest};
+use crate::encode::encode;
+use crate::generators::outbound::{Endpoint, EndpointLabels, load_assignment_with};
+use crate::policies::{self, Part, ProxyTraits, UnappliedPolicies, guards};
+use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
+use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
+use crate::view::{EndpointSet, EndpointsVersion, MeshView};
+
+/// A cluster that gets its endpoints from the control plane.
+#[derive(Clone, Debug)]
+pub(super) struct EdsCluster {
+    pub(super) name: Arc<str>,
+    pub(super) destination: Kri,
+    /// The labels that it or its listeners read.
+    pub(super) labels: EndpointLabels,
+}
+
+/// Such clusters, ordered by their unique names.
+#[derive(Clone, Debug, Default)]
+pub(super) struct EdsClusters {
+    pub(super) list: Vec<Arc<EdsCluster>>,
+    hash: InputsHash,
+}
+
+/// If a name occurs twice, the later cluster wins, with the labels of both.
+impl FromIterator<Arc<EdsCluster>> for EdsClusters {
+    fn from_iter<I: IntoIterator<Item = Arc<EdsCluster>>>(clusters: I) -> Self {
+        let mut by_name = BTreeMap::<_, Arc<EdsCluster>>::new();
+        for mut eds in clusters {
+            if let Some(former) = by_name.get(&eds.name).filter(|former| former.labels != eds.labels) {
+                Arc::make_mut(&mut eds).labels.add(&former.labels);
+            }
+            by_name.insert(Arc::clone(&eds.name), eds);
+        }
+        let inputs = by_name.iter().map(|(name, eds)| (name, &eds.destination, &eds.labels));
+        Self { hash: digest(inputs.collect::<Vec<_>>()), list: by_name.into_values().collect() }
+    }
+}
+
+/// The endpoints of a list of clusters.
+#[derive(Debug)]
+pub(crate) struct EndpointsPart {
+    /// In the order of the clusters.
+    pub(super) layer: Layer,
+    /// By the index of the cluster.
+    pub(super) unapplied: BTreeMap<usize, Unapplied>,
+    /// A hash of all inputs except the endpoints of the view.
+    class: InputsHash,
+    version: EndpointsVersion,
+    _affinity: Option<Arc<Affinity>>,
+}
+
+impl EndpointsPart {
+    /// The same with the endpoints of another view, if a proxy has generated that.
+    pub(super) fn successor(&self, view: &MeshView) -> Option<Arc<Self>> {
+        view.cache.shared.endpoint_lists.get(digest((self.class, view.endpoints_version())))
+    }
+}
+
+/// The endpoints of a destination port for one proxy.
+struct Selection<'a> {
+    all: &'a EndpointSet,
+    /// The indices of those that it must not connect to, in ascending order.
+    unusable: Vec<usize>,
+    problem: Option<Unapplied>,
+}
+
+/// Chooses endpoints for a type of cluster.
+trait EndpointSource {
+    const ORIGIN: Origin;
+
+    /// `None` if the port does not exist.
+    fn select(&self, port: &Kri) -> Option<Selection<'_>>;
+}
+
+/// All inputs of an [`EndpointsPart`], except the view and the [`EndpointSource`].
+struct EndpointInputs<'a> {
+    clusters: &'a EdsClusters,
+    /// Further labels for all clusters.
+    labels: &'a EndpointLabels,
+    affinity: Option<Arc<Affinity>>,
+    /// A hash of the inputs of the source.
+    source: InputsHash,
+}
+
+impl ProxyContext<'_> {
+    pub(super) fn outbound_endpoints(
+        &self,
+        clusters: &EdsClusters,
+        labels: &EndpointLabels,
+        former: Option<&Arc<EndpointsPart>>,
+    ) -> Arc<EndpointsPart> {
+        let inputs =
+            EndpointInputs { clusters, labels, affinity: Affinity::of(self), source: self.usable_endpoints_key() };
+        self.endpoints_part(&inputs, || self.usable_endpoints(), former)
+    }
+
+    /// `None` without clusters.
+    pub(super) fn ingress_endpoints(
+        &self,
+        clusters: &EdsClusters,
+        former: Option<&Arc<EndpointsPart>>,
+    ) -> Option<Arc<EndpointsPart>> {
+        clusters.list.first()?;
+        let source = self.ingress_source();
+        let inputs =
+            EndpointInputs { clusters, labels: &EndpointLabels::default(), affinity: None, source: source.key() };
+        Some(self.endpoints_part(&inputs, || source, former))
+    }
+
+    fn endpoints_part<S: EndpointSource>(
+        &self,
+        inputs: &EndpointInputs<'_>,
+        source: impl FnOnce() -> S,
+        former: Option<&Arc<EndpointsPart>>,
+    ) -> Arc<EndpointsPart> {
+        let policies = inputs.affinity.as_ref().map(|affinity| affinity.key(self));
+        let class = digest((S::ORIGIN, inputs.clusters.hash, inputs.labels, inputs.source, policies));
+        let (version, former) = (self.view.endpoints_version(), former.filter(|former| former.class == class));
+        if let Some(former) = former.filter(|former| former.version == version) {
+            return Arc::clone(former);
+        }
+        self.shared().endpoint_lists.get_or_make(digest((class, version)), || {
+            let (layer, unapplied) = self.endpoint_sets(inputs, &source(), former.map(Arc::as_ref));
+            EndpointsPart { layer, unapplied, class, version, _affinity: inputs.affinity.clone() }
+        })
+    }
+
+    /// `former` has the same inputs, so only destinations that have changed since then are looked at.
+    fn endpoint_sets<S: EndpointSource>(
+        &self,
+        inputs: &EndpointInputs<'_>,
+        source: &S,
+        former: Option<&EndpointsPart>,
+    ) -> (Layer, BTreeMap<usize, Unapplied>) {
+        let changed = former.and_then(|former| self.view.endpoints_changed_since(former.version));
+        let changed: Option<BTreeSet<_>> = changed.map(|all| all.map(|kri| (&kri.name, &kri.namespace)).collect());
+        let (mut entries, mut unapplied) = (Vec::with_capacity(inputs.clusters.list.len()), BTreeMap::new());
+        for (index, eds) in inputs.clusters.list.iter().enumerate() {
+            let Kri { name, namespace, .. } = &eds.destination;
+            let unchanged =
+                former.filter(|_| changed.as_ref().is_some_and(|changed| !changed.contains(&(name, namespace))));
+            let (entry, problem) = if let Some(former) = unchanged {
+                (former.layer.entries()[index].clone(), former.unapplied.get(&index).cloned())
+            } else {
+                let selection = source.select(&eds.destination);
+                let resource = self.endpoint_set(inputs, eds, S::ORIGIN, selection.as_ref());
+                (VersionedResource::new(resource), selection.and_then(|it| it.problem))
+            };
+            entries.push(entry);
+            unapplied.extend(problem.map(|problem| (index, problem)));
+        }
+        let equal = former.filter(|former| former.layer.entries() == entries);
+        (equal.map_or_else(|| Layer::of_ordered(entries), |former| former.layer.clone()), unapplied)
+    }
+
+    fn endpoint_set(
+        &self,
+        inputs: &EndpointInputs<'_>,
+        eds: &EdsCluster,
+        origin: Origin,
+        selection: Option<&Selection<'_>>,
+    ) -> Arc<EncodedResource> {
+        let (name, destination) = (&eds.name, &eds.destination);
+        let (all, unusable): (&[Endpoint], &[usize]) =
+            selection.map_or((&[], &[]), |it| (&it.all.endpoints, &it.unusable));
+        let near = inputs.affinity.as_ref().map(|it| it.labels_for(self, destination, all)).unwrap_or_default();
+        let rules = inputs
+            .affinity
+            .as_ref()
+            .map(|_| self.rules_digest(self.rules.get(&MESH_LOAD_BALANCING_STRATEGY), destination));
+        let endpoints = (selection.map(|it| it.all.hash), unusable, &eds.labels, inputs.labels);
+        self.shared().endpoint_sets.get_or_make(digest((name, destination, origin, endpoints, rules, &near)), || {
+            self.shared().count(|count| &mut count.encoded_endpoints);
+            let mut sent = eds.labels.clone();
+            sent.add(inputs.labels);
+            let mut read = sent.clone();
+            if rules.is_some() {
+                read.add_for_load_balancing(near.keys().map(String::as_str).chain([model::labels::ZONE]));
+            }
+            let usable = (0..).zip(all).filter(|(index, _)| unusable.binary_search(index).is_err());
+            let endpoints = Arc::new(load_assignment_with(name, usable.map(|(_, endpoint)| endpoint), &read));
+            let mut set = ResourceSet::new();
+            set.add_endpoints(EndpointsResource { origin, destination: Some(destination.clone()), endpoints });
+            // An invalid policy is already reported with the cluster.
+            let traits = ProxyTraits { labels: &near, ..self.traits() };
+            policies::apply(Part::Endpoints, &self.rules, &traits, &mut set, &mut UnappliedPolicies::default());
+            guards::duplicate_endpoints::remove(traits.zone, &mut set);
+            let mut message = set.endpoints.into_values().next().map(|resource| resource.endpoints).unwrap_or_default();
+            sent.remove_others(Arc::make_mut(&mut message));
+            encode(ResourceType::Endpoint, name, &*message)
+        })
+    }
+}

@@ -1,0 +1,90 @@
+//! Chooses the endpoints of a zone ingress.
+//!
+//! Proxies choose their addresses, and an ingress passes on the bytes of everybody who reaches it. So an endpoint must not lead
+//! to what only the machine of the ingress may reach, such as the outbounds of another proxy there.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use model::kinds::dataplane::ListenerType;
+use model::kinds::mesh_zone_address::MeshZoneAddress;
+use model::labels::{ORIGIN, ORIGIN_GLOBAL};
+use model::{Kri, Resource, Unapplied, UnappliedReason, registry};
+
+use super::outbound::AddressScope;
+use super::{EndpointSource, Selection};
+use crate::envoy::canonical_ip;
+use crate::generators::dataplane::zone_listeners;
+use crate::generators::outbound::Endpoint;
+use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_config::digest::{InputsHash, digest};
+use crate::resource_set::Origin;
+use crate::view::MeshView;
+
+/// Why an ingress does not connect to an endpoint.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+enum Unusable {
+    #[error("it is loopback, link-local or in ipam.*.cidr: give the Dataplane another address")]
+    NotRemote,
+    #[error("it is also that of a zone ingress, or of a MeshZoneAddress, and calls would go in a circle")]
+    Ingress,
+}
+
+/// Where an ingress may connect to.
+pub(super) struct UsableAddresses<'a> {
+    of_ingresses: BTreeSet<(IpAddr, u16)>,
+    scope: AddressScope,
+    view: &'a MeshView,
+}
+
+impl UsableAddresses<'_> {
+    pub(super) fn key(&self) -> InputsHash {
+        digest((&self.of_ingresses, self.scope))
+    }
+
+    fn check(&self, endpoint: &Endpoint) -> Result<(), Unusable> {
+        let ip = canonical_ip(&endpoint.address).filter(|ip| !ip.is_unspecified()).ok_or(Unusable::NotRemote)?;
+        if self.of_ingresses.contains(&(ip, endpoint.port)) {
+            return Err(Unusable::Ingress);
+        }
+        self.scope.contains(ip, self.view.settings()).then_some(()).ok_or(Unusable::NotRemote)
+    }
+}
+
+impl EndpointSource for UsableAddresses<'_> {
+    const ORIGIN: Origin = Origin::Ingress;
+
+    fn select(&self, port: &Kri) -> Option<Selection<'_>> {
+        let (all, service) = (&self.view.port(port)?.local, self.view.destination(port)?);
+        let checked = all.endpoints.iter().enumerate();
+        let unusable: Vec<_> = checked.filter_map(|(at, endpoint)| Some((at, self.check(endpoint).err()?))).collect();
+        let problem = unusable.first().map(|(at, why)| {
+            let Endpoint { address, port, .. } = &all.endpoints[*at];
+            let message =
+                format!("the zone ingress does not connect to the address {address}, port {port}, because {why}");
+            Unapplied::new(&service.key, UnappliedReason::UnusableEndpoint, message)
+        });
+        Some(Selection { all, unusable: unusable.into_iter().map(|(at, _)| at).collect(), problem })
+    }
+}
+
+impl ProxyContext<'_> {
+    pub(super) fn ingress_source(&self) -> UsableAddresses<'_> {
+        let listeners = zone_listeners(&self.entry.spec, ListenerType::ZoneIngress);
+        let scope = self.address_scope(listeners.iter().map(|listener| listener.address.as_str()));
+        UsableAddresses { of_ingresses: self.ingress_addresses(), scope, view: self.view }
+    }
+
+    /// Where zone ingresses are reached.
+    fn ingress_addresses(&self) -> BTreeSet<(IpAddr, u16)> {
+        let listeners =
+            self.view.zone_proxies().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
+        let own_zone = |resource: &&Arc<Resource>| resource.label(ORIGIN) != Some(ORIGIN_GLOBAL);
+        let public = self.view.of_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone).filter_map(|resource| {
+            let spec = resource.spec::<MeshZoneAddress>()?;
+            Some((canonical_ip(&spec.address)?, u16::try_from(spec.port).ok()?))
+        });
+        listeners.filter_map(|listener| Some((canonical_ip(&listener.address)?, listener.port))).chain(public).collect()
+    }
+}

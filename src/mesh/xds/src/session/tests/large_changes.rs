@@ -1,0 +1,124 @@
+//! What overtakes a change of all clusters and listeners.
+
+use super::*;
+
+const SERVICES: usize = 300;
+const INBOUND: &str = "self_inbound_dp_80";
+
+fn services() -> Vec<String> {
+    (0..SERVICES).map(|number| format!("kri{number:03}")).collect()
+}
+
+/// Clusters and outbound listeners with these texts, endpoints and an inbound. `changed` replaces or adds resources.
+fn mesh(clusters: &str, listeners: &str, changed: &[VersionedResource]) -> Arc<ProxyConfig> {
+    let of_service = |name: String| {
+        [entry(Cluster, &name, clusters), entry(Endpoint, &name, "1"), listener(&name, listeners, &name)]
+    };
+    let all = services().into_iter().flat_map(of_service).chain([inbound("allow")]);
+    with_entries(all.chain(changed.iter().cloned()).collect())
+}
+
+fn inbound(permission: &str) -> VersionedResource {
+    listener(INBOUND, permission, "80")
+}
+
+fn running() -> Session {
+    settled(&mesh("1", "1", &[]), &services().iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+fn denial() -> (ResourceType, Vec<String>) {
+    (Listener, vec![format!("+{INBOUND}=deny port=80")])
+}
+
+#[test]
+fn each_resource_of_a_large_change_is_sent_once() {
+    let mut session = running();
+    session.offer(2, mesh("2", "2", &[]));
+    let mut sizes = Vec::new();
+    for _ in 0..6 {
+        assert_eq!(session.answered(), Some(1));
+        for response in responses(&mut session) {
+            sizes.push((response.ty, response.upserts.len()));
+            ack(&mut session, &response);
+        }
+    }
+    let batches = [128, 128, 44];
+    let clusters = batches.into_iter().flat_map(|len| [(Cluster, len), (Endpoint, len)]);
+    assert_eq!(sizes, clusters.chain(batches.map(|len| (Listener, len))).collect::<Vec<_>>());
+    assert_eq!(session.answered(), Some(2));
+}
+
+#[test]
+fn endpoints_and_permissions_do_not_wait_for_batches_of_clusters() {
+    let mut session = running();
+    session.offer(2, mesh("2", "2", &[]));
+    let batch = responses(&mut session);
+    ack(&mut session, &batch[1]);
+    session.offer(3, mesh("2", "2", &[entry(Endpoint, "kri299", "moved"), inbound("deny")]));
+    assert_eq!(accept_all(&mut session), [(Endpoint, list(&["+kri299=moved"])), denial()]);
+    assert_eq!(session.answered(), Some(1));
+}
+
+#[test]
+fn endpoints_and_permissions_overtake_large_responses() {
+    for clusters in ["1", "2"] {
+        let mut session = running();
+        session.offer(2, mesh(clusters, "2", &[entry(Endpoint, "kri299", "moved"), inbound("deny")]));
+        for expected in [(Endpoint, list(&["+kri299=moved"])), denial()] {
+            let response = session.next_small_response().unwrap();
+            assert_eq!((response.ty, words(&response)), expected);
+            ack(&mut session, &response);
+        }
+        assert_eq!((session.next_small_response(), session.has_large_response()), (None, true));
+        accept_all(&mut session);
+        assert_eq!((session.answered(), session.has_large_response()), (Some(2), false));
+    }
+}
+
+#[test]
+fn a_permission_leads_the_next_batch_of_listeners_and_no_listener_starves() {
+    let mut session = running();
+    session.offer(2, mesh("1", "2", &[]));
+    let batch = responses(&mut session);
+    session.offer(3, mesh("1", "3", &[inbound("deny")]));
+    ack(&mut session, &batch[0]);
+    assert_eq!(said(&mut session)[0].1[..2], [&denial().1[0], "+kri128=3 port=kri128"]);
+}
+
+#[test]
+fn a_permission_waits_for_a_cluster_that_the_proxy_lacks() {
+    let mut session = running();
+    session.offer(2, mesh("2", "2", &[entry(Cluster, "collector", "1"), inbound("deny")]));
+    assert_eq!(session.next_small_response(), None);
+    let batch = responses(&mut session);
+    assert!(batch.iter().all(|response| response.ty != Listener));
+    ack(&mut session, &batch[0]);
+    assert_eq!(said(&mut session).pop(), Some(denial()));
+}
+
+#[test]
+fn a_secret_is_not_removed_before_the_clusters_that_use_it_are_replaced() {
+    let mut session = settled(&mesh("1", "1", &[entry(Secret, "old", "1")]), &[]);
+    ask(&mut session, Secret, &["old"]);
+    accept_all(&mut session);
+    session.offer(2, mesh("2", "1", &[]));
+    assert_eq!(session.next_small_response(), None);
+    assert_eq!(accept_all(&mut session).pop(), Some((Secret, list(&["-old"]))));
+}
+
+#[test]
+fn endpoints_are_sent_again_if_the_stream_ended_after_their_cluster() {
+    let with = |cluster| config(&[(Cluster, "a", cluster), (Endpoint, "a", "1")]);
+    let mut former = settled(&with("1"), &[]);
+    ask(&mut former, Endpoint, &["a"]);
+    let endpoints = responses(&mut former)[0].upserts[0].version;
+    for (cluster, is_sent_again) in [("1", false), ("2", true)] {
+        let mut session = Session::new();
+        for (ty, version) in [(Cluster, ContentHash::of(cluster.as_bytes())), (Endpoint, endpoints)] {
+            let initial_versions = BTreeMap::from([("a".into(), Some(version))]);
+            heard(&mut session, DeltaRequest { initial_versions, subscribe: names(&["a"]), ..DeltaRequest::of(ty) });
+        }
+        session.offer(2, with(cluster));
+        assert_eq!(said(&mut session).contains(&(Endpoint, list(&["+a=1"]))), is_sent_again);
+    }
+}

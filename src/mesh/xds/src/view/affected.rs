@@ -1,0 +1,101 @@
+//! Finds the proxies that changed destinations and policies affect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::Kri;
+use model::kinds::dataplane::ListenerType;
+use model::registry::MESH_EXTERNAL_SERVICE;
+use policy::Policy;
+use policy::outbound::targets_of;
+use policy::selection::{Selection, select};
+use policy::target_ref::service_kind;
+
+use super::{MeshView, Touched};
+
+/// The callers of so many items of policies are searched. Beyond that, all proxies that a policy selects are affected.
+const SEARCHES_MAX: usize = 256;
+
+/// Marks the proxies that use one of these destinations or policies in a view. Call it for the views before and after a change.
+pub(super) fn touch(view: &MeshView, destinations: &BTreeSet<Kri>, policies: &[Arc<Policy>], touched: &mut Touched) {
+    let mut search = Search { view, searches: 0 };
+    search.touch_users(destinations, touched);
+    for policy in policies {
+        search.touch_applying(policy, Search::touch_users, touched);
+    }
+}
+
+struct Search<'a> {
+    view: &'a MeshView,
+    searches: usize,
+}
+
+impl Search<'_> {
+    /// Marks the proxies that have a cluster for one of these destinations, also as the backend of a route.
+    fn touch_users(&mut self, destinations: &BTreeSet<Kri>, touched: &mut Touched) {
+        self.touch_callers(destinations, touched);
+        let view = self.view;
+        let backends = destinations.iter().flat_map(|kri| view.destinations.all_by_kri(kri));
+        let routes = backends.flat_map(|backend| view.policies.routes_to(&backend.labels));
+        for route in routes.map(|route| (&route.resource.key, route)).collect::<BTreeMap<_, _>>().into_values() {
+            self.touch_applying(route, Self::touch_callers, touched);
+        }
+    }
+
+    /// Marks the proxies that have a listener or a filter chain for one of these destinations.
+    fn touch_callers(&mut self, destinations: &BTreeSet<Kri>, touched: &mut Touched) {
+        self.view.touch_callers(destinations, touched);
+        for (listener, is_external) in [(ListenerType::ZoneEgress, true), (ListenerType::ZoneIngress, false)] {
+            if destinations.iter().any(|kri| (kri.kind == MESH_EXTERNAL_SERVICE) == is_external) {
+                self.view.dataplanes.touch_zone_proxies(listener, touched);
+            }
+        }
+    }
+
+    /// Marks the proxies that a policy selects. If it is only for some destinations, they must be among those that `find` marks.
+    fn touch_applying(
+        &mut self,
+        policy: &Policy,
+        find: fn(&mut Self, &BTreeSet<Kri>, &mut Touched),
+        touched: &mut Touched,
+    ) {
+        if *touched == Touched::All {
+            return;
+        }
+        let mut found = Touched::None;
+        match self.destinations_of(policy) {
+            Some(destinations) => find(self, &destinations, &mut found),
+            None => found = Touched::All,
+        }
+        let dataplanes = &self.view.dataplanes;
+        match found {
+            Touched::None => {}
+            Touched::All => dataplanes.touch_selected(policy, touched),
+            Touched::Some(names) => {
+                for name in &names {
+                    if !touched.contains(name)
+                        && dataplanes.get(name).is_some_and(|entry| select(policy, &entry.subject) != Selection::None)
+                    {
+                        touched.add(name);
+                    }
+                }
+            }
+        }
+    }
+
+    /// The destinations that a policy applies to; `None` if it may apply to more.
+    fn destinations_of(&mut self, policy: &Policy) -> Option<BTreeSet<Kri>> {
+        let spec = &policy.spec;
+        self.searches += spec.to.len();
+        if self.searches > SEARCHES_MAX || !spec.rules.is_empty() || spec.default.is_some() || policy.shadow {
+            return None;
+        }
+        let mut found = BTreeSet::new();
+        for item in &spec.to {
+            service_kind(&item.target_ref.kind)?;
+            let targets = targets_of(policy, &item.target_ref, self.view.policies.destinations())?;
+            found.extend(targets.iter().map(|target| target.kri.clone()));
+        }
+        Some(found)
+    }
+}

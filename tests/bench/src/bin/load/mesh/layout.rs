@@ -1,0 +1,139 @@
+//! Services, Pods, and who calls whom. Pods and services are numbered from 0.
+
+use std::net::Ipv4Addr;
+
+use anyhow::{Result, ensure};
+use clap::ValueEnum;
+use serde_json::{Value, json};
+
+pub(crate) const MESH: &str = "default";
+
+/// The outbounds of the services have names that begin like this.
+const OUTBOUND_PREFIX: &str = "kri_msvc_default_default__service-";
+
+/// Permitted callers of each service, if permissions are not the scope.
+const CALLERS: usize = 5;
+
+const PODS_PER_NODE: usize = 30;
+
+/// The policies and labels of a mesh.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Profile {
+    /// mTLS, transparent proxying and the default policies
+    Bare,
+    /// Also DNS, mesh-wide access logs, traces and metrics, a permission for each service, weighted routes for a tenth of
+    /// them, and the labels of Deployments and StatefulSets
+    Production,
+    /// Also a mesh-wide MeshProxyPatch of clusters, listeners and HTTP filters
+    Patched,
+}
+
+/// The profile and size of a mesh.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Mesh {
+    pub(crate) profile: Profile,
+    pub(crate) services: usize,
+    pub(crate) pods: usize,
+    /// Each service gets only this many others: those with the next numbers.
+    pub(crate) permitted: Option<usize>,
+}
+
+impl Mesh {
+    pub(crate) fn new(profile: Profile, services: usize, pods: usize, permitted: Option<usize>) -> Result<Self> {
+        ensure!((4..=pods).contains(&services), "--services: expected at least 4, and an instance for each");
+        // The first service is the sample, and must reach the third, which has a route.
+        ensure!(
+            permitted.is_none_or(|count| (2..services).contains(&count)),
+            "--permitted: expected 2 to {}",
+            services - 1
+        );
+        Ok(Self { profile, services, pods, permitted })
+    }
+
+    /// The service of a Pod.
+    pub(crate) fn service(self, pod: usize) -> usize {
+        pod % self.services
+    }
+
+    /// How many services each proxy must get.
+    pub(crate) fn reachable(self) -> usize {
+        self.permitted.unwrap_or(self.services)
+    }
+
+    /// Whether the proxy of a Pod must get a service.
+    pub(crate) fn reaches(self, pod: usize, service: usize) -> bool {
+        let distance = (service + self.services - self.service(pod)) % self.services;
+        self.permitted.is_none_or(|count| (1..=count).contains(&distance))
+    }
+
+    /// The services that may call a service.
+    pub(crate) fn callers(self, service: usize) -> impl Iterator<Item = usize> {
+        let count = self.permitted.unwrap_or(CALLERS).min(self.services - 1);
+        (1..=count).map(move |distance| (service + self.services - distance) % self.services)
+    }
+
+    /// Whether a route sends some calls of a service to the next one.
+    pub(crate) fn has_route(self, service: usize) -> bool {
+        self.profile != Profile::Bare && service % 10 == 2 && service + 1 < self.services
+    }
+
+    /// The Dataplane of a Pod. Pods beyond the size of the mesh have a newer revision.
+    pub(crate) fn dataplane(self, pod: usize) -> Value {
+        let (service, node) = (self.service(pod), pod / PODS_PER_NODE);
+        let mut dataplane = bare_dataplane(&pod_name(pod), service, &address(pod));
+        if self.profile == Profile::Bare {
+            return dataplane;
+        }
+        let (app, index) = (workload(service), pod / self.services);
+        let revision = format!("7d4b{service:05x}{}", u8::from(pod >= self.pods));
+        let mut label = |key: &str, value: &str| dataplane["labels"][key] = json!(value);
+        label("app", &app);
+        label("version", "v1");
+        label("kubernetes.io/hostname", &format!("node-{node}"));
+        label("topology.kubernetes.io/region", "eu-west-1");
+        label("topology.kubernetes.io/zone", ["eu-west-1a", "eu-west-1b", "eu-west-1c"][node % 3]);
+        if service.is_multiple_of(5) {
+            label("controller-revision-hash", &format!("{app}-{revision}"));
+            label("statefulset.kubernetes.io/pod-name", &format!("{app}-{index}"));
+            label("apps.kubernetes.io/pod-index", &index.to_string());
+        } else {
+            label("pod-template-hash", &revision);
+        }
+        dataplane
+    }
+}
+
+/// The name of a service and of its workload.
+pub(crate) fn workload(service: usize) -> String {
+    format!("service-{service}")
+}
+
+/// The name of the listener, cluster and endpoints of a service.
+pub(crate) fn outbound(service: usize) -> String {
+    format!("{OUTBOUND_PREFIX}{service}_main")
+}
+
+/// The inverse of [`outbound`].
+pub(crate) fn service_of(name: &str) -> Option<usize> {
+    name.strip_prefix(OUTBOUND_PREFIX)?.strip_suffix("_main")?.parse().ok()
+}
+
+pub(crate) fn pod_name(pod: usize) -> String {
+    format!("proxy-{pod}")
+}
+
+pub(crate) fn address(pod: usize) -> String {
+    Ipv4Addr::from_bits(0x0a00_0001 + pod as u32).to_string()
+}
+
+/// A Dataplane with one HTTP inbound and no labels but its workload.
+pub(crate) fn bare_dataplane(name: &str, service: usize, address: &str) -> Value {
+    json!({
+        "type": "Dataplane", "mesh": MESH, "name": name, "labels": {"kuma.io/workload": workload(service)},
+        "networking": {
+            "address": address,
+            "inbound": [{"port": 8080, "protocol": "http", "name": "main"}],
+            "transparentProxying": {"redirectPortInbound": 15006, "redirectPortOutbound": 15001},
+        },
+    })
+}

@@ -1,0 +1,7 @@
+//! The measured meshes: their Pods and policies, and what a proxy must get of them.
+
+pub(crate) mod check;
+mod layout;
+pub(crate) mod policies;
+
+pub(crate) use layout::{MESH, Mesh, Profile, address, bare_dataplane, outbound, pod_name, service_of, workload};

@@ -1,0 +1,118 @@
+//! One simulated proxy: the model of Envoy on a real stream.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use bytes::Bytes;
+use envoy_model::{Envoy, Type};
+use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+
+use super::board::Board;
+use super::goal::Goal;
+use super::node::node;
+use super::stream::{Dialer, encode};
+use super::wire::{self, Decoder, Received};
+use crate::mesh::{Mesh, service_of};
+
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
+
+/// The state of a proxy. It survives a reconnect.
+pub(super) struct Proxy {
+    mesh: Mesh,
+    pod: usize,
+    is_stored: bool,
+    board: Arc<Board>,
+    envoy: Envoy,
+    decoder: Decoder,
+    /// Whether it has yet to get the listener of each service. `None` when it is configured.
+    is_missing: Option<Vec<bool>>,
+    unanswered: Vec<Unanswered>,
+}
+
+/// A response whose ACK waits, because clusters are warming.
+struct Unanswered {
+    ty: Type,
+    nonce: String,
+    bytes: usize,
+    matches: Vec<(Arc<Goal>, usize)>,
+}
+
+impl Proxy {
+    pub(super) fn new(mesh: Mesh, pod: usize, is_stored: bool, board: Arc<Board>) -> Self {
+        let is_missing = Some((0..mesh.services).map(|service| mesh.reaches(pod, service)).collect());
+        let (envoy, decoder) = (Envoy::impatient(), Decoder::new());
+        Self { mesh, pod, is_stored, board, envoy, decoder, is_missing, unanswered: Vec::new() }
+    }
+
+    /// Connects, and reconnects whenever the stream ends.
+    pub(super) async fn run(mut self, dialer: Arc<Dialer>, token: String) {
+        loop {
+            let Err(error) = self.run_stream(&dialer, &token).await;
+            self.board.record_failed_stream(self.pod, &error);
+            tokio::time::sleep(RECONNECT_DELAY).await;
+        }
+    }
+
+    async fn run_stream(&mut self, dialer: &Dialer, token: &str) -> Result<Infallible> {
+        self.unanswered.clear();
+        let mut node = Some(node(self.mesh, self.pod, self.is_stored));
+        let first = self.envoy.connect().into_iter();
+        let first = encode(first.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))?;
+        let mut stream = Box::pin(dialer.open(token, first)).await?;
+        loop {
+            let message = stream.receive().await?;
+            let requests = self.answer(message).inspect_err(|error| self.board.fail(self.pod, error))?;
+            if !requests.is_empty() {
+                stream.send(requests)?;
+            }
+        }
+    }
+
+    /// Applies a response, and returns the encoded requests that follow from it.
+    fn answer(&mut self, message: Bytes) -> Result<Bytes> {
+        let bytes = message.len();
+        let received = self.decoder.decode(message)?;
+        let requests = self.envoy.receive(&received.response);
+        self.update_sample(&received);
+        self.update_missing(&received);
+        let matches = self.board.matches(self.pod, &received);
+        self.unanswered.push(Unanswered { ty: received.response.ty, nonce: received.response.nonce, bytes, matches });
+        for request in &requests {
+            if let Some(error) = &request.error {
+                bail!("Envoy would reject a response: {error}");
+            }
+            let is_answered =
+                |sent: &mut Unanswered| sent.ty == request.ty && request.nonce.as_ref() == Some(&sent.nonce);
+            for answered in self.unanswered.extract_if(.., is_answered) {
+                self.board.record_ack(self.pod, answered.ty, answered.bytes, &answered.matches);
+            }
+        }
+        encode(requests.into_iter().map(wire::request))
+    }
+
+    fn update_missing(&mut self, received: &Received) {
+        let Some(is_missing) = &mut self.is_missing else { return };
+        if received.response.ty == Type::Listener {
+            for service in received.resources().filter_map(|(name, _)| service_of(name)) {
+                is_missing[service] = false;
+            }
+        }
+        if self.envoy.is_complete() && !is_missing.contains(&true) {
+            self.is_missing = None;
+            self.board.record_configured(self.pod);
+        }
+    }
+
+    /// Two instances of one service and the last Pod keep their resources, which shows if they are shared wrongly.
+    fn update_sample(&self, received: &Received) {
+        if ![0, self.mesh.services, self.mesh.pods - 1].contains(&self.pod) {
+            return;
+        }
+        let (mut samples, ty) = (self.board.samples(), received.response.ty);
+        let resources = &mut samples.entry(self.pod).or_default().0;
+        resources.extend(received.resources().map(|(name, body)| ((ty, name.to_owned()), body.to_vec())));
+        resources.retain(|(ty, name), _| self.envoy.version(*ty, name).is_some());
+    }
+}

@@ -1,0 +1,134 @@
+//! Converts between xDS messages and those of the model of Envoy. Resources are neither copied nor fully decoded.
+
+use std::hash::{DefaultHasher, Hasher};
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use envoy_model::{Content, Request, Response, Type, XdsResource};
+use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+use prost::Message;
+
+use crate::mesh::check::INBOUND;
+
+/// The secrets of mTLS.
+const SECRETS: [&str; 2] = ["system_trust_bundle", "kri_mid_default_default__identity_"];
+
+/// A response, and the bytes of each of its resources.
+pub(super) struct Received {
+    pub(super) response: Response,
+    bodies: Vec<Bytes>,
+}
+
+/// Decodes the responses of one proxy.
+pub(super) struct Decoder {
+    plain: Arc<Content>,
+    /// A cluster of a service.
+    outbound: Arc<Content>,
+}
+
+impl Received {
+    /// Names and bytes.
+    pub(super) fn resources(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.response.resources.iter().zip(&self.bodies).map(|(resource, body)| (&*resource.name, &**body))
+    }
+}
+
+impl Decoder {
+    pub(super) fn new() -> Self {
+        let outbound = Content { needs_endpoints: true, secrets: SECRETS.map(Arc::from).into(), ..Content::default() };
+        Self { plain: Arc::default(), outbound: Arc::new(outbound) }
+    }
+
+    pub(super) fn decode(&self, message: Bytes) -> Result<Received> {
+        let ResponseFields { resources, type_url, nonce, removed } = ResponseFields::decode(message)?;
+        let ty = Type::ALL.into_iter().find(|ty| url(*ty) == type_url).context("a response has an unknown type")?;
+        let removed = removed.into_iter().map(Arc::from).collect();
+        let mut response = Response { ty, nonce, resources: Vec::with_capacity(resources.len()), removed };
+        let mut bodies = Vec::with_capacity(resources.len());
+        for resource in resources {
+            let (name, body) = (str::from_utf8(&resource.name)?, resource.any.unwrap_or_default().bytes);
+            let version =
+                u64::from_str_radix(str::from_utf8(&resource.version)?, 16).context("a version is no hash")?;
+            response.resources.push(XdsResource {
+                name: name.into(),
+                version,
+                content: self.content(ty, name, &body)?,
+            });
+            bodies.push(body);
+        }
+        Ok(Received { response, bodies })
+    }
+
+    fn content(&self, ty: Type, name: &str, body: &Bytes) -> Result<Arc<Content>> {
+        Ok(match ty {
+            Type::Cluster if ClusterFields::decode(&**body)?.eds_config.is_some() => Arc::clone(&self.outbound),
+            Type::Listener => {
+                let mut address = DefaultHasher::new();
+                address.write(&SecondField::decode(body.clone())?.bytes);
+                let secrets = if name == INBOUND { self.outbound.secrets.clone() } else { Vec::new() };
+                Arc::new(Content { address: Some(address.finish()), secrets, ..Content::default() })
+            }
+            Type::Cluster | Type::Endpoint | Type::Secret => Arc::clone(&self.plain),
+        })
+    }
+}
+
+/// A request that is no NACK.
+pub(super) fn request(request: Request) -> DeltaDiscoveryRequest {
+    let names = |names: Vec<Arc<str>>| names.iter().map(|name| String::from(&**name)).collect();
+    let versions = request.initial_versions.into_iter();
+    DeltaDiscoveryRequest {
+        type_url: url(request.ty).to_owned(),
+        resource_names_subscribe: names(request.subscribe),
+        resource_names_unsubscribe: names(request.unsubscribe),
+        initial_resource_versions: versions.map(|(name, v)| (name.to_string(), format!("{v:016x}"))).collect(),
+        response_nonce: request.nonce.unwrap_or_default(),
+        ..DeltaDiscoveryRequest::default()
+    }
+}
+
+fn url(ty: Type) -> &'static str {
+    match ty {
+        Type::Cluster => "type.googleapis.com/envoy.config.cluster.v3.Cluster",
+        Type::Endpoint => "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
+        Type::Listener => "type.googleapis.com/envoy.config.listener.v3.Listener",
+        Type::Secret => "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
+    }
+}
+
+/// Of `DeltaDiscoveryResponse`.
+#[derive(Message)]
+struct ResponseFields {
+    #[prost(message, repeated, tag = "2")]
+    resources: Vec<ResourceFields>,
+    #[prost(bytes = "bytes", tag = "4")]
+    type_url: Bytes,
+    #[prost(string, tag = "5")]
+    nonce: String,
+    #[prost(string, repeated, tag = "6")]
+    removed: Vec<String>,
+}
+
+#[derive(Message)]
+struct ResourceFields {
+    #[prost(bytes = "bytes", tag = "1")]
+    version: Bytes,
+    #[prost(message, optional, tag = "2")]
+    any: Option<SecondField>,
+    #[prost(bytes = "bytes", tag = "3")]
+    name: Bytes,
+}
+
+/// `Any.value` or `Listener.address`.
+#[derive(Message)]
+struct SecondField {
+    #[prost(bytes = "bytes", tag = "2")]
+    bytes: Bytes,
+}
+
+#[derive(Message)]
+struct ClusterFields {
+    #[prost(message, optional, tag = "3")]
+    eds_config: Option<()>,
+}

@@ -1,0 +1,41 @@
+//! Runs the load tool with tiny meshes. It fails by itself if a policy or a change does not reach the proxies.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use sandbox::Sandbox;
+
+const TINY: &str = "--proxies 14 --services 6 --rounds 2 --seconds 1";
+
+fn load(arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_load"));
+    command.args(arguments.split(' '));
+    command
+}
+
+fn check(command: &mut Command, expected: &str) -> Result<()> {
+    let output = command.output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let table = String::from_utf8(output.stdout)?;
+    ensure!(table.contains(expected), "{table}");
+    Ok(())
+}
+
+#[test]
+fn a_comparison_measures_all_three_meshes() -> Result<()> {
+    let program = Sandbox::of_control_planes()?.bin("kuma-cp");
+    let row = "| timeout for all: affected proxies | 14 | 14 | 1.00 | 14 | 1.00 |";
+    check(load(&format!("compare {TINY} --runs 1 --before")).arg(program), row)
+}
+
+#[test]
+fn a_moved_endpoint_affects_only_permitted_callers() -> Result<()> {
+    let scenarios = "endpoint,service,permission-one,rotation,reconnect,rolling";
+    let mut command = load(&format!("run {TINY} --permitted 2 --stored --only {scenarios}"));
+    check(&mut command, "| endpoint moves: affected proxies | 4 |")
+}
+
+#[test]
+fn a_real_envoy_accepts_the_production_mesh() -> Result<()> {
+    check(&mut load("sidecar --services 4 --endpoints 8"), "| Envoy's heap, MiB |")
+}
