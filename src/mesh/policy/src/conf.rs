@@ -16,16 +16,28 @@ pub struct ConfError(String);
 pub struct Conf {
     value: Value,
     typed: OnceLock<Arc<dyn Any + Send + Sync>>,
+    memory: OnceLock<usize>,
+    digest: OnceLock<u128>,
 }
 
 impl Conf {
     pub fn new(value: Value) -> Self {
-        Self { value, typed: OnceLock::new() }
+        Self { value, ..Self::default() }
     }
 
     /// The JSON, as the inspect API returns it.
     pub fn value(&self) -> &Value {
         &self.value
+    }
+
+    /// A hash of the JSON. Only the first call computes it.
+    pub fn digest(&self, compute: impl FnOnce(&Value) -> u128) -> u128 {
+        *self.digest.get_or_init(|| compute(&self.value))
+    }
+
+    /// About its bytes.
+    pub(crate) fn memory(&self) -> usize {
+        *self.memory.get_or_init(|| memory_of(&self.value))
     }
 
     /// Whether no field is set.
@@ -63,7 +75,7 @@ impl PartialEq for Conf {
 }
 
 /// About the memory of a configuration, in bytes. The seven bytes `{"":0},` need hundreds.
-pub(crate) fn memory_of(conf: &Value) -> usize {
+fn memory_of(conf: &Value) -> usize {
     /// The smallest node of a map.
     const OBJECT_BYTES: usize = 640;
     size_of::<Value>()

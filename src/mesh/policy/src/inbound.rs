@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use model::kinds::matches::{Match, SpiffeMatchType};
 
-use crate::conf::{Conf, memory_of};
+use crate::conf::Conf;
 use crate::merge::{Strategy, merge, strategy};
 use crate::policy::Policy;
 use crate::set::PolicySet;
@@ -61,7 +61,7 @@ impl InboundRules {
         for index in policies {
             let Some(policy) = set.policies().get(*index as usize) else { continue };
             for (rule_index, item) in policy.spec.rules.iter().enumerate() {
-                memory += memory_of(item.conf.value()) + item.matches.len() * RULE_LEN;
+                memory += item.conf.memory() + item.matches.len() * RULE_LEN;
                 let rule = |matched| InboundRule {
                     matched,
                     conf: Arc::clone(&item.conf),

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use model::{Kind, Resource};
 
-use crate::conf::{Conf, memory_of};
+use crate::conf::Conf;
 use crate::destinations::PolicyTargets;
 use crate::inbound::InboundRules;
 use crate::merge::{merge, strategy};
@@ -83,7 +83,7 @@ const ENTRY_BYTES: usize = 256;
 impl Parts {
     /// About its bytes, without `to`.
     fn memory(&self) -> usize {
-        ENTRY_BYTES + self.policies.len() * 16 + self.proxy.as_ref().map_or(0, |proxy| memory_of(proxy.conf.value()))
+        ENTRY_BYTES + self.policies.len() * 16 + self.proxy.as_ref().map_or(0, |proxy| proxy.conf.memory())
     }
 }
 

@@ -186,7 +186,7 @@ impl ResolvedSet {
                 let (ranks, origin): (Vec<_>, _) = items.into_iter().unzip();
                 let rule = built.entry((kri.clone(), ranks.clone())).or_insert_with(|| {
                     let merged = set.merges.get_or_merge(strategy(set.kind()), origin);
-                    made.own_memory += merged.memory + ranks.len() * ITEM_BYTES;
+                    made.own_memory += merged.conf.memory() + ranks.len() * ITEM_BYTES;
                     let (resource, section) = (Arc::clone(resource), Arc::clone(&kri.section));
                     Arc::new(ResourceRule { resource, section, merged, ranks })
                 });

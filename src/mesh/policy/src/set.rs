@@ -60,7 +60,8 @@ impl PolicySet {
         for resource in resources.into_iter().filter(|resource| resource.key.kind == kind) {
             add(resource, &mut policies, &mut invalid);
         }
-        Self::sorted(kind, policies, invalid)
+        policies.sort_by(|a, b| a.precedence(b));
+        Self::of_sorted(kind, policies, invalid)
     }
 
     /// A copy of the set after changes of policies; `None` removes one. Only the changed policies are decoded.
@@ -69,14 +70,15 @@ impl PolicySet {
         let is_kept = |key: &Key| !changes.contains_key(key);
         let mut policies: Vec<_> = self.policies.iter().filter(|p| is_kept(&p.resource.key)).cloned().collect();
         let mut invalid: Vec<_> = self.invalid.iter().filter(|fault| is_kept(&fault.key)).cloned().collect();
-        for after in changes.values().flatten() {
-            add(after, &mut policies, &mut invalid);
+        let added = Self::new(self.kind, changes.values().flatten());
+        invalid.extend(added.invalid);
+        for policy in added.policies {
+            policies.insert(policies.partition_point(|other| other.precedence(&policy).is_lt()), policy);
         }
-        Self { merges: Arc::clone(&self.merges), ..Self::sorted(self.kind, policies, invalid) }
+        Self { merges: Arc::clone(&self.merges), ..Self::of_sorted(self.kind, policies, invalid) }
     }
 
-    fn sorted(kind: Kind, mut policies: Vec<Arc<Policy>>, invalid: Vec<InvalidPolicy>) -> Self {
-        policies.sort_by(|a, b| a.precedence(b));
+    fn of_sorted(kind: Kind, policies: Vec<Arc<Policy>>, invalid: Vec<InvalidPolicy>) -> Self {
         let mut to = Vec::new();
         for (index, policy) in policies.iter().enumerate() {
             for item in 0..policy.spec.to.len() {

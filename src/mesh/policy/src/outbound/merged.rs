@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::authors;
 use super::matches_hash::matches_hash;
-use crate::conf::{Conf, memory_of};
+use crate::conf::Conf;
 use crate::inbound::RuleOrigin;
 use crate::merge::{Strategy, merge};
 
@@ -21,8 +21,6 @@ pub struct MergedItems {
     /// For HTTP routes: by the hash of the matches, the item with the highest precedence that has a rule
     /// with these matches.
     pub origin_by_matches: BTreeMap<String, RuleOrigin>,
-    /// About the bytes of `conf`.
-    pub(super) memory: usize,
     pub(super) digest: OnceLock<u128>,
 }
 
@@ -36,7 +34,7 @@ impl MergedItems {
                 origin_by_matches.insert(matches_hash(&rule["matches"]), item.clone());
             }
         }
-        Arc::new(Self { memory: memory_of(conf.value()), conf, origin, origin_by_matches, digest: OnceLock::new() })
+        Arc::new(Self { conf, origin, origin_by_matches, digest: OnceLock::new() })
     }
 }
 

@@ -54,7 +54,7 @@ struct Fold<'a> {
     changed: BTreeSet<Kri>,
     /// Services, routes and the Mesh, if they changed for the policies that refer to them.
     targets: BTreeSet<Key>,
-    /// They are applied together at the end, because each change sorts all policies of its kind.
+    /// They are applied together at the end, because each change copies the list of all policies of its kind.
     policies: BTreeMap<Kind, PolicyChanges>,
     /// Whether a destination changed, apart from endpoints.
     has_new_destinations: bool,

@@ -152,7 +152,8 @@ impl Policies {
             for rule in rules {
                 let matched = serde_json::to_string(&rule.matched).unwrap_or_default();
                 let origin = rule.origin.policy.cache_key();
-                (matched, rule.conf.value().to_string(), origin, rule.origin.rule_index).hash(&mut hasher);
+                let conf = rule.conf.digest(|conf| digest(conf.to_string()));
+                (matched, conf, origin, rule.origin.rule_index).hash(&mut hasher);
             }
             hasher.digest()
         })
