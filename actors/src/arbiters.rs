@@ -5,7 +5,6 @@ use std::sync::mpsc;
 
 use actix::prelude::*;
 use actix_rt::ArbiterHandle;
-use tokio::runtime::Handle;
 
 #[derive(Debug)]
 pub enum Arbiters {
@@ -76,30 +75,6 @@ impl Arbiters {
                 A::start_in_arbiter(&handles[turn], make)
             }
             Self::Local => A::create(make),
-        }
-    }
-
-    /// The runtime of each thread.
-    pub(crate) async fn runtimes(&self) -> Vec<Handle> {
-        let Self::Threads { handles, .. } = self else { return Vec::new() };
-        let mut runtimes = Vec::new();
-        for arbiter in handles {
-            let (sender, receiver) = tokio::sync::oneshot::channel();
-            arbiter.spawn_fn(move || drop(sender.send(Handle::current())));
-            runtimes.extend(receiver.await);
-        }
-        runtimes
-    }
-
-    /// Starts an actor on the current thread if that is an arbiter, otherwise on the next one.
-    pub(crate) fn spawn_nearby<A, F>(&self, make: F) -> Addr<A>
-    where
-        A: Actor<Context = Context<A>>,
-        F: FnOnce(&mut Context<A>) -> A + Send + 'static,
-    {
-        match Arbiter::try_current() {
-            Some(current) => A::start_in_arbiter(&current, make),
-            None => self.spawn(make),
         }
     }
 

@@ -115,14 +115,6 @@ impl SharedContext {
         }
     }
 
-    /// The same on the runtime of the caller.
-    pub(crate) fn spawn_nearby(&self, task: impl Future<Output = ()> + Send + 'static) {
-        match &self.arbiters {
-            Arbiters::Threads { .. } => drop(tokio::spawn(task)),
-            Arbiters::Local => self.spawn(task),
-        }
-    }
-
     /// Waits at most `deadline` until the insights of ended streams are written.
     pub(crate) async fn finish_writing(&self, deadline: Duration) {
         self.last_write.cancel();

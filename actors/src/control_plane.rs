@@ -62,12 +62,6 @@ impl ControlPlane {
         AdsService::new(Arc::clone(&self.shared))
     }
 
-    /// The runtimes of the actors. A proxy whose connection is served by one of them has its actor on the same thread, so its
-    /// messages wake no other thread.
-    pub async fn runtimes(&self) -> Vec<tokio::runtime::Handle> {
-        self.shared.arbiters.runtimes().await
-    }
-
     /// The gRPC service that receives health reports of proxies; `None` when health checks are disabled.
     pub fn health(&self) -> Option<HealthService> {
         self.shared.settings.health?;

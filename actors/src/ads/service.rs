@@ -46,7 +46,7 @@ impl AdsService {
         let closing = parts.extensions.get::<ConnectionDrain>().map(ConnectionDrain::begin_stream).unwrap_or_default();
         let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), closing);
         let opened = stream::Opened { client, headers: parts.headers, requests };
-        self.shared.spawn_nearby(stream::serve(Arc::clone(&self.shared), opened, out));
+        self.shared.spawn(stream::serve(Arc::clone(&self.shared), opened, out));
         let mut response = http::Response::new(Body::new(body));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
         response

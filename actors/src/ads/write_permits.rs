@@ -35,9 +35,9 @@ impl WritePermits {
         Arc::clone(&self.0).try_acquire_owned().ok().map(hold)
     }
 
-    /// Waits for a permit.
-    pub(crate) async fn acquire(self) -> WritePermit {
-        hold(self.0.acquire_owned().await.expect("the semaphore is never closed"))
+    /// Waits for a permit. There always is one, because nothing closes the semaphore.
+    pub(crate) async fn acquire(self) -> Option<WritePermit> {
+        self.0.acquire_owned().await.ok().map(hold)
     }
 }
 
@@ -62,7 +62,7 @@ mod tests {
         assert_eq!(held.len(), PERMITS_PER_THREAD);
         held.pop();
         for expected in [Duration::ZERO, HOLD_MAX] {
-            held.push(permits.clone().acquire().await);
+            held.push(permits.clone().acquire().await.unwrap());
             assert_eq!(started.elapsed(), expected);
         }
     }

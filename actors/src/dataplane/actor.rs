@@ -96,7 +96,7 @@ impl DataplaneActor {
         counted: StreamCounts,
     ) {
         let actor_shared = Arc::clone(shared);
-        shared.arbiters.spawn_nearby(move |ctx: &mut Context<Self>| {
+        shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
             // First, so that a token that was revoked just now gets nothing.
             ctx.add_stream(WhenWoken::new(once(ended(Arc::clone(&actor_shared), admitted.token.clone()))));
             let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));

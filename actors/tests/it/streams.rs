@@ -49,6 +49,10 @@ async fn two_hundred_streams_are_all_told_of_a_change() {
     for n in 0..PROXIES {
         world.dataplane(&format!("dp-{n}")).await;
     }
+    // So many that the first responses need write permits.
+    for n in 0..20 {
+        world.service(&format!("service-{n}"), 80).await;
+    }
     let channel = world.channel().await;
     let mut proxies = Vec::new();
     for n in 0..PROXIES {

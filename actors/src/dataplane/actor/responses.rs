@@ -54,7 +54,7 @@ impl DataplaneActor {
                 self.awaits_write_permit = true;
                 ctx.spawn(self.shared.write_permits.clone().acquire().into_actor(self).map(|permit, actor, ctx| {
                     actor.awaits_write_permit = false;
-                    actor.pump_with(Some(permit), ctx);
+                    actor.pump_with(permit, ctx);
                 }));
             }
         }

@@ -8,7 +8,7 @@
 //! New resources are sent before old ones are removed: clusters, endpoints, secrets, listeners, then removals of what
 //! listeners referred to. Envoy answers clusters only when none of them is warming any more, so:
 //!
-//! - Endpoints and secrets are not delayed: clusters warm until they have them. After a cluster its endpoints are
+//! - Missing endpoints and secrets are not delayed: clusters warm until they have them. After a cluster its endpoints are
 //!   sent again, even if they have not changed.
 //! - More clusters can follow as soon as the proxy has read the last ones.
 //! - Many clusters or listeners are replaced in batches, each after the answer to the previous one. New ones do not wait for these.
@@ -19,6 +19,7 @@
 
 mod addresses;
 mod due;
+mod endpoints;
 mod in_flight;
 mod known_versions;
 mod message;
@@ -28,7 +29,6 @@ mod suspects;
 mod tests;
 mod type_state;
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ pub use message::{
     CloseReason, DeltaRequest, DeltaResponse, MESSAGE_LEN_MAX, Nonce, Rejection, RequestKind, RevisionRange,
 };
 
-use crate::proxy_config::{ContentHash, ProxyConfig, ResourceType, TypeConfig};
+use crate::proxy_config::{ProxyConfig, ResourceType, TypeConfig};
 use ResourceType::{Cluster, Endpoint, Listener, Route, Secret};
 use type_state::{Part, TypeState};
 
@@ -123,6 +123,11 @@ impl Session {
                 self.type_state(ty).config_changed(before, next.of(ty), span);
             }
         }
+        if let Some(former) = former.filter(|former| !former.of(Cluster).is_same(next.of(Cluster))) {
+            self.postpone_endpoints(&former, &next);
+            // Listeners have not waited for new clusters yet.
+            self.hurries_listeners &= !self.type_state(Cluster).difference(next.of(Cluster)).may_bring_new();
+        }
         self.offer = Some(next);
         self.tell_of_missing_endpoints(&may_wait);
         self.settle();
@@ -164,23 +169,6 @@ impl Session {
         self.send_stale_endpoints_again();
         self.settle();
         Ok(kind)
-    }
-
-    /// Converts a version of endpoints to the one on the wire, or back. That one depends on the cluster that the proxy has. So if
-    /// a stream ends between a cluster and its endpoints, the next stream finds that the endpoints differ.
-    fn toggle_cluster(&self, name: &str, endpoints: ContentHash) -> ContentHash {
-        ContentHash(endpoints.0 ^ self.type_states[Cluster as usize].version(name).unwrap_or_default().0)
-    }
-
-    /// The request with versions of endpoints as configurations have them.
-    fn with_own_versions<'a>(&self, request: &'a DeltaRequest) -> Cow<'a, DeltaRequest> {
-        let mut request = Cow::Borrowed(request);
-        if request.ty == Endpoint && !request.initial_versions.is_empty() {
-            for (name, version) in &mut request.to_mut().initial_versions {
-                *version = version.map(|version| self.toggle_cluster(name, version));
-            }
-        }
-        request
     }
 
     /// Whether an answer says that the proxy has new clusters. Listeners that it rejected may have needed them.
@@ -280,13 +268,15 @@ impl Session {
 
     /// What can be sent of a type before the last removals, if a response may have `len_max` clusters or listeners.
     fn next_part(&mut self, ty: ResourceType, offer: &Offer, len_max: usize) -> Option<Part> {
-        let (state, config) = (self.type_state(ty), offer.of(ty));
+        let (hurries, state, config) = (self.hurries_listeners, self.type_state(ty), offer.of(ty));
         let part = if state.tells_missing() || !is_referred_to(ty) { Part::All } else { Part::Additions };
         let is_due = state.has_additions(config) || (part == Part::All && state.has_removals(config));
         if !is_due || !state.in_flight().has_room() || state.waits_for_batch(config) {
             return None;
         }
-        let is_too_large = matches!(ty, Cluster | Listener) && state.sendable_len(config) > len_max;
+        // Listeners that wait no longer must not overtake the clusters that they may need.
+        let is_urgent = hurries && ty == Cluster && state.difference(config).may_bring_new();
+        let is_too_large = !is_urgent && matches!(ty, Cluster | Listener) && state.sendable_len(config) > len_max;
         let has_permissions = !state.difference(config).permissions.is_empty();
         let waits = !is_referred_to(ty) && state.has_upserts(config) && self.must_wait_for_clusters(offer);
         if !waits && !is_too_large {
@@ -345,31 +335,9 @@ impl Session {
         DeltaResponse { ty, nonce, values, revision: offer.revision, upserts: sent.upserts, removals: sent.removals }
     }
 
-    /// A cluster warms until its endpoints arrive. If there are none, the proxy is told that they do not exist. In
-    /// that case the cluster should be removed too, but the proxy may not have reported it: Envoy omits a cluster if
-    /// it rejected others in the same response.
-    fn tell_of_missing_endpoints(&mut self, asked_for: &[Arc<str>]) {
-        let Some(offer) = self.offer.clone() else { return };
-        for name in asked_for.iter().filter(|name| offer.of(Endpoint).get(name).is_none()) {
-            if self.type_state(Endpoint).tell_missing(name) {
-                self.type_state(Cluster).turns_up(name);
-            }
-        }
-    }
-
-    /// A new cluster waits for its endpoints, even if the proxy has them already: it may have received them before,
-    /// together with a cluster that it rejected.
-    fn send_stale_endpoints_again(&mut self) {
-        let endpoints = self.type_state(Endpoint);
-        if endpoints.is_opened() {
-            for cluster in std::mem::take(&mut self.stale_endpoints) {
-                self.type_state(Endpoint).forget(&cluster);
-            }
-        }
-    }
-
     fn settle(&mut self) {
         let Some(offer) = self.offer.clone() else { return };
+        self.release_endpoints(&offer);
         let keeps_last_good = self.keeps_last_good(&offer);
         for ty in ResourceType::ALL {
             let config = offer.of(ty);

@@ -51,6 +51,13 @@ impl KnownVersions {
         self.except.remove(name).unwrap_or_else(|| wanted(&self.base, name))
     }
 
+    /// Makes the version of a resource unknown, if the proxy has it.
+    pub(super) fn forget(&mut self, name: &Arc<str>) {
+        if self.get(name) != ProxyHas::Nothing {
+            self.except.insert(Arc::clone(name), ProxyHas::UnknownVersion);
+        }
+    }
+
     /// Records that the proxy has exactly these resources; `None` is an unknown version.
     pub(super) fn replace(&mut self, has: &BTreeMap<Arc<str>, Option<ContentHash>>) {
         let base = std::mem::take(&mut self.base);

@@ -40,6 +40,8 @@ pub(super) struct TypeState {
     refused_removals: BTreeSet<Arc<str>>,
     /// Removals of listeners that the last response has left for the next one.
     delayed_removals: BTreeSet<Arc<str>>,
+    /// See [`Self::postpone`].
+    postponed: BTreeSet<Arc<str>>,
     /// The proxy may wait for resources that do not exist: removals are sent at once.
     tells_missing: bool,
     /// The first request for this type takes so long that nothing waits for it any longer.
@@ -65,6 +67,7 @@ impl TypeState {
             in_flight: InFlight::default(),
             refused_removals: BTreeSet::new(),
             delayed_removals: BTreeSet::new(),
+            postponed: BTreeSet::new(),
             tells_missing: false,
             is_overdue: false,
             rejected: BTreeMap::new(),
@@ -196,10 +199,32 @@ impl TypeState {
         }
     }
 
-    /// Sends the resource again if the proxy has it.
+    /// Sends the resource again if the proxy has it or has rejected it.
     pub(super) fn forget(&mut self, name: &Arc<str>) {
-        if self.known.get(name) != ProxyHas::Nothing {
-            self.known.set(name, ProxyHas::UnknownVersion);
+        if let Some(refused) = self.rejected.get_mut(name) {
+            refused.is_retried = true;
+        }
+        self.known.forget(name);
+        self.difference = None;
+    }
+
+    /// Whether the proxy lacks the wanted version of a resource, and has not rejected it.
+    pub(super) fn is_unsent(&self, name: &str, config: &TypeConfig) -> bool {
+        let refused = self.rejected.get(name).map(|refused| refused.rejection.version);
+        self.known.differences().contains_key(name) && config.get(name).is_some_and(|e| Some(e.version) != refused)
+    }
+
+    /// Does not replace what the proxy has of a resource until [`Self::release`].
+    pub(super) fn postpone(&mut self, name: &Arc<str>) {
+        self.postponed.insert(Arc::clone(name));
+        self.difference = None;
+    }
+
+    /// Ends [`Self::postpone`] for some resources.
+    pub(super) fn release(&mut self, is_released: impl Fn(&str) -> bool) {
+        let before = self.postponed.len();
+        self.postponed.retain(|name| !is_released(name));
+        if self.postponed.len() < before {
             self.difference = None;
         }
     }
@@ -244,9 +269,7 @@ impl TypeState {
     /// Sends everything again that the proxy has.
     pub(super) fn forget_all(&mut self) {
         for name in self.subscription.names() {
-            if self.known.get(name) != ProxyHas::Nothing {
-                self.known.set(name, ProxyHas::UnknownVersion);
-            }
+            self.known.forget(name);
         }
         self.difference = None;
     }
@@ -306,7 +329,7 @@ impl TypeState {
         self.heal(config, withholds_removals);
         let due = self.difference(config);
         let removes = !due.removals.is_empty() && !withholds_removals;
-        if due.upserts_len() > 0 || removes || self.owes_answer {
+        if due.upserts_len() > 0 || removes || self.owes_answer || !self.postponed.is_empty() {
             return;
         }
         match self.in_flight.last_mut() {

@@ -8,7 +8,6 @@ use std::time::Duration;
 use axum::Router;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpSocket;
-use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
@@ -29,7 +28,6 @@ pub struct HttpServer {
     listener: LimitedListener,
     other_loopback: Option<TcpSocket>,
     settings: HttpServerSettings,
-    runtimes: Vec<Handle>,
 }
 
 impl HttpServer {
@@ -50,13 +48,7 @@ impl HttpServer {
             HttpVersions::Http1And2(http2) => http2.receive_buffers,
         };
         let listener = LimitedListener::new(listener, settings.gate.clone(), buffers)?;
-        Ok(Self { listener, other_loopback, settings, runtimes: Vec::new() })
-    }
-
-    /// Serves new connections on these runtimes in turn, instead of the one that accepts them.
-    #[must_use]
-    pub fn on_runtimes(self, runtimes: Vec<Handle>) -> Self {
-        Self { runtimes, ..self }
+        Ok(Self { listener, other_loopback, settings })
     }
 
     /// The name in logs.
@@ -75,8 +67,7 @@ impl HttpServer {
     /// Serves until `stop`, then finishes open requests. Returns `false` if some were still open after the timeout:
     /// their connections are closed.
     pub async fn run(self, router: Router, stop: CancellationToken) -> bool {
-        let Self { listener, other_loopback, settings, runtimes } = self;
-        let mut runtimes = runtimes.into_iter().cycle();
+        let Self { listener, other_loopback, settings } = self;
         let (name, drain_timeout) = (settings.name, settings.drain_timeout);
         let (stopping, abort) = (CancellationToken::new(), CancellationToken::new());
         let tasks = TaskTracker::new();
@@ -85,14 +76,13 @@ impl HttpServer {
         }
         let shared =
             Shared { router, settings, stopping: stopping.clone(), handshakes: Arc::new(HandshakeLog::default()) };
-        while let Some((mut stream, peer)) = stop.run_until_cancelled(listener.accept()).await {
-            let runtime = runtimes.next().filter(|other| stream.move_to(other).is_ok()).unwrap_or_else(Handle::current);
+        while let Some((stream, peer)) = stop.run_until_cancelled(listener.accept()).await {
             // While a request waits for its answer, nobody may read the stream and notice that it is closed.
             let closed = stream.client().clone().closed();
             // The future is large. On the heap it is not copied from task to task.
             let connection = Box::pin(connection::serve(stream, peer, shared.clone()));
             // In a task of its own, so that the two rare events below are not polled for each message.
-            let connection = AbortOnDropHandle::new(runtime.spawn(connection));
+            let connection = AbortOnDropHandle::new(tokio::spawn(connection));
             let abort = abort.child_token();
             tasks.spawn(async move {
                 tokio::select! {

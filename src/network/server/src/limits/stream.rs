@@ -38,13 +38,6 @@ impl LimitedStream<TcpStream> {
     pub fn tcp(&self) -> &TcpStream {
         &self.inner
     }
-
-    /// Lets another runtime wait for the events of the socket. After an error the former one still does.
-    pub(crate) fn move_to(&mut self, runtime: &tokio::runtime::Handle) -> io::Result<()> {
-        let _entered = runtime.enter();
-        self.inner = TcpStream::from_std(socket2::SockRef::from(&self.inner).try_clone()?.into())?;
-        Ok(())
-    }
 }
 
 impl<S> LimitedStream<S> {

@@ -166,8 +166,6 @@ async fn dataplanes(
         ..context.http_settings("dataplane server", Server::Proxies, versions, conf.graceful_shutdown_timeout)
     };
     let bound = bind(&conf.listener, http).await?;
-    let bound =
-        if std::env::var_os("SAME_THREAD").is_some() { bound.on_runtimes(proxies.runtimes().await) } else { bound };
     let bootstrap = BootstrapService {
         store: Arc::clone(store),
         certificate,

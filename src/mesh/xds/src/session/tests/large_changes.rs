@@ -122,3 +122,63 @@ fn endpoints_are_sent_again_if_the_stream_ended_after_their_cluster() {
         assert_eq!(said(&mut session).contains(&(Endpoint, list(&["+a=1"]))), is_sent_again);
     }
 }
+
+#[test]
+fn rejected_endpoints_are_sent_again_after_their_cluster() {
+    let with = |cluster, endpoints| config(&[(Cluster, "a", cluster), (Endpoint, "a", endpoints)]);
+    for first in [with("1", "good"), config(&[(Cluster, "a", "1")])] {
+        let mut session = settled(&first, &["a"]);
+        session.offer(2, with("1", "bad"));
+        refuse_each(&mut session, |_| Some("no".to_owned()));
+        session.offer(3, with("2", "bad"));
+        assert_eq!(accept_all(&mut session), [(Cluster, list(&["+a=2"])), (Endpoint, list(&["+a=bad"]))]);
+        assert_eq!(session.rejections().count(), 0);
+    }
+}
+
+fn small_types(session: &mut Session) -> Vec<ResourceType> {
+    std::iter::from_fn(|| session.next_small_response()).map(|response| response.ty).collect()
+}
+
+#[test]
+fn a_listener_that_waits_no_longer_does_not_overtake_new_clusters() {
+    let mut session = settled(&mesh("1", "1", &[]), &[]);
+    session.offer(2, mesh("2", "1", &[entry(Cluster, "new", "1"), listener("new", "1", "new")]));
+    assert_eq!(small_types(&mut session), []);
+    session.stop_waiting();
+    assert_eq!(small_types(&mut session), [Cluster, Listener]);
+}
+
+#[test]
+fn listeners_wait_again_for_a_cluster_that_came_after_their_wait() {
+    let (mut session, slow) = (running(), entry(Cluster, "slow", "1"));
+    session.offer(2, mesh("1", "2", std::slice::from_ref(&slow)));
+    assert_eq!(small_types(&mut session), [Cluster]);
+    session.stop_waiting();
+    session.offer(3, mesh("1", "3", &[slow, entry(Cluster, "new", "1")]));
+    assert_eq!(said(&mut session), [(Cluster, list(&["+new=1"]))]);
+    assert!(session.waits_for_clusters());
+}
+
+#[test]
+fn endpoints_wait_for_their_cluster_if_the_old_one_selects_by_labels() {
+    use envoy_types::pb::envoy::config::cluster::v3::Cluster as Message;
+    let message = Message { lb_subset_config: Some(Default::default()), ..Message::default() };
+    let mut subsets = entry(Cluster, "kri299", "subsets");
+    Arc::make_mut(&mut subsets.resource).body = prost::Message::encode_to_vec(&message).into();
+    for is_undone in [false, true] {
+        let mut session = settled(&mesh("1", "1", std::slice::from_ref(&subsets)), &["kri299"]);
+        session.offer(2, mesh("2", "1", &[entry(Endpoint, "kri299", "without labels")]));
+        assert_eq!(small_types(&mut session), []);
+        if is_undone {
+            session.offer(3, mesh("2", "1", &[subsets.clone(), entry(Endpoint, "kri299", "moved")]));
+            assert_eq!(small_types(&mut session), [Endpoint]);
+            continue;
+        }
+        for expected in [&[Cluster][..], &[Cluster], &[Cluster, Endpoint]] {
+            let sent = responses(&mut session);
+            assert_eq!(sent.iter().map(|response| response.ty).collect::<Vec<_>>(), expected);
+            ack(&mut session, &sent[0]);
+        }
+    }
+}

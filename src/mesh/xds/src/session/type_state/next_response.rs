@@ -54,6 +54,8 @@ impl TypeState {
             let is_held_back =
                 |entry: ProxyResource<'_>| held_back.is_some_and(|r| r.rejection.version == entry.version);
             match get(name) {
+                // Without a known version, a cluster may warm until it gets the resource.
+                Some(_) if matches!(has, ProxyHas::Version(_)) && self.postponed.contains(name) => {}
                 Some(entry) if self.subscription.wants(name) && !is_held_back(entry) => {
                     due.add(self.ty, entry.versioned(), *has);
                 }
