@@ -90,6 +90,13 @@ pub(crate) fn has_health_checks(cluster: &[u8]) -> bool {
     !canonical::outermost(cluster, HEALTH_CHECKS).is_empty()
 }
 
+/// Whether an encoded cluster chooses endpoints or transport sockets by the labels of endpoints.
+pub fn selects_by_labels(cluster: &[u8]) -> bool {
+    /// `lb_subset_config`, `load_balancing_policy`, `transport_socket_matches`, `transport_socket_matcher`.
+    const FIELDS: [u32; 4] = [22, 41, 43, 59];
+    canonical::fields(cluster).any(|field| FIELDS.contains(&field.number))
+}
+
 /// The hash of a resource in its canonical encoding.
 pub(crate) fn hash(ty: ResourceType, body: &[u8]) -> ContentHash {
     match ty {

@@ -56,10 +56,12 @@ impl Compiler<'_> {
             };
             segments.push(Segment::Literal(at..range.start + tag_end));
             at = payload.end;
-            segments.push(Segment::Delimited(match inner {
+            let content = match inner {
                 Some(inner) => self.message(inner, payload, depth + 1),
                 None => self.text(payload),
-            }));
+            };
+            segments.push(Segment::Length(content.len()));
+            segments.extend(content);
         }
         segments.extend((at < range.end).then_some(Segment::Literal(at..range.end)));
         segments.into()
@@ -72,6 +74,7 @@ impl Compiler<'_> {
             at = position.end;
         }
         segments.push(Segment::Literal(at..range.end));
+        segments.retain(|segment| !matches!(segment, Segment::Literal(range) if range.is_empty()));
         segments.into()
     }
 }

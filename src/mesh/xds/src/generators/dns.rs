@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use serde::Serialize;
 
-use super::dynamic_config::{self, ListenerLocation};
+use super::dynamic_config::{self, HashedDocument, ListenerLocation};
 use crate::resource_set::ResourceSet;
 
 /// Time to live of DNS answers, in seconds.
@@ -30,14 +30,6 @@ pub struct DnsInputs<'a> {
     pub outbound_addresses: &'a BTreeSet<&'a str>,
     /// Whether names also resolve to the IPv4-mapped IPv6 address.
     pub ipv6_mapped: bool,
-}
-
-#[derive(Serialize)]
-struct Document<'a> {
-    records: Vec<Record<'a>>,
-    ttl: u32,
-    #[serde(rename = "extraLabels")]
-    extra_labels: ExtraLabels<'a>,
 }
 
 #[derive(Serialize)]
@@ -66,25 +58,49 @@ pub fn generate<'a>(
     inputs: &DnsInputs<'_>,
     vips: impl IntoIterator<Item = VipDomains<'a>>,
 ) {
-    let mut records: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for vip in vips.into_iter().filter(|vip| inputs.outbound_addresses.contains(vip.address)) {
-        for domain in vip.domains {
-            records.insert(domain, addresses(vip.address, inputs.ipv6_mapped));
+    DnsRecords::new(inputs.outbound_addresses, inputs.ipv6_mapped, vips).serve(set, place, inputs.mesh, inputs.labels);
+}
+
+/// The start of the document. It is the same for all workloads with the same destinations.
+#[derive(Debug)]
+pub(crate) struct DnsRecords(HashedDocument);
+
+impl DnsRecords {
+    /// See [`DnsInputs`].
+    pub(crate) fn new<'a>(
+        outbound_addresses: &BTreeSet<&str>,
+        ipv6_mapped: bool,
+        vips: impl IntoIterator<Item = VipDomains<'a>>,
+    ) -> Self {
+        let mut records: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for vip in vips.into_iter().filter(|vip| outbound_addresses.contains(vip.address)) {
+            for domain in vip.domains {
+                records.insert(domain, addresses(vip.address, ipv6_mapped));
+            }
         }
+        let records: Vec<_> = records.into_iter().map(|(name, ips)| Record { name, ips }).collect();
+        // The types have only texts and lists, so JSON can represent them.
+        let records = serde_json::to_string(&records).unwrap_or_default();
+        Self(format!(r#"{{"records":{records},"ttl":{TTL_S},"extraLabels":"#).into())
     }
-    let [zone, workload, namespace] = LABELS.map(|label| inputs.labels.get(label).map_or("", String::as_str));
-    let document = Document {
-        records: records.into_iter().map(|(name, ips)| Record { name, ips }).collect(),
-        ttl: TTL_S,
-        extra_labels: ExtraLabels {
-            k8s_kuma_io_namespace: namespace,
-            kuma_io_zone: zone,
-            kuma_workload: workload,
-            mesh: inputs.mesh,
-        },
-    };
-    if let Ok(body) = serde_json::to_string(&document) {
-        dynamic_config::add(set, place, "dns", body);
+
+    /// Adds the whole document for a Dataplane with these labels.
+    pub(crate) fn serve(
+        &self,
+        set: &mut ResourceSet,
+        place: ListenerLocation<'_>,
+        mesh: &str,
+        labels: &BTreeMap<String, String>,
+    ) {
+        let [zone, workload, namespace] = LABELS.map(|label| labels.get(label).map_or("", String::as_str));
+        let labels =
+            ExtraLabels { k8s_kuma_io_namespace: namespace, kuma_io_zone: zone, kuma_workload: workload, mesh };
+        dynamic_config::add(
+            set,
+            place,
+            "dns",
+            self.0.with(&(serde_json::to_string(&labels).unwrap_or_default() + "}")),
+        );
     }
 }
 

@@ -29,27 +29,39 @@ pub struct ListenerLocation<'a> {
     pub ipv6: bool,
 }
 
-/// Serves `body` under `/<name>`. The listener is created if necessary.
-pub fn add(set: &mut ResourceSet, place: ListenerLocation<'_>, name: &str, body: String) {
-    let len = body.len();
-    add_with_len(set, place, name, body, len);
+/// A document with its running hash. Documents with the same start clone it, so that the start is hashed once.
+#[derive(Clone, Debug, Default)]
+pub struct HashedDocument {
+    text: String,
+    hash: Sha256,
+    /// How many bytes its placeholders may add.
+    pub(crate) spare_len: usize,
 }
 
-/// The same for a body that has up to `len_max` bytes once its placeholders are filled in.
-pub(crate) fn add_with_len(
-    set: &mut ResourceSet,
-    place: ListenerLocation<'_>,
-    name: &str,
-    body: String,
-    len_max: usize,
-) {
+impl HashedDocument {
+    /// This document followed by `end`.
+    #[must_use]
+    pub fn with(&self, end: &str) -> Self {
+        Self { text: [&self.text, end].concat(), hash: self.hash.clone().chain_update(end), spare_len: self.spare_len }
+    }
+}
+
+impl From<String> for HashedDocument {
+    fn from(text: String) -> Self {
+        Self { hash: Sha256::new_with_prefix(&text), text, spare_len: 0 }
+    }
+}
+
+/// Serves `body` under `/<name>`. The listener is created if necessary.
+pub fn add(set: &mut ResourceSet, place: ListenerLocation<'_>, name: &str, body: impl Into<HashedDocument>) {
+    let body = body.into();
     if !set.listeners.contains_key(DYNAMIC_CONFIG) {
         set.add_listener(listener(place));
     }
     let Some(routes) = set.listeners.get_mut(DYNAMIC_CONFIG).and_then(|l| l.route_configs_mut().next()) else {
         return;
     };
-    let len = u32::try_from(len_max).unwrap_or(u32::MAX);
+    let len = u32::try_from(body.text.len() + body.spare_len).unwrap_or(u32::MAX);
     let longest = routes.max_direct_response_body_size_bytes.map_or(0, |max| max.value).max(len);
     routes.max_direct_response_body_size_bytes = Some(UInt32Value { value: longest });
     if let Some(host) = routes.virtual_hosts.first_mut() {
@@ -81,8 +93,10 @@ fn listener(place: ListenerLocation<'_>) -> ListenerResource {
 
 /// Routes that return "304 Not Modified" if the client has the current document, and otherwise the
 /// document.
-fn routes_of(name: &str, body: String) -> [Route; 2] {
-    let etag: String = Sha256::digest(&body)
+fn routes_of(name: &str, body: HashedDocument) -> [Route; 2] {
+    let etag: String = body
+        .hash
+        .finalize()
         .iter()
         .flat_map(|byte| [byte >> 4, byte & 0xf])
         .filter_map(|digit| char::from_digit(digit.into(), 16))
@@ -113,7 +127,7 @@ fn routes_of(name: &str, body: String) -> [Route; 2] {
         Route {
             name: format!("{DYNAMIC_CONFIG}_{name}"),
             r#match: Some(path()),
-            action: Some(respond(200, Some(body))),
+            action: Some(respond(200, Some(body.text))),
             response_headers_to_add: vec![added_header("Etag", &etag)],
             ..Default::default()
         },

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::target_ref::BackendRef;
-use model::registry::{MESH_PROXY_PATCH, MESH_SERVICE};
-use model::{Kind, Unapplied, UnappliedReason};
-use policy::{ResourceRule, Rules};
+use model::registry::MESH_SERVICE;
+use model::{Unapplied, UnappliedReason};
+use policy::ResourceRule;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -121,9 +121,8 @@ impl<'a> Clusters<'a> {
 }
 
 /// The identifiers in the MeshProxyPatches of a proxy: in matches, and in values such as the cluster that a filter calls.
-pub(crate) fn names_in_patches(rules: &BTreeMap<Kind, Rules>) -> BTreeSet<String> {
-    let patches = rules.get(&MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
-    let mut values = Vec::from_iter(patches.map(|patches| patches.conf.value()));
+pub(super) fn names_in_patches(conf: &Value) -> BTreeSet<String> {
+    let mut values = vec![conf];
     let mut names = BTreeSet::new();
     while let Some(value) = values.pop() {
         match value {

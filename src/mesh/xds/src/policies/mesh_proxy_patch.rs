@@ -18,6 +18,7 @@ use model::kinds::mesh_proxy_patch::{FilterMatch, ModOperation, Modification, Pr
 use model::{Labels, Unapplied, UnappliedReason, shortened};
 use policy::{Policy, ProxyConf};
 
+use super::destinations::names_in_patches;
 use super::{Part, UnappliedPolicies};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::hcm::HttpConnectionManager;
@@ -46,6 +47,8 @@ pub(crate) struct Patches {
     /// For each modification, and each of its five fields.
     values: Vec<[ParsedValue; 5]>,
     invalid: UnappliedPolicies,
+    /// See [`names_in_patches`].
+    pub(crate) names: BTreeSet<String>,
     /// Whether a modification may read or change the name, the addresses or the tags of an inbound.
     pub(crate) touches_own_inbound_fields: bool,
 }
@@ -74,7 +77,8 @@ impl Patches {
         let values: Vec<_> = all.iter().take(MODIFICATIONS_MAX).map(|_| Default::default()).collect();
         let touches =
             all.iter().zip(&values).any(|(modification, values)| touches_own_inbound_fields(modification, values));
-        Self { rules: Arc::clone(rules), conf, values, invalid, touches_own_inbound_fields: touches }
+        let names = names_in_patches(rules.conf.value());
+        Self { rules: Arc::clone(rules), conf, names, values, invalid, touches_own_inbound_fields: touches }
     }
 
     fn modifications(&self) -> impl Iterator<Item = &Modification> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::{Unapplied, UnappliedReason};
 
+use super::base_resources::DocumentsPart;
 use super::context::ProxyContext;
 use super::endpoints::{EdsClusters, EndpointsPart};
 use super::mesh_cache::InputsHash;
@@ -83,7 +84,7 @@ pub(super) struct ProxyParts {
     pub(super) outbounds: Keyed<Adapted<OutboundPart>>,
     pub(super) inbounds: Keyed<Adapted<EncodedPart>>,
     pub(super) passthrough: Keyed<Arc<EncodedPart>>,
-    pub(super) documents: Keyed<Arc<EncodedPart>>,
+    pub(super) documents: Keyed<Arc<DocumentsPart>>,
     pub(super) base: Keyed<Arc<EncodedPart>>,
     pub(super) secrets: Arc<EncodedPart>,
     pub(super) endpoints: Arc<EndpointsPart>,
@@ -120,7 +121,7 @@ impl ProxyParts {
     }
 
     fn others(&self) -> [&EncodedPart; 4] {
-        [&self.passthrough.part, &self.documents.part, &self.base.part, &self.secrets]
+        [&self.passthrough.part, &self.documents.part.encoded, &self.base.part, &self.secrets]
     }
 
     fn unapplied(&self, proxy: &ProxyContext<'_>, config: &ProxyConfig) -> Vec<Unapplied> {

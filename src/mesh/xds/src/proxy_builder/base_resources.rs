@@ -8,6 +8,7 @@ use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
 use model::{Key, Kri, Unapplied, UnappliedReason, registry};
 
+pub(super) use self::documents::DocumentsPart;
 use super::assemble::{EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};

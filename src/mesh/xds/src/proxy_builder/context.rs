@@ -1,13 +1,13 @@
 //! Derives from the view and the inputs what generators and policies need to know about a proxy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::kinds::dataplane::{Dataplane, ListenerType, TransparentProxying};
-use model::{Kind, Labels, Resource, registry};
-use policy::Rules;
+use model::{Labels, Resource, registry};
 
 use super::mesh_cache::{InputsHash, SharedParts};
+use super::policy_inputs::ProxyRules;
 use super::proxy_cache::Last;
 use super::{ProxyInputs, reachable_destinations};
 use crate::bootstrap::{self, Feature, ProxyMetadata, RedirectPort, TransparentProxyConfig};
@@ -20,7 +20,7 @@ use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
 use crate::policies::mesh_proxy_patch::Patches;
-use crate::policies::{ProxyTraits, UnappliedPolicies, destinations, mesh_tls};
+use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::Origin;
 use crate::view::{DataplaneEntry, MeshView, Outbounds};
@@ -44,7 +44,7 @@ pub(super) struct ProxyContext<'a> {
     pub(super) zone_listeners: Vec<ZoneListener>,
     pub(super) passthrough: Option<transparent_proxy::TransparentProxyInputs>,
     pub(super) trust_domains: BTreeSet<String>,
-    pub(super) rules: Arc<BTreeMap<Kind, Rules>>,
+    pub(super) rules: ProxyRules,
     pub(super) otel_backends: Vec<Arc<Resource>>,
     pub(super) zone_origins: BTreeSet<Origin>,
     pub(super) patches: Option<Arc<Patches>>,
@@ -54,17 +54,22 @@ pub(super) struct ProxyContext<'a> {
 }
 
 impl<'a> ProxyContext<'a> {
-    /// `last` is for the same Dataplane and metadata.
+    /// `last` is for the same Dataplane and metadata. Its rules are taken.
     pub(super) fn derive(
         view: &'a MeshView,
         inputs: &'a ProxyInputs,
         entry: &'a Arc<DataplaneEntry>,
-        last: Option<&Last>,
+        last: Option<&mut Last>,
     ) -> Self {
-        let rules = last
-            .and_then(|last| last.rules(view))
-            .cloned()
-            .unwrap_or_else(|| match_policies(view, inputs, entry, last));
+        let inbounds = inbounds(&entry.spec);
+        let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
+        listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
+        let (mut rules, last) = last.map(|last| (std::mem::take(&mut last.rules), Some(&*last))).unwrap_or_default();
+        if !rules.are_current(view) {
+            let of_inbounds = inbounds.iter().map(|it| (it.address.as_str(), it.port));
+            let all: Vec<_> = of_inbounds.chain(listeners.iter().map(|it| (it.address.as_str(), it.port))).collect();
+            rules.update(view, entry, inputs.shadow, &all);
+        }
         let patches = rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
         let patches = patches.map(|conf| {
             view.cache.shared.patches.get_or_make(view.policies().proxy_digest(conf), || Patches::new(conf))
@@ -74,7 +79,6 @@ impl<'a> ProxyContext<'a> {
         let binds_outbounds = inputs.metadata.has(Feature::BindOutbounds);
         let identity =
             last.and_then(|last| last.tls_identity(inputs)).cloned().or_else(|| Some(inputs.identity.as_ref()?.tls()));
-        let inbounds = inbounds(&entry.spec);
         // A policy that cannot be read is reported when it is applied.
         let upstream_tls = rules
             .get(&registry::MESH_TLS)
@@ -83,10 +87,8 @@ impl<'a> ProxyContext<'a> {
             bind_to_port: !is_transparent || binds_outbounds,
             internal: view.settings().internal_addresses.for_proxy(inputs.metadata.ipv6_enabled),
             kuma_tags: None,
-            names_in_patches: destinations::names_in_patches(&rules),
+            names_in_patches: patches.as_ref().map(|patches| patches.names.clone()).unwrap_or_default(),
         };
-        let mut listeners = zone_listeners(&entry.spec, ListenerType::ZoneIngress);
-        listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
         let outbounds = last.and_then(|last| last.reachable(view)).cloned().unwrap_or_else(|| {
             reachable_destinations::outbounds(view, entry, inputs.shadow, is_transparent || binds_outbounds)
         });
@@ -112,14 +114,19 @@ impl<'a> ProxyContext<'a> {
             zone_origins: zone_origins(&entry.spec),
             otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
         };
-        proxy.passthrough = proxy.passthrough_inputs();
-        if last.is_none() {
-            proxy.values = Arc::new(proxy.traits().own_values());
-        }
-        proxy.outbound_traits.kuma_tags =
-            view.are_kuma_tags_used().then(|| proxy.traits().value(ProxyVariable::Tags).to_owned());
-        proxy.common_inputs = proxy.hash_common_inputs();
+        proxy.complete(last.is_none());
         proxy
+    }
+
+    /// Sets the fields that are derived from the others.
+    fn complete(&mut self, needs_values: bool) {
+        self.passthrough = self.passthrough_inputs();
+        if needs_values {
+            self.values = Arc::new(self.traits().own_values());
+        }
+        self.outbound_traits.kuma_tags =
+            self.view.are_kuma_tags_used().then(|| self.traits().value(ProxyVariable::Tags).to_owned());
+        self.common_inputs = self.hash_common_inputs();
     }
 
     fn passthrough_inputs(&self) -> Option<transparent_proxy::TransparentProxyInputs> {
@@ -173,22 +180,6 @@ impl<'a> ProxyContext<'a> {
             otel_backends: &self.otel_backends,
         }
     }
-}
-
-/// The rules of all policies for a Dataplane. Kinds without changes are not matched again.
-fn match_policies(
-    view: &MeshView,
-    inputs: &ProxyInputs,
-    entry: &DataplaneEntry,
-    last: Option<&Last>,
-) -> Arc<BTreeMap<Kind, Rules>> {
-    view.cache.shared.count(|count| &mut count.matched);
-    let policies = view.policies();
-    let rules = policies.rule_versions().iter().filter_map(|(&kind, version)| {
-        let known = last.and_then(|last| last.rules_of(kind, version)).cloned();
-        Some((kind, known.or_else(|| Some(policies.rules_for(kind)?.rules(&entry.subject, inputs.shadow)))?))
-    });
-    Arc::new(rules.collect())
 }
 
 /// Whether the Dataplane is a zone ingress, a zone egress, or both.

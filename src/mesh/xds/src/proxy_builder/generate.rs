@@ -16,9 +16,9 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
     if let Some(config) = cache.last.as_mut().and_then(|last| last.follow_endpoints(view, inputs, entry)) {
         return Some(config);
     }
-    let last = cache.last.as_ref().filter(|last| last.is_of(view, inputs, entry));
-    let proxy = ProxyContext::derive(view, inputs, entry, last);
-    let parts = proxy.parts(last);
+    let mut last = cache.last.as_mut().filter(|last| last.is_of(view, inputs, entry));
+    let proxy = ProxyContext::derive(view, inputs, entry, last.as_deref_mut());
+    let parts = proxy.parts(last.as_deref());
     let config = parts.assemble(&proxy, cache.last.as_ref().map(|last| &last.config));
     cache.last = Some(Last::new(proxy, parts, Arc::clone(&config)));
     Some(config)

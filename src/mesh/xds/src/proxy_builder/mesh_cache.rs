@@ -10,9 +10,11 @@ use model::Key;
 
 use self::memo::Memo;
 use super::assemble::EncodedPart;
+use super::base_resources::DocumentsPart;
 use super::endpoints::{Affinity, EndpointsPart};
 use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
+use crate::generators::dns::DnsRecords;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::proxy_config::EncodedResource;
 pub(super) use crate::proxy_config::digest::{InputsHash, digest};
@@ -64,7 +66,8 @@ pub(super) struct SharedParts {
     counters: Mutex<Counters>,
     pub(super) inbounds: Memo<EncodedPart>,
     pub(super) passthroughs: Memo<EncodedPart>,
-    pub(super) documents: Memo<EncodedPart>,
+    pub(super) documents: Memo<DocumentsPart>,
+    pub(super) dns_records: Memo<DnsRecords>,
     pub(super) outbounds: Memo<OutboundResources>,
     pub(super) outbound_lists: Memo<OutboundPart>,
     pub(super) endpoint_sets: Memo<EncodedResource>,

@@ -55,7 +55,7 @@ impl ProxyContext<'_> {
 
     /// Hash of what all outbounds depend on, besides destinations and their rules.
     fn outbound_inputs(&self) -> InputsHash {
-        let confs = self.rule_hashes(Part::Outbound, |read| read != Reads::DestinationRules);
+        let confs = self.rules.hashes(Part::Outbound, |read| read != Reads::DestinationRules);
         digest((self.common_inputs, &self.outbound_traits, confs))
     }
 
@@ -85,14 +85,15 @@ impl ProxyContext<'_> {
         let mut problems = Problems { unapplied: self.outbounds.unapplied.clone(), ..Problems::default() };
         let (inputs, mut patches) = (self.outbound_inputs(), self.patches.as_deref());
         let (mut each, mut lookups) = (Vec::new(), Lookups::default());
+        // Each backend counts, so that no route can use up the limit of the other outbounds.
+        let mut count = 2 * self.outbounds.list.len();
         for outbound in self.outbounds.list.iter() {
-            if let Some(patches) =
-                patches.take_if(|_| problems.patched_len > added_len_max(2 * self.outbounds.list.len()))
-            {
+            if let Some(patches) = patches.take_if(|_| problems.patched_len > added_len_max(count)) {
                 problems.unapplied.extend(patches.too_large());
             }
             if let Some(resources) = self.outbound(outbound, inputs, patches, &mut lookups) {
                 problems.add(&resources.encoded.problems);
+                count += resources.backends.len();
                 each.push(resources);
             }
         }

@@ -1,15 +1,94 @@
-//! Hashes of what policies read. They are derived from what each policy declares.
+//! The rules of a proxy, and hashes of what policies read. These are derived from what each policy declares.
 
+use std::collections::BTreeMap;
 use std::hash::Hash;
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock, Weak};
 
-use model::{Kri, registry};
-use policy::Rules;
+use model::{Kind, Kri, registry};
+use policy::{MeshRules, Rules, Shadow};
 use prost::Message;
 
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
+use super::proxy_cache::points_to;
 use crate::policies::{POLICIES, Part, Reads};
 use crate::proxy_config::digest::InputsHasher;
+use crate::view::{DataplaneEntry, MeshView, Policies};
+
+/// The rules of all policies for one Dataplane, by kind.
+#[derive(Debug, Default)]
+pub(super) struct ProxyRules {
+    by_kind: BTreeMap<Kind, Rules>,
+    /// For each of [`POLICIES`] and each of [`Reads`], the hash of these rules; 0 without any.
+    hashes: [[InputsHash; 3]; POLICIES.len()],
+    policies: Weak<Policies>,
+    versions: Vec<(Kind, Weak<OnceLock<MeshRules>>)>,
+}
+
+impl Deref for ProxyRules {
+    type Target = BTreeMap<Kind, Rules>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.by_kind
+    }
+}
+
+impl ProxyRules {
+    /// Whether they were matched with the policies of this view.
+    pub(super) fn are_current(&self, view: &MeshView) -> bool {
+        points_to(&self.policies, view.policies())
+    }
+
+    /// Matches the kinds that have changed. The other arguments are the same in each call; `listeners` are the addresses
+    /// that inbound rules apply to.
+    pub(super) fn update(
+        &mut self,
+        view: &MeshView,
+        entry: &DataplaneEntry,
+        shadow: Shadow,
+        listeners: &[(&str, u16)],
+    ) {
+        view.cache.shared.count(|count| &mut count.matched);
+        let (policies, current) = (view.policies(), view.policies().rule_versions());
+        if self.versions.iter().map(|(kind, _)| kind).ne(current.keys()) {
+            *self = Self { versions: current.keys().map(|kind| (*kind, Weak::new())).collect(), ..Self::default() };
+        }
+        self.policies = Arc::downgrade(policies);
+        let versions = self.versions.iter_mut().zip(current.values());
+        for ((kind, own), version) in versions.filter(|((_, own), version)| !points_to(own, version)) {
+            let Some(rules) = policies.rules_for(*kind).map(|all| all.rules(&entry.subject, shadow)) else { continue };
+            if let Some(index) = POLICIES.iter().position(|policy| policy.kind == *kind) {
+                self.hashes[index] = hash_rules(policies, &rules, listeners);
+            }
+            self.by_kind.insert(*kind, rules);
+            *own = Arc::downgrade(version);
+        }
+    }
+
+    /// The hashes of the wanted rules that policies read for a part.
+    pub(super) fn hashes(&self, part: Part, is_wanted: fn(Reads) -> bool) -> Vec<InputsHash> {
+        let mut hashes = Vec::with_capacity(POLICIES.len());
+        for (policy, own) in POLICIES.iter().zip(&self.hashes) {
+            let reads = policy.reads(part).unwrap_or_default().iter().filter(|read| is_wanted(**read));
+            hashes.extend(reads.map(|read| own[*read as usize]));
+        }
+        hashes
+    }
+}
+
+/// In the order of [`Reads`]. Inbounds count by their position, because their addresses differ by proxy.
+fn hash_rules(policies: &Policies, rules: &Rules, listeners: &[(&str, u16)]) -> [InputsHash; 3] {
+    let of_listener = |(address, port): &(&str, u16)| {
+        let (_, own) = rules.inbound.iter().find(|(at, _)| at.port == u32::from(*port) && *at.address == **address)?;
+        Some(policies.inbound_digest(own))
+    };
+    [
+        if rules.inbound.is_empty() { 0 } else { digest(listeners.iter().map(of_listener).collect::<Vec<_>>()) },
+        if rules.to.is_empty() { 0 } else { policies.to_digest(&rules.to) },
+        rules.proxy.as_ref().map_or(0, |conf| policies.proxy_digest(conf)),
+    ]
+}
 
 impl ProxyContext<'_> {
     /// Hash of what policies, patches and guards can read in every part with listeners or clusters.
@@ -28,39 +107,7 @@ impl ProxyContext<'_> {
 
     /// The key of a part: the common inputs, the rules that policies read for it, and its `other` inputs.
     pub(super) fn key(&self, part: Part, other: impl Hash) -> InputsHash {
-        digest((self.common_inputs, self.rule_hashes(part, |_| true), other))
-    }
-
-    /// Hashes of the rules that policies read for a part, each with its place. Addresses of inbounds are left out.
-    pub(super) fn rule_hashes(&self, part: Part, is_wanted: fn(Reads) -> bool) -> Vec<([u32; 3], InputsHash)> {
-        let (policies, mut hashes) = (self.view.policies(), Vec::new());
-        for (index, policy) in (0..).zip(POLICIES) {
-            let Some(reads) = policy.reads(part) else { continue };
-            let Some(rules) = self.rules.get(&policy.kind) else { continue };
-            for read in reads.iter().copied().filter(|read| is_wanted(*read)) {
-                let mut add = |listener, hash| hashes.push(([index, read as u32, listener], hash));
-                match read {
-                    Reads::InboundRules => {
-                        for (listener, (address, port)) in (0..).zip(self.listening_addresses()) {
-                            let own = rules
-                                .inbound
-                                .iter()
-                                .find(|(at, _)| at.port == u32::from(port) && *at.address == *address);
-                            own.into_iter().for_each(|(_, own)| add(listener, policies.inbound_digest(own)));
-                        }
-                    }
-                    Reads::DestinationRules if rules.to.is_empty() => {}
-                    Reads::DestinationRules => add(0, policies.to_digest(&rules.to)),
-                    Reads::ProxyConf => rules.proxy.iter().for_each(|conf| add(0, policies.proxy_digest(conf))),
-                }
-            }
-        }
-        hashes
-    }
-
-    fn listening_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
-        let inbounds = self.inbounds.iter().map(|inbound| (inbound.address.as_str(), inbound.port));
-        inbounds.chain(self.zone_listeners.iter().map(|listener| (listener.address.as_str(), listener.port)))
+        digest((self.common_inputs, self.rules.hashes(part, |_| true), other))
     }
 
     /// The rules of the kinds that say anything about destinations.

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
-use model::{Kind, Resource, registry};
-use policy::{MeshRules, Rules};
+use model::{Resource, registry};
 
 use super::ProxyInputs;
 use super::assemble::ProxyParts;
 use super::context::ProxyContext;
 use super::mesh_cache::SharedParts;
+use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
-use crate::view::{DataplaneEntry, MeshView, Outbounds, Policies, PortsVersion};
+use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
 
 /// The last configuration of a proxy with its inputs, so that only changed parts are generated again. It
 /// can be dropped at any time.
@@ -33,14 +33,12 @@ pub(super) struct Last {
     /// Keys are valid only among views with the same settings. These have the same shared parts.
     shared: Weak<SharedParts>,
     entry: Arc<DataplaneEntry>,
-    policies: Weak<Policies>,
-    rule_versions: Vec<Weak<OnceLock<MeshRules>>>,
     vips: Weak<OnceLock<Outbounds>>,
     ports: PortsVersion,
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
     reachable: Outbounds,
-    rules: Arc<BTreeMap<Kind, Rules>>,
+    pub(super) rules: ProxyRules,
     _patches: Option<Arc<Patches>>,
     /// Whether the base part depends on more of the mesh than the inputs stored here.
     depends_on_others: bool,
@@ -53,9 +51,7 @@ impl Last {
             inputs: proxy.inputs.clone(),
             shared: Arc::downgrade(&proxy.view.cache.shared),
             entry: Arc::clone(proxy.entry),
-            policies: Arc::downgrade(proxy.view.policies()),
             trusted_cas: Arc::clone(proxy.view.trusted_cas()),
-            rule_versions: proxy.view.policies().rule_versions().values().map(Arc::downgrade).collect(),
             vips: Arc::downgrade(proxy.view.vips()),
             ports: proxy.view.ports_version(),
             otel_backends: proxy.otel_backends,
@@ -75,16 +71,6 @@ impl Last {
             && Arc::ptr_eq(&self.inputs.metadata, &inputs.metadata)
             && self.inputs.shadow == inputs.shadow
             && points_to(&self.shared, &view.cache.shared)
-    }
-
-    /// The rules of the proxy, if no policy has changed.
-    pub(super) fn rules(&self, view: &MeshView) -> Option<&Arc<BTreeMap<Kind, Rules>>> {
-        points_to(&self.policies, view.policies()).then_some(&self.rules)
-    }
-
-    /// Its rules of one kind, if they still have this version.
-    pub(super) fn rules_of(&self, kind: Kind, version: &Arc<OnceLock<MeshRules>>) -> Option<&Rules> {
-        self.rules.get(&kind).filter(|_| self.rule_versions.iter().any(|own| points_to(own, version)))
     }
 
     /// The destinations of the proxy, if neither its scope nor any destination has changed.
@@ -107,7 +93,7 @@ impl Last {
         let otel_backends = view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).map(Arc::as_ptr);
         let is_unaffected = self.is_of(view, inputs, entry)
             && self.inputs.is_same(inputs)
-            && self.rules(view).is_some()
+            && self.rules.are_current(view)
             && self.reachable(view).is_some()
             && Arc::ptr_eq(&self.trusted_cas, view.trusted_cas())
             && otel_backends.eq(self.otel_backends.iter().map(Arc::as_ptr))
@@ -127,7 +113,7 @@ impl Last {
 }
 
 /// A weak reference keeps its allocation, so the address is not reused.
-fn points_to<T>(weak: &Weak<T>, value: &Arc<T>) -> bool {
+pub(super) fn points_to<T>(weak: &Weak<T>, value: &Arc<T>) -> bool {
     weak.as_ptr() == Arc::as_ptr(value)
 }
 

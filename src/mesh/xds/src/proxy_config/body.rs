@@ -32,8 +32,8 @@ pub(crate) enum Segment {
     Literal(Range<usize>),
     /// A value of the proxy.
     Value(Placeholder),
-    /// A string or nested message, preceded by its length, which depends on the values.
-    Delimited(Box<[Segment]>),
+    /// The length of a string or nested message, which consists of the next so many segments.
+    Length(usize),
 }
 
 /// Receives the bytes of a [`Body`] in their order.
@@ -80,44 +80,48 @@ impl Body {
 
     /// The number of bytes that [`Self::write`] writes.
     pub fn len(&self, values: &ProxyValues) -> usize {
-        self.template.as_ref().map_or(self.shared.len(), |template| len(&template.segments, values)) + self.own.len()
+        self.template.as_ref().map_or(self.shared.len(), |template| template.remaining_lens(values)[0]) + self.own.len()
     }
 
     /// Appends the message for the proxy with these values.
     pub fn write(&self, values: &ProxyValues, sink: &mut impl BodySink) {
         match &self.template {
-            Some(template) => self.write_segments(&template.segments, values, sink),
+            Some(template) => self.write_template(template, values, sink),
             None => sink.share(&self.shared, 0..self.shared.len()),
         }
         sink.copy(&self.own);
     }
 
-    fn write_segments(&self, segments: &[Segment], values: &ProxyValues, sink: &mut impl BodySink) {
-        for segment in segments {
+    fn write_template(&self, template: &Template, values: &ProxyValues, sink: &mut impl BodySink) {
+        let remaining = template.remaining_lens(values);
+        for (next, segment) in (1..).zip(&template.segments) {
             match segment {
                 Segment::Literal(range) => sink.share(&self.shared, range.clone()),
                 Segment::Value(placeholder) => sink.copy(values.get(*placeholder)),
-                Segment::Delimited(inner) => {
-                    let (len, mut varint) = (len(inner, values) as u64, [0; 10]);
+                Segment::Length(count) => {
+                    let (len, mut varint) = ((remaining[next] - remaining[next + count]) as u64, [0; 10]);
                     encode_varint(len, &mut &mut varint[..]);
                     sink.copy(&varint[..encoded_len_varint(len)]);
-                    self.write_segments(inner, values, sink);
                 }
             }
         }
     }
 }
 
-fn len(segments: &[Segment], values: &ProxyValues) -> usize {
-    let of_segment = |segment: &Segment| match segment {
-        Segment::Literal(range) => range.len(),
-        Segment::Value(placeholder) => values.get(*placeholder).len(),
-        Segment::Delimited(inner) => {
-            let content = len(inner, values);
-            encoded_len_varint(content as u64) + content
+impl Template {
+    /// The number of bytes from each segment to the end of the message, and then 0.
+    fn remaining_lens(&self, values: &ProxyValues) -> Vec<usize> {
+        let (mut remaining, mut len) = (vec![0; self.segments.len() + 1], 0);
+        for (at, segment) in self.segments.iter().enumerate().rev() {
+            len += match segment {
+                Segment::Literal(range) => range.len(),
+                Segment::Value(placeholder) => values.get(*placeholder).len(),
+                Segment::Length(count) => encoded_len_varint((len - remaining[at + 1 + count]) as u64),
+            };
+            remaining[at] = len;
         }
-    };
-    segments.iter().map(of_segment).sum()
+        remaining
+    }
 }
 
 impl<T: Into<Bytes>> From<T> for Body {

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::ContentHash;
 
-/// The start of each placeholder. It is followed by `%`, a digit and NUL.
+/// The start of each placeholder. It is followed by `%`, a digit and NUL. A policy that contains it is invalid.
 pub(crate) const PLACEHOLDER_PREFIX: &[u8] = b"\0kuma-proxy-value";
 
 macro_rules! variables {
@@ -108,12 +108,14 @@ impl ProxyValues {
         std::array::from_fn(|at| if self.0[at].text.is_empty() { "" } else { ProxyVariable::PLACEHOLDERS[at] })
     }
 
+    #[inline]
     pub(super) fn get(&self, placeholder: Placeholder) -> &[u8] {
         let value = &self.0[placeholder.variable as usize];
         value.escaped.as_ref().filter(|_| placeholder.is_escaped).unwrap_or(&value.text).as_bytes()
     }
 
     /// A hash of the values of distinct variables; zero without any.
+    #[inline]
     pub(super) fn hash(&self, variables: &[ProxyVariable]) -> ContentHash {
         ContentHash(variables.iter().fold(0, |all, variable| all ^ self.0[*variable as usize].hash.0))
     }

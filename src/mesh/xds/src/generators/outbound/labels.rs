@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use memchr::memmem;
 use prost::Message;
 
-use crate::envoy::cluster::Cluster;
+use crate::envoy::cluster::{Cluster, cluster::LbPolicy};
 use crate::envoy::core::Metadata;
 use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::envoy::{Struct, string_struct};
@@ -48,6 +48,10 @@ impl EndpointLabels {
         if let Some(subsets) = &cluster.lb_subset_config {
             balancing.named.extend(subsets.subset_selectors.iter().flat_map(|selector| &selector.keys).cloned());
             balancing.named.extend(subsets.default_subset.iter().flat_map(|subset| subset.fields.keys()).cloned());
+        }
+        if matches!(cluster.lb_policy(), LbPolicy::RingHash | LbPolicy::Maglev) {
+            // Envoy hashes this label instead of the address, if an endpoint has it.
+            balancing.named.insert("hash_key".to_owned());
         }
         let matches = cluster.transport_socket_matches.iter().flat_map(|matched| &matched.r#match);
         socket.named.extend(matches.flat_map(|matched| matched.fields.keys()).cloned());

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Collector, HTTPS_PORT, SOCKET_PREFIX};
 use crate::bootstrap::{OtelEnvInventory, OtelSignalEnv};
-use crate::generators::dynamic_config::{self, ListenerLocation};
+use crate::generators::dynamic_config::{self, HashedDocument, ListenerLocation};
 use crate::policies::ProxyTraits;
 use crate::policies::edit::SOCKET_PATH_LEN_MAX;
 use crate::proxy_config::ProxyVariable;
@@ -132,9 +132,9 @@ pub(crate) fn publish<'a>(
     let place = ListenerLocation { work_dir: &proxy.metadata.work_dir, ipv6: proxy.metadata.ipv6_enabled };
     // The placeholder for the working directory must not be escaped, and its value may be longer.
     let work_dir = proxy.value(ProxyVariable::WorkDir);
-    let body = body.replace(&work_dir.replace('\0', r"\u0000"), work_dir);
-    let len_max = body.len() + uses.len() * SOCKET_PATH_LEN_MAX;
-    dynamic_config::add_with_len(set, place, "otel", body, len_max);
+    let mut body = HashedDocument::from(body.replace(&work_dir.replace('\0', r"\u0000"), work_dir));
+    body.spare_len = uses.len() * SOCKET_PATH_LEN_MAX;
+    dynamic_config::add(set, place, "otel", body);
 }
 
 fn gather(conf: &Conf, signal: Signal, proxy: &ProxyTraits<'_>, uses: &mut Uses) {

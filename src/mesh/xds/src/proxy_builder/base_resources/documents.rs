@@ -4,30 +4,38 @@
 //! while kuma-dp runs.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use model::{Key, Labels};
 
 use crate::bootstrap::ProxyMetadata;
-use crate::generators::dns::{self, VipDomains};
+use crate::generators::dns::{self, DnsRecords, VipDomains};
 use crate::generators::dynamic_config::ListenerLocation;
 use crate::policies::{Part, ProxyTraits, otel};
 use crate::proxy_builder::assemble::EncodedPart;
 use crate::proxy_builder::context::ProxyContext;
-use crate::proxy_builder::mesh_cache::InputsHash;
+use crate::proxy_builder::mesh_cache::{InputsHash, digest};
 use crate::proxy_config::ProxyVariable;
 use crate::resource_set::ResourceSet;
 
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct DocumentsPart {
+    pub(crate) encoded: EncodedPart,
+    /// Kept for other workloads.
+    _records: Option<Arc<DnsRecords>>,
+}
+
 impl ProxyContext<'_> {
     pub(crate) fn documents_key(&self) -> InputsHash {
-        let names = (self.outbounds.hash, self.outbounds.hostnames, self.redirection.enabled_ipv6());
         let labels = dns::LABELS.map(|label| self.labels().get(label));
         let metadata = &self.inputs.metadata;
         let machine = (self.documents_work_dir(), metadata.ipv6_enabled, &metadata.otel_env_inventory);
         let role = (self.inbounds.is_empty(), &self.zone_origins);
-        self.key(Part::Documents, (self.asks_for_names().then_some(names), labels, machine, role))
+        self.key(Part::Documents, (self.records_key(), labels, machine, role))
     }
 
-    pub(crate) fn documents_part(&self) -> EncodedPart {
+    pub(crate) fn documents_part(&self) -> DocumentsPart {
         self.shared().count(|count| &mut count.generated_documents);
         let labels = dns::LABELS.iter().filter_map(|label| self.labels().get_key_value(*label));
         let labels: Labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
@@ -38,7 +46,9 @@ impl ProxyContext<'_> {
             ..ProxyMetadata::default()
         };
         let traits = ProxyTraits { labels: &labels, metadata: &metadata, ..self.traits() };
-        self.finish(Part::Documents, &traits, self.dns(&traits))
+        let mut set = ResourceSet::new();
+        let records = self.add_dns(&traits, &mut set);
+        DocumentsPart { encoded: self.finish(Part::Documents, &traits, set), _records: records }
     }
 
     /// Usually a placeholder, because kuma-dp chooses a random directory.
@@ -47,32 +57,29 @@ impl ProxyContext<'_> {
         if otel::can_substitute_work_dir(own, placeholder, &self.otel_backends) { placeholder } else { own }
     }
 
-    fn asks_for_names(&self) -> bool {
-        self.is_transparent && !self.binds_outbounds && self.redirection.redirect.dns.enabled
+    /// `None` if the proxy needs no DNS names.
+    fn records_key(&self) -> Option<InputsHash> {
+        let asks_for_names = self.is_transparent && !self.binds_outbounds && self.redirection.redirect.dns.enabled;
+        asks_for_names.then(|| digest((self.outbounds.hash, self.outbounds.hostnames, self.redirection.enabled_ipv6())))
     }
 
-    /// The listener with the DNS names of the destinations, if the proxy needs them.
-    pub(crate) fn dns(&self, traits: &ProxyTraits<'_>) -> ResourceSet {
-        let mut set = ResourceSet::new();
-        if !self.asks_for_names() {
-            return set;
-        }
+    /// Adds the DNS names of the destinations if the proxy needs them, and returns the shared records.
+    pub(crate) fn add_dns(&self, traits: &ProxyTraits<'_>, set: &mut ResourceSet) -> Option<Arc<DnsRecords>> {
+        let records = self.shared().dns_records.get_or_make(self.records_key()?, || self.records());
+        let place = ListenerLocation { work_dir: &traits.metadata.work_dir, ipv6: traits.metadata.ipv6_enabled };
+        records.serve(set, place, traits.mesh, traits.labels);
+        Some(records)
+    }
+
+    fn records(&self) -> DnsRecords {
         let named = self.outbounds.names_only.iter().chain(self.outbounds.list.iter());
         let addresses: BTreeSet<_> = named.clone().map(|outbound| outbound.address.as_str()).collect();
-        let inputs = dns::DnsInputs {
-            mesh: traits.mesh,
-            labels: traits.labels,
-            outbound_addresses: &addresses,
-            ipv6_mapped: self.redirection.enabled_ipv6(),
-        };
         let mut last: Option<&Key> = None;
         let destinations = named.filter_map(|outbound| self.view.destination(&outbound.destination));
         let distinct = destinations.filter(|destination| last.replace(&destination.key) != Some(&destination.key));
         let vips = distinct.filter_map(|destination| {
             Some(VipDomains { address: destination.vips.first()?, domains: &destination.hostnames })
         });
-        let place = ListenerLocation { work_dir: &traits.metadata.work_dir, ipv6: traits.metadata.ipv6_enabled };
-        dns::generate(&mut set, place, &inputs, vips);
-        set
+        DnsRecords::new(&addresses, self.redirection.enabled_ipv6(), vips)
     }
 }

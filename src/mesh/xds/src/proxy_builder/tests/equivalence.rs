@@ -33,7 +33,7 @@ fn in_one_piece(world: &World, name: &str) -> ProxyConfig {
     let traits = ProxyTraits { values: proxy.values.texts(), ..proxy.traits() };
     let mut set = proxy.base_resources(&mut Vec::new());
     set.append(proxy.passthrough_resources());
-    set.append(proxy.dns(&traits));
+    proxy.add_dns(&traits, &mut set);
     set.append(proxy.inbound_resources());
     set.append(proxy.routed(&proxy.outbounds.list, &mut Vec::new()));
     let whole = proxy.finish(Part::Whole, &traits, set);

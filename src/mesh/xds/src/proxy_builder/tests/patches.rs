@@ -1,6 +1,6 @@
 //! Patches are applied to each part by itself. Endpoints have the labels that patches and policies read.
 
-use super::routes::policy;
+use super::routes::{named, policy, route};
 use super::*;
 
 pub(super) fn patch(modifications: &[Value]) -> Value {
@@ -100,4 +100,18 @@ fn all_outbounds_together_have_one_limit_for_what_patches_add() {
     let config = World::new(&[mesh(), services, vec![large]].concat()).config("web").unwrap();
     assert!(config.iter().map(|entry| entry.bytes().len()).sum::<usize>() < 11 << 20);
     assert!(matches!(&config.unapplied[..], [only] if only.message.contains("add too much")), "{:?}", config.unapplied);
+}
+
+#[test]
+fn a_route_with_many_backends_does_not_use_up_that_limit() {
+    let (mut wide, mut backend) = (service("a", "db", "241.0.0.3"), named("MeshService", "a"));
+    wide["spec"]["ports"] =
+        (1..=16).map(|port| json!({"port": port, "targetPort": 8080, "appProtocol": "http"})).collect();
+    let backends = (1..=16).map(|port| {
+        backend["port"] = json!(port);
+        backend.clone()
+    });
+    let route = route("r", "a", &json!({"backendRefs": backends.collect::<Value>()}));
+    let patch = patch(&[merge("cluster", "outbound", &format!("altStatName: {}", "a".repeat(40_000)))]);
+    assert_eq!(World::new(&[mesh(), vec![wide, route, patch]].concat()).config("web").unwrap().unapplied, []);
 }

@@ -14,7 +14,7 @@ pub(super) fn policy(kind: &str, name: &str, target: &Value, conf: &Value) -> Va
     json!({"type": kind, "name": name, "spec": {"to": [{"targetRef": target, "default": conf}]}})
 }
 
-fn route(name: &str, called: &str, conf: &Value) -> Value {
+pub(super) fn route(name: &str, called: &str, conf: &Value) -> Value {
     let rule = json!({"matches": [{}], "default": conf});
     json!({"type": "MeshHTTPRoute", "name": name, "spec": {"to": [{"targetRef": named("MeshService", called), "rules": [rule]}]}})
 }
@@ -165,4 +165,16 @@ fn clients_prefer_their_own_node_however_many_nodes_there_are() {
         });
         assert_eq!(prefers_own_node, expected);
     }
+}
+
+#[test]
+fn a_policy_cannot_forge_a_placeholder() {
+    let placeholder = crate::ProxyValues::new(|_| "value".to_owned()).placeholders()[0];
+    let mut forged = route("a", "db", &json!({}));
+    forged["spec"]["to"][0]["rules"][0]["matches"] =
+        json!([{"queryParams": [{"type": "Exact", "name": "a", "value": placeholder}]}]);
+    let mut world = World::new(&mesh());
+    let before = world.config("web");
+    world.put(&forged);
+    assert_eq!((world.config("web"), world.view.policies().invalid().count()), (before, 1));
 }
