@@ -6,20 +6,11 @@ use model::kinds::matches::{Match, SpiffeMatchType};
 
 use crate::conf::Conf;
 use crate::merge::{Strategy, merge, strategy};
-use crate::policy::Policy;
+use crate::policy::RuleOrigin;
 use crate::set::PolicySet;
 
 /// Approximate memory of one rule without its configuration, in bytes.
 const RULE_LEN: usize = 512;
-
-/// The item of a policy that a rule comes from.
-#[derive(Clone, Debug)]
-pub struct RuleOrigin {
-    /// The policy.
-    pub policy: Arc<Policy>,
-    /// The index in `rules` or `to` of the policy.
-    pub rule_index: usize,
-}
 
 /// A rule of an inbound: a configuration for matching clients.
 #[derive(Debug)]

@@ -78,6 +78,15 @@ pub struct Policy {
     pub is_default: bool,
 }
 
+/// The item of a policy that a rule comes from.
+#[derive(Clone, Debug)]
+pub struct RuleOrigin {
+    /// The policy.
+    pub policy: Arc<Policy>,
+    /// The index in `rules` or `to` of the policy.
+    pub rule_index: usize,
+}
+
 /// An invalid policy, and why it is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidPolicy {

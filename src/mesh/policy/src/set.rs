@@ -7,7 +7,7 @@ use model::{Key, Kind, Resource};
 
 use crate::destinations::PolicyTargets;
 use crate::outbound::merged::SharedMerges;
-use crate::outbound::targets_of;
+use crate::outbound::targets::targets_of;
 use crate::policy::{InvalidPolicy, Policy};
 use crate::selection::index::PolicyIndex;
 use crate::selection::{InboundKey, ProxySubject, Selection, rules_apply, select};

@@ -14,7 +14,7 @@ use model::{Kind, Labels, Resource, VIOLATIONS_MAX, registry, shortened};
 
 use crate::backend::{self, Referrer};
 use crate::destinations::PolicyTargets;
-use crate::outbound::selects_nothing;
+use crate::outbound::targets::selects_nothing;
 use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;

@@ -61,6 +61,17 @@ fn without_endpoint_labels(resource: &mut Value) {
     }
 }
 
+/// The ETag of the document with OpenTelemetry collectors is a hash without the working directory. Both sides lose it.
+pub(crate) fn without_otel_etag(mut config: Value) -> Value {
+    let remove = |_: &str, route: &mut Value| match text(&route["name"]) {
+        "system_dynamicconfig_otel" => route["responseHeadersToAdd"][0]["header"]["value"] = Value::Null,
+        "system_dynamicconfig_otel_not_modified" => route["match"]["headers"][0]["stringMatch"]["exact"] = Value::Null,
+        _ => {}
+    };
+    apply(remove, "", &mut config);
+    config
+}
+
 /// Undoes the changes of a golden file, and checks that our diff finds the same ones.
 fn before(after: &Value, changes: &[Value]) -> Value {
     let mut config = after.clone();

@@ -49,7 +49,8 @@ fn directories(dir: &Path) -> Vec<std::path::PathBuf> {
 async fn holds(world: &World, proxy: &str, golden: &Path) -> Result<(), String> {
     let actual = world.config(proxy).await.map_err(|e| format!("{e:#}"))?;
     let expected: Value = serde_json::from_str(&text(golden)).map_err(|e| e.to_string())?;
-    compare(&normal::normal(&actual), &normal::normal(&differences::whole_proxy(expected)))
+    let [actual, expected] = [actual, differences::whole_proxy(expected)].map(differences::without_otel_etag);
+    compare(&normal::normal(&actual), &normal::normal(&expected))
 }
 
 fn sidecar(name: &'static str, inbound: Value, labels: Value) -> world::Proxy {

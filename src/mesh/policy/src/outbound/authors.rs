@@ -8,8 +8,7 @@ use model::labels::{DISPLAY_NAME, NAMESPACE};
 use model::registry;
 use serde_json::Value;
 
-use crate::inbound::RuleOrigin;
-use crate::policy::{Policy, PolicyOrigin};
+use crate::policy::{Policy, PolicyOrigin, RuleOrigin};
 
 /// The confs of the items as they are merged, lowest precedence first.
 pub(super) fn confs(items: &[RuleOrigin]) -> Vec<Cow<'_, Value>> {

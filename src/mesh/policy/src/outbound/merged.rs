@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::authors;
 use super::matches_hash::matches_hash;
 use crate::conf::Conf;
-use crate::inbound::RuleOrigin;
 use crate::merge::{Strategy, merge};
+use crate::policy::RuleOrigin;
 
 /// The part of a rule that depends only on its items.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use model::Kri;
 use model::kinds::dataplane::ListenerType;
 use model::registry::MESH_EXTERNAL_SERVICE;
 use policy::Policy;
-use policy::outbound::targets_of;
+use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::target_ref::service_kind;
 

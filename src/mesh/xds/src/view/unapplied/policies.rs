@@ -10,7 +10,7 @@ use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PE
 use model::{Kri, Resource, Unapplied};
 use policy::Policy;
 use policy::backend::{self, Unresolved};
-use policy::outbound::targets_of;
+use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::warnings::{KnownTrustDomains, label_hint};
 
