@@ -161,7 +161,7 @@ fn connect_until(
         name: name.into(),
         global_address: global.to_owned(),
         trust: GlobalTrust::System,
-        token: token_file.map(crate::zone::ZoneToken::File),
+        token: token_file.map(crate::zone::CredentialFile::token).map(crate::zone::ZoneToken::File),
         instance_id: format!("{name}-1"),
         version: "3.0.0".to_owned(),
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),

@@ -121,7 +121,9 @@ impl StreamToken {
         if matches!(settings.authentication, Authentication::Token { .. }) {
             warn!(proxy = %self.id, "the token of a connected proxy has expired: it needs a new one to connect again");
         }
-        let share = rand::rng().random_range(0.5..=1.0);
+        // ADS and HDS of one proxy end together and return with the same renewed token. Only that token gets health checks.
+        let [high, low, ..] = *blake3::hash(self.id.to_string().as_bytes()).as_bytes();
+        let share = 0.5 + 0.5 * f64::from(u16::from_be_bytes([high, low])) / f64::from(u16::MAX);
         tokio::time::sleep(grace_period.mul_f64(share)).await;
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use credential_files::CredentialFileError;
 use hyper_util::rt::TokioIo;
 use identity::client_tls::{ClientTlsError, Trust, client_config};
 use rustls_pki_types::ServerName;
@@ -30,13 +31,8 @@ pub(super) enum DialError {
     #[error("multizone.zone.globalAddress: expected grpcs://host:port, got {0:?}")]
     Address(String),
     /// The file with the certificate authorities cannot be read.
-    #[error("multizone.zone.kds.rootCaFile: could not read {file}: {cause}")]
-    Authorities {
-        /// The file.
-        file: String,
-        /// Why.
-        cause: io::Error,
-    },
+    #[error("multizone.zone.kds.rootCaFile: {0}")]
+    Authorities(#[from] CredentialFileError),
     /// The certificate authorities cannot be used.
     #[error("multizone.zone.kds.rootCaFile: {0}")]
     Tls(#[from] ClientTlsError),
@@ -152,11 +148,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 async fn tls(trust: &GlobalTrust) -> Result<TlsConnector, DialError> {
     let trust = match trust {
         GlobalTrust::InsecureSkipVerify => Trust::InsecureSkipVerify,
-        GlobalTrust::File(file) => {
-            let file = file.to_string_lossy().into_owned();
-            let pem = tokio::fs::read_to_string(&file).await;
-            Trust::Pem(pem.map_err(|cause| DialError::Authorities { file, cause })?)
-        }
+        GlobalTrust::File(file) => Trust::Pem(file.read().await?),
         GlobalTrust::System => Trust::System,
     };
     let mut config = client_config(&trust, None)?;

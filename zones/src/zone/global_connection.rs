@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::answers::ZoneAnswers;
 use super::kds_session;
 use super::link_session::{self, LinkError};
-use super::settings::ZoneSettings;
+use super::settings::{GlobalTrust, ZoneSettings, ZoneToken};
 
 /// The first pause after a connection ended; it doubles with each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
@@ -50,10 +50,25 @@ pub async fn run(
         };
         tokio::select! {
             () = connect => {}
+            () = follow_files(&settings) => {}
             changed = leadership.changed() => if changed.is_err() { return },
             () = stop.cancelled() => return,
         }
         status.send_replace(GlobalStatus::default());
+    }
+}
+
+/// Reads the token and CA files between connections too, and on followers. So a damaged file is logged at once, and the next
+/// connection has the last good value. A file that never had one is reported by that connection.
+async fn follow_files(settings: &ZoneSettings) {
+    loop {
+        if let Some(ZoneToken::File(file)) = &settings.token {
+            drop(file.read().await);
+        }
+        if let GlobalTrust::File(file) = &settings.trust {
+            drop(file.read().await);
+        }
+        tokio::time::sleep(credential_files::RELOAD_INTERVAL).await;
     }
 }
 

@@ -197,13 +197,9 @@ pub(super) async fn introduced<T>(mut request: Request<T>, settings: &ZoneSettin
     let token = match &settings.token {
         None => return Ok(request),
         Some(ZoneToken::Inline(token)) => token.clone(),
-        Some(ZoneToken::File(file)) => match tokio::fs::read_to_string(file).await {
-            Ok(token) if !token.trim().is_empty() => token,
-            Ok(_) => return Err(LinkError::Token(format!("tokenPath {} is empty", file.display()))),
-            Err(error) => {
-                return Err(LinkError::Token(format!("could not read tokenPath {}: {error}", file.display())));
-            }
-        },
+        Some(ZoneToken::File(file)) => {
+            file.read().await.map_err(|error| LinkError::Token(format!("tokenPath {error}")))?
+        }
     };
     request.metadata_mut().insert("authorization", value(token.trim())?);
     Ok(request)

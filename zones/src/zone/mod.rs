@@ -12,6 +12,7 @@ mod settings;
 mod unencrypted;
 
 pub use answers::{AdminPage, ConfigQuestion, ZoneAnswers, ZoneFacts};
+pub use credential_files::CredentialFile;
 pub use former_global::forget_global;
 pub use global_connection::{GlobalStatus, run};
 pub use settings::{GlobalTrust, ZoneSettings, ZoneToken};

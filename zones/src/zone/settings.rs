@@ -1,8 +1,9 @@
 //! Settings of the zone's side.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+
+use credential_files::CredentialFile;
 
 /// Settings of the zone's side.
 #[derive(Clone, Debug)]
@@ -30,10 +31,10 @@ pub struct ZoneSettings {
 }
 
 /// Whom a zone trusts to be the global control plane.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum GlobalTrust {
     /// The certificate authorities in this file (`multizone.zone.kds.rootCaFile`).
-    File(PathBuf),
+    File(CredentialFile),
     /// Those of the operating system.
     System,
     /// Anybody (`multizone.zone.kds.tlsSkipVerify`).
@@ -45,8 +46,8 @@ pub enum GlobalTrust {
 pub enum ZoneToken {
     /// `multizone.zone.kds.auth.tokenInline`.
     Inline(String),
-    /// `multizone.zone.kds.auth.tokenPath`. The file is read for each connection, so that the token can be renewed.
-    File(PathBuf),
+    /// `multizone.zone.kds.auth.tokenPath`.
+    File(CredentialFile),
 }
 
 impl std::fmt::Debug for ZoneToken {

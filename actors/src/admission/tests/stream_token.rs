@@ -84,15 +84,18 @@ async fn mistakes_with_a_signing_key_do_not_end_the_streams_of_a_mesh() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn streams_outlive_their_expired_token_for_a_while_and_do_not_end_together() {
+async fn streams_outlive_their_expired_token_for_a_while_and_only_those_of_one_proxy_end_together() {
     for (is_expired, valid_for) in [(false, HOUR), (true, Duration::ZERO)] {
         let world = world(is_expired).await;
         let mut ends = Vec::new();
-        for _ in 0..20 {
-            let (why, after) = world.end_during(std::future::pending()).await.unwrap();
+        for stream in 0..20 {
+            let id = ProxyId::parse(&format!("{WEB}-{}", stream / 2)).unwrap();
+            let started = Instant::now();
+            let why = StreamToken { id, token: world.token() }.end(&world.shared).await.to_string();
             assert!(why.contains("token is expired"), "{why}");
-            ends.push(after);
+            ends.push(started.elapsed());
         }
+        assert!(ends.chunks(2).all(|pair| pair[0].abs_diff(pair[1]) < Duration::from_mins(1)), "{ends:?}");
         ends.sort();
         let second = Duration::from_secs(1);
         assert!(ends[0] + second >= valid_for + GRACE_PERIOD / 2, "{ends:?}");

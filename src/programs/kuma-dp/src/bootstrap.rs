@@ -1,6 +1,6 @@
 //! The bootstrap call: what kuma-dp tells the control plane, and what it gets for Envoy.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use base64::Engine;
@@ -8,8 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use identity::client_tls::{Trust, client_config};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use tokio::time::Instant;
 
-use crate::settings::Settings;
+use crate::settings::{ControlPlane, Settings};
 
 /// How long one attempt may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -119,39 +120,49 @@ enum Failure {
     Final(anyhow::Error),
 }
 
-/// Asks until the control plane answers; `request` is made anew for each attempt, because the token
-/// file and Envoy may have changed.
+/// Asks until the control plane answers; `request` is made anew for each attempt, because the credentials
+/// and Envoy may have changed.
 ///
 /// # Errors
-/// A final refusal, or the last error when the time is over.
+/// A final refusal, or the last error when a configured time is over.
 pub(crate) async fn fetch(settings: &Settings, request: impl AsyncFn() -> Result<Request>) -> Result<Bootstrap> {
-    let client = client(settings)?;
-    let url = endpoint(&settings.control_plane.url, "/bootstrap")?;
-    let deadline = Instant::now() + settings.control_plane.retry_max_duration;
+    let control_plane = &settings.control_plane;
+    let url = endpoint(&control_plane.url, "/bootstrap")?;
+    retry(control_plane, async || {
+        let request = request().await.map_err(Failure::Final)?;
+        let client = client(control_plane, &request.ca_cert).map_err(Failure::Final)?;
+        attempt(&client, &url, &request).await
+    })
+    .await
+    .context("Failed to fetch Envoy bootstrap config.")
+}
+
+async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn() -> Result<T, Failure>) -> Result<T> {
+    let (url, limit, started) = (&control_plane.url, control_plane.retry_max_duration, Instant::now());
     loop {
-        let failure = match attempt(&client, &url, &request().await?).await {
-            Ok(bootstrap) => return Ok(bootstrap),
-            Err(Failure::Final(error)) => return Err(error.context("Failed to fetch Envoy bootstrap config.")),
+        let failure = match attempt().await {
+            Ok(answer) => return Ok(answer),
+            Err(Failure::Final(error)) => return Err(error),
             Err(Failure::Passing(error)) => error,
         };
-        let left = deadline.saturating_duration_since(Instant::now());
+        let left = if limit.is_zero() { Duration::MAX } else { limit.saturating_sub(started.elapsed()) };
         if left.is_zero() {
-            return Err(failure.context("Failed to fetch Envoy bootstrap config."));
+            return Err(failure);
         }
-        let wait = settings.control_plane.retry_backoff.min(left);
+        let wait = control_plane.retry_backoff.min(left);
         tracing::info!(%url, error = format!("{failure:#}"), retry_in = ?wait, "could not fetch bootstrap configuration");
         tokio::time::sleep(wait).await;
     }
 }
 
-pub(crate) fn client(settings: &Settings) -> Result<reqwest::Client> {
-    let control_plane = &settings.control_plane;
+/// A client that trusts `ca_cert`, or the authorities of the system if that is empty.
+pub(crate) fn client(control_plane: &ControlPlane, ca_cert: &str) -> Result<reqwest::Client> {
     let trust = if control_plane.tls_skip_verify {
         Some(Trust::InsecureSkipVerify)
-    } else if control_plane.ca_cert.is_empty() {
+    } else if ca_cert.is_empty() {
         None
     } else {
-        Some(Trust::Pem(control_plane.ca_cert.clone()))
+        Some(Trust::Pem(ca_cert.to_owned()))
     };
     let builder = match trust {
         Some(trust) => reqwest::Client::builder().tls_backend_preconfigured(client_config(&trust, None)?),
@@ -190,7 +201,8 @@ async fn attempt(client: &reqwest::Client, url: &reqwest::Url, request: &Request
     if status.as_u16() == 404 && text.trim() == "404: Page Not Found" {
         return Err(Failure::Passing(anyhow!(WRONG_PORT_ADVICE)));
     }
-    if status.is_client_error() {
+    // A busy control plane, or its load balancer, answers 408 or 429.
+    if status.is_client_error() && !matches!(status.as_u16(), 408 | 429) {
         return Err(Failure::Final(anyhow!("Invalid request: {text}")));
     }
     Err(Failure::Passing(anyhow!("unexpected status code: {}", status.as_u16())))
@@ -251,6 +263,16 @@ mod tests {
                 "feature-drop-empty-tags"
             ]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_wait_for_a_control_plane_ends_only_with_a_configured_limit() {
+        let back_at = Instant::now() + Duration::from_hours(24);
+        let attempt = async || if Instant::now() < back_at { Err(Failure::Passing(anyhow!("down"))) } else { Ok(()) };
+        let default = Settings::default().control_plane;
+        let limited = ControlPlane { retry_max_duration: Duration::from_mins(5), ..default.clone() };
+        assert_eq!(retry(&limited, attempt).await.unwrap_err().to_string(), "down");
+        retry(&default, attempt).await.unwrap();
     }
 
     #[test]

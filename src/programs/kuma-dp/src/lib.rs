@@ -4,6 +4,7 @@
 
 mod access_log;
 mod bootstrap;
+mod credentials;
 mod dataplane;
 mod dns;
 mod dynamic_config;
@@ -19,7 +20,6 @@ mod otel;
 mod run;
 mod settings;
 mod stop_notice;
-mod token;
 mod version;
 mod wait;
 
@@ -34,7 +34,7 @@ use crate::settings::flags::{Cli, Command};
 
 /// The program `kuma-dp`.
 pub fn main() -> ExitCode {
-    token::command_line::hide_token();
+    credentials::command_line::hide_token();
     let cli = Cli::try_parse().unwrap_or_else(|error| settings::removed::with_successor(error).exit());
     match execute(cli) {
         Ok(()) => ExitCode::SUCCESS,

@@ -10,6 +10,7 @@ use model::kinds::references::without_private_keys;
 use serde_json::{Map, json};
 
 use crate::bootstrap::{self, Bootstrap, Request};
+use crate::credentials::{CredentialSources, EnvoySecrets};
 use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
 use crate::dynamic_config::{Fetcher, Handler};
@@ -25,7 +26,6 @@ use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
 use crate::stop_notice::StopNotice;
-use crate::token::TokenFile;
 use crate::{access_log, version};
 
 /// How long Envoy's admin interface may take.
@@ -85,13 +85,8 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
         settings.dataplane_runtime.concurrency = workers;
     }
     let control_plane = &mut settings.control_plane;
-    if control_plane.ca_cert.is_empty() && !control_plane.ca_cert_file.is_empty() {
-        let path = &control_plane.ca_cert_file;
-        control_plane.ca_cert =
-            std::fs::read_to_string(path).with_context(|| format!("could not read certificate file {path}"))?;
-    }
     control_plane.ca_cert = without_private_keys(&control_plane.ca_cert).context(
-        "the certificate authority of the control plane (--ca-cert-file) has a private key and no certificate",
+        "the certificate authority of the control plane (KUMA_CONTROL_PLANE_CA_CERT) has a private key and no certificate",
     )?;
     settings.dataplane_runtime.ipv6_enabled &= machine::has_ipv6();
     Ok(settings)
@@ -108,6 +103,7 @@ struct Proxy {
     work_dir: WorkDir,
     envoy: PathBuf,
     bootstrap: Bootstrap,
+    secrets: EnvoySecrets,
     dns: Option<(DnsServer, SharedRecords)>,
     own_metrics: OwnMetrics,
     /// `None` when the operator has stored the Dataplane.
@@ -124,23 +120,23 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
     }
     let work_dir = WorkDir::open(&settings.dataplane_runtime.work_dir)?;
     let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
-    let runtime = &settings.dataplane_runtime;
-    let token = TokenFile::prepare(
-        &runtime.dataplane_token,
-        &runtime.dataplane_token_path,
-        work_dir.path(),
-        &settings.dataplane.name,
-    )?;
+    let credentials = CredentialSources::open(&settings, work_dir.path()).await?;
     let own_metrics = OwnMetrics::install()?;
     // Ports are bound before the control plane is asked, so that a clash is told at once.
     let dns = if settings.dns.enabled { Some(bind_dns(&settings)?) } else { None };
     let mut bootstrap = bootstrap::fetch(&settings, async || {
-        request(&settings, resource.as_ref(), token.as_ref(), work_dir.path(), &envoy).await
+        request(&settings, resource.as_ref(), &credentials, work_dir.path(), &envoy).await
     })
     .await?;
     if let Some(limit) = settings.connection_limit() {
         connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
     }
+    let secrets = if binary::version(&envoy).await?.is_outdated() {
+        tracing::warn!("with this version of Envoy, a changed token or CA file needs a restart: upgrade Envoy");
+        EnvoySecrets::default()
+    } else {
+        EnvoySecrets::install(&mut bootstrap.value, &credentials, work_dir.path()).await?
+    };
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
     private_files::write(&work_dir.path().join("bootstrap.yaml"), text.as_bytes())?;
@@ -149,7 +145,8 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
         settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
     // A Dataplane that only the control plane has may want redirection.
     let has_transparent_proxy = is_redirected || resource.is_none();
-    let stop_notice = resource.map(|resource| StopNotice::new(&settings, token, &resource.agent_id)).transpose()?;
+    let stop_notice =
+        resource.map(|resource| StopNotice::new(&settings, credentials, &resource.agent_id)).transpose()?;
     Ok(Proxy {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
@@ -159,6 +156,7 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
         work_dir,
         envoy,
         bootstrap,
+        secrets,
         dns,
         own_metrics,
         stop_notice,
@@ -176,7 +174,7 @@ fn bind_dns(settings: &Settings) -> Result<(DnsServer, SharedRecords)> {
 async fn request(
     settings: &Settings,
     resource: Option<&DataplaneResource>,
-    token: Option<&TokenFile>,
+    credentials: &CredentialSources,
     work_dir: &Path,
     envoy: &Path,
 ) -> Result<Request> {
@@ -198,15 +196,16 @@ async fn request(
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
     }
+    let token_path = credentials.token_file.as_ref().map(|file| file.path().display().to_string());
     Ok(Request {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
         proxy_type: settings.dataplane.proxy_type.clone(),
-        dataplane_token: token.map(TokenFile::read).transpose()?.unwrap_or_default(),
-        dataplane_token_path: token.map(|t| t.path().display().to_string()).unwrap_or_default(),
+        dataplane_token: credentials.token().await?.unwrap_or_default(),
+        dataplane_token_path: token_path.unwrap_or_default(),
         dataplane_resource: resource.map(|r| r.json.clone()).unwrap_or_default(),
         version: json!({"kumaDp": version::build_info(), "envoy": envoy_version}),
-        ca_cert: settings.control_plane.ca_cert.clone(),
+        ca_cert: credentials.ca_cert().await?,
         dynamic_metadata,
         otel_env: Some(json!({"pipeEnabled": true})),
         dns_port: settings.dns.proxy_port,
@@ -235,7 +234,8 @@ impl Proxy {
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
-        let Self { dns, stop_notice, .. } = self;
+        let Self { dns, stop_notice, secrets, .. } = self;
+        components.add("envoy-secrets", secrets.run(components.stop_token()));
         if let Some((server, _)) = dns {
             components.add("dns-server", server.run(components.stop_token()));
         }

@@ -41,6 +41,7 @@ pub(crate) struct ControlPlane {
     pub(crate) tls_skip_verify: bool,
     #[serde(serialize_with = "span")]
     pub(crate) retry_backoff: Duration,
+    /// How long the control plane is waited for at the start; zero is without end.
     #[serde(serialize_with = "span")]
     pub(crate) retry_max_duration: Duration,
 }
@@ -106,7 +107,7 @@ impl Default for Settings {
                 ca_cert_file: String::new(),
                 tls_skip_verify: false,
                 retry_backoff: Duration::from_secs(3),
-                retry_max_duration: Duration::from_secs(300),
+                retry_max_duration: Duration::ZERO,
             },
             dataplane: Dataplane {
                 mesh: String::new(),

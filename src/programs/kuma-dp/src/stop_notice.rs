@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use http::header::AUTHORIZATION;
-use reqwest::{Client, Url};
+use reqwest::Url;
 
 use crate::bootstrap::{client, endpoint};
-use crate::settings::Settings;
-use crate::token::TokenFile;
+use crate::credentials::CredentialSources;
+use crate::settings::{ControlPlane, Settings};
 
 /// How long the control plane may take. Stopping goes on without its answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,21 +18,21 @@ const UNKNOWN_STOP: &str = "could not tell the control plane that this proxy sto
 
 /// The notice that a proxy is about to stop.
 pub(crate) struct StopNotice {
-    client: Client,
+    control_plane: ControlPlane,
     url: Url,
-    token: Option<TokenFile>,
+    credentials: CredentialSources,
 }
 
 impl StopNotice {
     /// For a proxy that registers its own Dataplane. Other Dataplanes are changed only by their operator.
     ///
     /// # Errors
-    /// When there is no HTTP client.
-    pub(crate) fn new(settings: &Settings, token: Option<TokenFile>, agent_id: &str) -> Result<Self> {
+    /// When the address of the control plane is invalid.
+    pub(crate) fn new(settings: &Settings, credentials: CredentialSources, agent_id: &str) -> Result<Self> {
         let mut url = endpoint(&settings.control_plane.url, "/stopping")?;
         let node = format!("{}.{}", settings.dataplane.mesh, settings.dataplane.name);
         url.query_pairs_mut().append_pair("node", &node).append_pair("agent", agent_id);
-        Ok(Self { client: client(settings)?, url, token })
+        Ok(Self { control_plane: settings.control_plane.clone(), url, credentials })
     }
 
     /// Sends the notice. A control plane of Kuma does not support it, and notices only that the stream ends.
@@ -45,9 +45,10 @@ impl StopNotice {
     }
 
     async fn request(&self) -> Result<()> {
-        let mut request = self.client.post(self.url.clone());
-        if let Some(token) = &self.token {
-            request = request.header(AUTHORIZATION, token.read()?);
+        let ca_cert = self.credentials.ca_cert().await?;
+        let mut request = client(&self.control_plane, &ca_cert)?.post(self.url.clone());
+        if let Some(token) = self.credentials.token().await? {
+            request = request.header(AUTHORIZATION, token);
         }
         let answer = request.send().await?;
         if !answer.status().is_success() {

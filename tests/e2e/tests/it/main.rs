@@ -3,6 +3,7 @@
 mod application;
 mod bad_input;
 mod collector;
+mod credentials;
 mod grpc_health;
 mod hostile_peers;
 mod kumactl;

@@ -15,7 +15,7 @@ use xds::bootstrap::BootstrapParams;
 use xds::generators::internal_addresses::InternalAddresses;
 use xds::health::HealthSettings;
 use zones::global::{GlobalSettings, ZoneAuthentication, ZoneTokenKeys};
-use zones::zone::{GlobalTrust, ZoneSettings, ZoneToken};
+use zones::zone::{CredentialFile, GlobalTrust, ZoneSettings, ZoneToken};
 
 use super::typed::{Mode, Settings, StoreSettings};
 use crate::version::VERSION;
@@ -239,7 +239,7 @@ impl Settings {
         let file = |key: &str| Some(tree.text(key)).filter(|file| !file.is_empty()).map(PathBuf::from);
         let trust = match file("multizone.zone.kds.rootCaFile") {
             _ if tree.flag("multizone.zone.kds.tlsSkipVerify") => GlobalTrust::InsecureSkipVerify,
-            Some(file) => GlobalTrust::File(file),
+            Some(file) => GlobalTrust::File(CredentialFile::authorities(file)),
             None => GlobalTrust::System,
         };
         let inline_token = tree.text("multizone.zone.kds.auth.tokenInline").trim();
@@ -248,7 +248,10 @@ impl Settings {
             name: name.as_str().into(),
             global_address: address.clone(),
             trust,
-            token: file("multizone.zone.kds.auth.tokenPath").map(ZoneToken::File).or(inline_token),
+            token: file("multizone.zone.kds.auth.tokenPath")
+                .map(CredentialFile::token)
+                .map(ZoneToken::File)
+                .or(inline_token),
             instance_id: instance_id.to_owned(),
             version: VERSION.to_owned(),
             config: tree.masked().to_string(),

@@ -19,6 +19,13 @@ pub(crate) struct Version {
     pub(crate) kuma_dp_compatible: bool,
 }
 
+impl Version {
+    /// Whether it is older than those that kuma-dp was made for.
+    pub(crate) fn is_outdated(&self) -> bool {
+        numbers(&self.version).is_some_and(|numbers| numbers < MADE_FOR.start)
+    }
+}
+
 /// Finds the executable: the configured path (searched in `PATH` if it has no slash), then `envoy` beside kuma-dp.
 ///
 /// # Errors
@@ -78,12 +85,13 @@ fn parse(text: &str) -> Result<Version> {
 }
 
 fn is_compatible(version: &str) -> bool {
+    numbers(version).is_some_and(|numbers| MADE_FOR.contains(&numbers))
+}
+
+fn numbers(version: &str) -> Option<[u32; 3]> {
     let core = version.split(['-', '+']).next().unwrap_or_default();
     let numbers: Option<Vec<u32>> = core.split('.').map(|n| n.parse().ok()).collect();
-    match numbers.as_deref() {
-        Some(&[major, minor, patch]) => MADE_FOR.contains(&[major, minor, patch]),
-        _ => false,
-    }
+    numbers?.try_into().ok()
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use clap::{ArgAction, Args, Parser, Subcommand};
 use model::go::boolean;
 
 use super::Settings;
+use crate::credentials::command_line;
 use crate::go_duration;
-use crate::token::command_line;
 
 /// kuma-dp: runs a data plane proxy beside a workload.
 #[derive(Debug, Parser)]

@@ -50,9 +50,6 @@ impl Settings {
         if self.control_plane.retry_backoff.is_zero() {
             faults.push(".Retry is not valid: .Backoff must be a positive duration".to_owned());
         }
-        if self.control_plane.retry_max_duration.is_zero() {
-            faults.push(".Retry is not valid: .MaxDuration must be a positive duration".to_owned());
-        }
         faults
     }
 

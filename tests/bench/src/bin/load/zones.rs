@@ -16,7 +16,9 @@ use serde_json::{Value, json};
 use store::{KindFilter, MemoryStore, Revision, Store, Txn};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use zones::zone::{AdminPage, ConfigQuestion, GlobalStatus, GlobalTrust, ZoneAnswers, ZoneFacts, ZoneSettings};
+use zones::zone::{
+    AdminPage, ConfigQuestion, CredentialFile, GlobalStatus, GlobalTrust, ZoneAnswers, ZoneFacts, ZoneSettings,
+};
 
 use crate::figures::percentiles;
 use crate::mesh::{MESH, address, bare_dataplane, workload};
@@ -173,7 +175,7 @@ impl SimulatedZone {
         let settings = ZoneSettings {
             name: name.as_str().into(),
             global_address: format!("grpcs://localhost:{port}"),
-            trust: GlobalTrust::File(global.ca_file()),
+            trust: GlobalTrust::File(CredentialFile::authorities(global.ca_file())),
             token: None,
             instance_id: format!("{name}-0"),
             version: env!("CARGO_PKG_VERSION").to_owned(),

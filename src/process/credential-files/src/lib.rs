@@ -1,0 +1,172 @@
+//! The token and the certificate authorities of a client, from files that change while it runs.
+//!
+//! Files are often written in place, as in `kumactl generate … > token`. So a value is replaced only by a complete one.
+
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use identity::client_tls::{Trust, server_verifier};
+use model::kinds::references::without_private_keys;
+
+/// How often a client reads its files.
+pub const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Lengths of signatures in a JWT, for RSA keys of 2048, 3072 and 4096 bits.
+const SIGNATURE_LENGTHS: [usize; 3] = [342, 512, 683];
+
+/// Why a file cannot be used. It never quotes the content.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{} {reason}", .path.display())]
+pub struct CredentialFileError {
+    path: PathBuf,
+    reason: String,
+}
+
+/// A file and its last good value, which clones share.
+#[derive(Clone)]
+pub struct CredentialFile {
+    path: PathBuf,
+    /// Makes the value from the text of the file and the former value.
+    parse: fn(&str, Option<&str>) -> Result<String, &'static str>,
+    last: Arc<Mutex<LastRead>>,
+}
+
+#[derive(Default)]
+struct LastRead {
+    value: Option<String>,
+    /// So that it is logged once.
+    error: Option<CredentialFileError>,
+}
+
+impl CredentialFile {
+    /// A file with a token. White space around it is removed.
+    pub fn token(path: PathBuf) -> Self {
+        Self { path, parse: parse_token, last: Arc::default() }
+    }
+
+    /// A file with certificate authorities in PEM. Private keys are removed.
+    pub fn authorities(path: PathBuf) -> Self {
+        Self { path, parse: parse_authorities, last: Arc::default() }
+    }
+
+    /// The path of the file.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Reads the file. If it is missing or incomplete, logs that and returns the last good value.
+    ///
+    /// # Errors
+    /// If there has never been a value.
+    pub async fn read(&self) -> Result<String, CredentialFileError> {
+        // A pipe can be read only once.
+        let is_pipe = tokio::fs::metadata(&self.path).await.is_ok_and(|metadata| metadata.file_type().is_fifo());
+        if is_pipe && let Some(value) = &self.last().value {
+            return Ok(value.clone());
+        }
+        let text = tokio::fs::read_to_string(&self.path).await.map_err(|error| format!("could not be read: {error}"));
+        let mut last = self.last();
+        match text.and_then(|text| (self.parse)(&text, last.value.as_deref()).map_err(str::to_owned)) {
+            Ok(value) => {
+                if last.error.is_some() || last.value.as_ref().is_some_and(|former| *former != value) {
+                    tracing::info!("reloaded {}", self.path.display());
+                }
+                *last = LastRead { value: Some(value.clone()), error: None };
+                Ok(value)
+            }
+            Err(reason) => {
+                let error = CredentialFileError { path: self.path.clone(), reason };
+                if last.value.is_some() && last.error.as_ref() != Some(&error) {
+                    tracing::warn!("{error}; its former content stays in use until the file is written again");
+                }
+                last.error = Some(error.clone());
+                last.value.clone().ok_or(error)
+            }
+        }
+    }
+
+    fn last(&self) -> MutexGuard<'_, LastRead> {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl std::fmt::Debug for CredentialFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.path.fmt(f)
+    }
+}
+
+/// A client has no key to verify its token, so only the length of the signature shows that it was cut off.
+fn parse_token(text: &str, former: Option<&str>) -> Result<String, &'static str> {
+    let token = text.trim();
+    if token.is_empty() {
+        return Err("is empty");
+    }
+    if token.contains(char::is_control) {
+        return Err("has control characters or line breaks within the token");
+    }
+    if let Some(former) = former.and_then(signature_len)
+        && !signature_len(token).is_some_and(|len| len >= former || SIGNATURE_LENGTHS.contains(&len))
+    {
+        return Err("has no complete token");
+    }
+    Ok(token.to_owned())
+}
+
+/// `None` if the text is not a JWT.
+fn signature_len(token: &str) -> Option<usize> {
+    let [_, _, signature] = token.split('.').collect::<Vec<_>>()[..] else { return None };
+    Some(signature.len())
+}
+
+/// The client judges the first value: to `kuma-dp`, an empty file means the authorities of the system.
+fn parse_authorities(text: &str, former: Option<&str>) -> Result<String, &'static str> {
+    let pem = without_private_keys(text).ok_or("has a private key and no certificate")?;
+    if former.is_some_and(|former| former != pem) && server_verifier(&Trust::Pem(pem.clone())).is_err() {
+        return Err("has an incomplete certificate, or none");
+    }
+    Ok(pem)
+}
+
+#[cfg(test)]
+mod tests {
+    use identity::x509::{GeneratedServer, KeyAlgorithm, generate_server};
+
+    use super::*;
+
+    /// Writes `old`, removes it, and writes `new` byte by byte.
+    async fn assert_only_complete_value_replaces(open: fn(PathBuf) -> CredentialFile, old: &str, new: &str) {
+        let dir = tempfile::tempdir().unwrap();
+        let file = open(dir.path().join("file"));
+        assert!(file.read().await.unwrap_err().to_string().contains("file could not be read"));
+        std::fs::write(file.path(), old).unwrap();
+        assert_eq!(file.read().await.unwrap(), old);
+        std::fs::remove_file(file.path()).unwrap();
+        for len in 0..=new.len() {
+            assert_eq!(file.read().await.unwrap(), old, "{len}");
+            std::fs::write(file.path(), &new[..len]).unwrap();
+        }
+        assert_eq!(file.read().await.unwrap(), new);
+    }
+
+    #[tokio::test]
+    async fn only_a_complete_token_replaces_the_former() {
+        let token = |claims, signature_len| format!("header.{claims}.{}", "s".repeat(signature_len));
+        for (old, new) in [(342, 342), (683, 342), (86, 86)] {
+            assert_only_complete_value_replaces(CredentialFile::token, &token("old", old), &token("new", new)).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_complete_certificate_replaces_the_former() {
+        let [old, new] = ["old", "new"].map(|common_name| {
+            let hosts = ["localhost".to_owned()];
+            let server = GeneratedServer { common_name, hosts: &hosts, algorithm: KeyAlgorithm::P256 };
+            let pem = generate_server(server, model::Timestamp::now()).unwrap().certificate_pem;
+            pem.split_inclusive("-----END CERTIFICATE-----").next().unwrap().to_owned()
+        });
+        assert_only_complete_value_replaces(CredentialFile::authorities, &old, &new).await;
+    }
+}

@@ -1,0 +1,85 @@
+//! The dataplane token: where it comes from, and what it must look like.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, anyhow};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use credential_files::CredentialFile;
+
+use crate::machine::private_files;
+
+/// What the operator is told when a token is unusable.
+const ADVICE: &str = "dataplane token is invalid, in Kubernetes you must mount a serviceAccount token, in universal you \
+                      must start your proxy with a generated token.";
+
+/// The token of the settings: an inline text is written to `<work_dir>/<name>` first. `None` when
+/// there is none, which the control plane may accept.
+///
+/// # Errors
+/// When the file cannot be written or read, or its content is no token.
+pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &str) -> Result<Option<CredentialFile>> {
+    let path = if inline.is_empty() {
+        if path.is_empty() {
+            return Ok(None);
+        }
+        PathBuf::from(path)
+    } else {
+        let path = work_dir.join(name);
+        private_files::write(&path, inline.as_bytes())?;
+        path
+    };
+    let file = CredentialFile::token(path);
+    let token = file.read().await.map_err(|cause| anyhow!("{ADVICE}: {cause}"))?;
+    check_jwt(&token).map_err(|cause| anyhow!("{ADVICE}: not valid JWT token. Can't parse it.: {cause}"))?;
+    Ok(Some(file))
+}
+
+/// Whether the text has the parts of a JWT; the signature is the control plane's business.
+fn check_jwt(token: &str) -> Result<(), String> {
+    let parts: Vec<_> = token.split('.').collect();
+    let [header, claims, _signature] = parts.as_slice() else {
+        return Err(format!("token contains an invalid number of segments: expected 3, got {}", parts.len()));
+    };
+    for (name, part) in [("header", header), ("claims", claims)] {
+        let bytes = URL_SAFE_NO_PAD.decode(part).map_err(|e| format!("{name}: {e}"))?;
+        serde_json::from_slice::<serde_json::Map<_, _>>(&bytes).map_err(|e| format!("{name}: {e}"))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    const TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.eyJOYW1lIjoiIn0.c2ln";
+
+    #[tokio::test]
+    async fn an_inline_token_becomes_a_private_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = prepare(TOKEN, "/elsewhere", dir.path(), "web-1").await.unwrap().unwrap();
+        assert_eq!(file.path(), dir.path().join("web-1"));
+        assert_eq!(file.read().await.unwrap(), TOKEN);
+        assert_eq!(std::fs::metadata(file.path()).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[tokio::test]
+    async fn unusable_tokens_are_explained() {
+        let dir = tempfile::tempdir().unwrap();
+        let error = async |content: &str| {
+            let path = dir.path().join("token");
+            std::fs::write(&path, content).unwrap();
+            format!("{:#}", prepare("", path.to_str().unwrap(), dir.path(), "x").await.unwrap_err())
+        };
+        assert!(error("").await.contains("is empty"));
+        assert!(error("a\nb").await.contains("line breaks within the token"));
+        assert!(error("not-a-token").await.contains("not valid JWT token. Can't parse it."));
+    }
+
+    #[tokio::test]
+    async fn no_token_is_allowed_here() {
+        assert!(prepare("", "", Path::new("/tmp"), "x").await.unwrap().is_none());
+    }
+}
