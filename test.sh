@@ -69,7 +69,7 @@ simulate() {
 }
 
 run_fleets() {
-    "$target/debug/load" run --proxies 200 --services 20 >"$target/fleet.json" &&
+    "$target/debug/load" run --proxies 200 --services 20 >"$target/fleet.md" &&
         "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
 }
 

@@ -17,7 +17,7 @@ pub(crate) struct Flags {
     #[arg(long)]
     before: PathBuf,
     /// The mesh of the earlier version
-    #[arg(long, default_value = "bare")]
+    #[arg(long, default_value = "production")]
     before_mesh: Profile,
     /// The meshes of the current version
     #[arg(long, value_delimiter = ',', default_value = "production,patched")]

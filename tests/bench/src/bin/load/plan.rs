@@ -77,6 +77,21 @@ pub(crate) enum Scenario {
 }
 
 impl Plan {
+    /// How many Pods `rolling` replaces.
+    pub(crate) fn replaced_pods(&self) -> u32 {
+        u32::from(self.rate) * u32::from(self.seconds)
+    }
+
+    /// Checks that there are enough proxies for the scenarios.
+    pub(crate) fn check(&self) -> Result<()> {
+        let needed = self.services + self.replaced_pods() as usize;
+        ensure!(
+            self.proxies >= needed || !self.only.contains(&Scenario::Rolling),
+            "--proxies: `rolling` needs {needed}, one for each service and --rate times --seconds to replace"
+        );
+        Ok(())
+    }
+
     /// Raises the limit of open files, also for the control plane, which inherits it.
     pub(crate) fn raise_file_limit(&self) -> Result<()> {
         let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;

@@ -30,6 +30,7 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
 pub(crate) async fn measure(plan: &Plan, profile: Profile) -> Result<Figures> {
     plan.raise_file_limit()?;
     let mesh = Mesh::new(profile, plan.services, plan.proxies, plan.permitted)?;
+    plan.check()?;
     let mut target = Target::start(plan.program.as_deref(), mesh).await?;
     eprintln!("the control plane is process {}", target.pid);
     let mut fleet = Fleet::new(&target).await?;

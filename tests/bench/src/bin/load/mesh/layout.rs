@@ -40,7 +40,10 @@ pub(crate) struct Mesh {
 
 impl Mesh {
     pub(crate) fn new(profile: Profile, services: usize, pods: usize, permitted: Option<usize>) -> Result<Self> {
-        ensure!((4..=pods).contains(&services), "--services: expected at least 4, and an instance for each");
+        ensure!(
+            (4..=pods).contains(&services),
+            "--services is {services}: expected at least 4, and no more than the {pods} instances"
+        );
         // The first service is the sample, and must reach the third, which has a route.
         ensure!(
             permitted.is_none_or(|count| (2..services).contains(&count)),

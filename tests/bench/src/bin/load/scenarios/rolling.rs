@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use futures::future::try_join_all;
 
 use super::changes::has_endpoint;
@@ -17,9 +17,8 @@ use crate::target::Target;
 
 /// Replaces the last Pods. Times run from the start of a new Pod; its endpoint must reach the callers that stay.
 pub(crate) async fn rolling(target: &Target, fleet: &mut Fleet, plan: &Plan) -> Result<Figures> {
-    let (mesh, count) = (target.mesh, u32::from(plan.rate) * u32::from(plan.seconds));
+    let (mesh, count) = (target.mesh, plan.replaced_pods());
     let staying = mesh.pods.saturating_sub(count as usize);
-    ensure!(staying >= mesh.services, "--proxies: `rolling` needs one for each service, and {count} to replace");
     let stopwatch = Stopwatch::start(target, fleet)?;
     let (board, fleet) = (Arc::clone(&fleet.board), RefCell::new(fleet));
     let replace = async |step: u32| {
