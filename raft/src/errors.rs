@@ -73,6 +73,9 @@ pub enum OpenError {
     /// The settings contradict each other or the directory.
     #[error("raft settings: {0}")]
     Settings(String),
+    /// The [`crate::StartCheck`] failed. The replica has not joined or voted.
+    #[error("{0}")]
+    Refused(String),
     #[error("replica did not start: {0}")]
     Start(String),
 }

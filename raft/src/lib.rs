@@ -32,5 +32,5 @@ pub use rpc::app_message::{AppHandler, AppReply};
 pub use rpc::gossip::{MemberReport, ReplicaReport};
 pub use rpc::message::is_request;
 pub use security::trust::CaStatus;
-pub use settings::{Join, Peers, RaftSettings};
+pub use settings::{Join, Peers, RaftSettings, StartCheck};
 pub use status::{Member, Role, Status};

@@ -114,6 +114,7 @@ impl RaftStore {
             stop,
             dir: disk.dir,
         });
+        store.check_entry(&settings, &entry).await?;
         if let Some(listener) = listener {
             store.serve(listener, &stopped)?;
         }
@@ -126,6 +127,17 @@ impl RaftStore {
             store.spawn(stopped, store.clone().announce_address(address));
         }
         Ok(store)
+    }
+
+    /// Stops this replica if its start check fails. So far it answers no calls and starts no elections.
+    async fn check_entry(&self, settings: &RaftSettings, entry: &GroupEntry) -> Result<(), OpenError> {
+        let Some(check) = &settings.start_check else { return Ok(()) };
+        let joined = entry.accepted.as_ref().map(|accepted| accepted.addresses.clone());
+        let checked = self.check_start(check, joined).await;
+        if checked.is_err() {
+            self.shutdown().await;
+        }
+        checked
     }
 
     /// Creates a group, joins one, or goes on in its own.

@@ -1,7 +1,9 @@
 //! The settings of a replica.
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::SnapshotPolicy;
@@ -27,6 +29,23 @@ pub struct Peers {
     pub own: String,
     /// A secret that all of them share. Whoever knows it can become a replica.
     pub secret: String,
+}
+
+type Check = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
+
+/// A condition on a `Config` resource of the group. It holds if no replica that answers has the resource.
+#[derive(Clone)]
+pub struct StartCheck {
+    /// The name of the resource.
+    pub config: &'static str,
+    /// Gets its content. An error says why the replica must not start.
+    pub check: Check,
+}
+
+impl fmt::Debug for StartCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StartCheck").field("config", &self.config).finish_non_exhaustive()
+    }
 }
 
 /// A leader steps down after this many election timeouts without a majority.
@@ -57,6 +76,8 @@ pub struct RaftSettings {
     /// Create a group with these replicas, or join them if they are in a group. Ignored by members of a
     /// group.
     pub peers: Option<Peers>,
+    /// What must hold before this replica takes part in its group.
+    pub start_check: Option<StartCheck>,
     /// How often the certificate of this replica is renewed. It is valid three times as long.
     pub certificate_renewal: Duration,
     /// The interval of heartbeats from the leader.
@@ -90,6 +111,7 @@ impl RaftSettings {
             tls_timeout: Duration::from_secs(10),
             join: None,
             peers: None,
+            start_check: None,
             certificate_renewal: Duration::from_secs(120 * 24 * 60 * 60),
             heartbeat: Duration::from_millis(80),
             election_timeout_min: Duration::from_millis(250),

@@ -4,3 +4,4 @@ pub(crate) mod bootstrap;
 pub(crate) mod join;
 pub(crate) mod removal;
 pub(crate) mod removed;
+pub(crate) mod start_check;

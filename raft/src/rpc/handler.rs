@@ -46,6 +46,7 @@ impl RaftStore {
             Request::Join { secret } => self.answer_join(&secret),
             Request::Report(told) => Ok(self.answer_report(&told)),
             Request::AppMessage(question) => Ok(self.answer_app_message(&question).await),
+            Request::Config(name) => Ok(Reply::Config(self.stored_config(&name))),
             Request::Presence => {
                 Ok(Reply::Presence(if self.dir().admitted() { Presence::Member } else { Presence::Joining }))
             }

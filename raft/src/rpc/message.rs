@@ -72,6 +72,8 @@ pub(crate) enum Request {
     PreVote {
         last: Option<LogIdRecord>,
     },
+    /// Send your copy of the `Config` with this name.
+    Config(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,6 +123,8 @@ pub(crate) enum Reply {
     Presence(Presence),
     /// The answer to a message between control planes, as JSON.
     AppMessage(ByteBuf),
+    /// The revision of the replica and the content of a `Config`, if it has that.
+    Config(Option<(u64, String)>),
 }
 
 /// Whether a replica is in a group.

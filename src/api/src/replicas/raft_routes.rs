@@ -31,6 +31,7 @@ pub(crate) fn add(routes: &mut Routes) {
     routes.get("/raft/backup", backup);
     routes.get("/raft/vitals", vitals);
     routes.on(MethodFilter::POST, "/raft/restore", Takes::Backup, restore);
+    routes.post("/raft/settings", set);
     routes.post("/raft/promote", |call| change_one(call, GroupChange::Promote));
     routes.post("/raft/remove", |call| change_one(call, GroupChange::Remove));
     routes.post("/raft/handover", |call| change_one(call, GroupChange::TransferLeadership));
@@ -78,6 +79,16 @@ async fn change_one(call: Call, change: fn(u64) -> GroupChange) -> Answer {
 
 async fn change(call: Call, change: GroupChange) -> Answer {
     make(&*group(&call)?, change).await
+}
+
+/// `POST /raft/settings`: the body has the settings to change, as `{"multizone.zone.name": "east"}`.
+async fn set(call: Call) -> Answer {
+    let group = group(&call)?;
+    let changes =
+        serde_json::from_slice(&call.body).map_err(|e| Problem::bad_request(format_args!("settings: {e}")))?;
+    let changed = group.set(changes, call.user.name.clone()).await;
+    changed.map_err(|error| explain("Could not change the settings", error))?;
+    Ok(json::response(&group.status()))
 }
 
 /// `GET /raft/vitals`: the state of every replica.

@@ -1,5 +1,6 @@
 //! What the API needs from the other replicas, and from the Raft group that keeps the store.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -27,6 +28,9 @@ pub trait Group: Send + Sync + 'static {
 
     /// Changes the group. The request is forwarded to the leader.
     fn change(&self, change: GroupChange) -> BoxFuture<'static, Result<(), GroupError>>;
+
+    /// Changes settings that the group stores. Values are written as in environment variables.
+    fn set(&self, changes: BTreeMap<String, String>, author: String) -> BoxFuture<'static, Result<(), GroupError>>;
 
     /// Asks every replica for its state.
     fn vitals(&self) -> BoxFuture<'static, Vec<ReplicaVitals>>;
@@ -171,6 +175,8 @@ pub struct GroupStatus {
     pub fsync: Latency,
     /// All replicas, ordered by id.
     pub replicas: Vec<ReplicaStatus>,
+    /// The settings that the group stores, by their keys.
+    pub settings: BTreeMap<String, Value>,
 }
 
 /// One replica of the group.

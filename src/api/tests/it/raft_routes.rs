@@ -1,5 +1,6 @@
 //! `/raft`, with a group that only records what it is asked.
 
+use std::collections::BTreeMap;
 use std::io::{Seek, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -62,6 +63,10 @@ impl Group for Noted {
         self.changes.lock().unwrap().push(change);
         let refused = matches!(change, GroupChange::Remove(7));
         Box::pin(async move { if refused { Err(GroupError::Refused("replica 7 leads".to_owned())) } else { Ok(()) } })
+    }
+
+    fn set(&self, _: BTreeMap<String, String>, _: String) -> BoxFuture<'static, Result<(), GroupError>> {
+        Box::pin(async { Ok(()) })
     }
 
     fn vitals(&self) -> BoxFuture<'static, Vec<ReplicaVitals>> {
@@ -167,7 +172,7 @@ async fn others_and_other_stores_get_a_clear_no() {
         let denied = server.remote(request, None, &[]).await;
         assert_eq!((denied.status, &denied.json()["title"]), (403, &json!("Access Denied")), "{request}");
     }
-    for order in ["remove", "rotate-key", "rotate-join-token", "rotate-authority"] {
+    for order in ["remove", "settings", "rotate-key", "rotate-join-token", "rotate-authority"] {
         let denied = server.remote(&format!("POST /raft/{order}"), Some(json!({"id": 1})), &[]).await;
         assert_eq!(denied.status, 403, "{order}");
     }

@@ -86,6 +86,7 @@ async fn a_replica_that_is_behind_gives_a_revoked_token_no_secret_and_no_write()
         ("GET /meshes?consistent=true", None),
         ("GET /raft/join-token", None),
         ("GET /raft/backup", None),
+        ("POST /raft/settings", Some(json!({}))),
         ("POST /raft/rotate-key", Some(json!({}))),
         ("POST /tokens/user", Some(json!({ "name": "thief", "validFor": "1h" }))),
         ("PUT /meshes/n", Some(json!({ "type": "Mesh", "name": "n" }))),

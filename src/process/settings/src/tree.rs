@@ -1,5 +1,7 @@
 //! The effective configuration as one JSON document: defaults, then the file, then the environment.
 
+use std::collections::BTreeSet;
+
 use model::go::boolean;
 use model::kinds::duration::GoDuration;
 use serde_json::{Map, Value};
@@ -9,14 +11,18 @@ use crate::table::{Entry, Holds, OTHER_SPELLINGS, keys};
 
 /// The configuration. It has every key, each with a value of the right type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SettingsTree(Value);
+pub struct SettingsTree {
+    values: Value,
+    /// The keys that the file or the environment sets.
+    configured: BTreeSet<&'static str>,
+}
 
 /// Replaces a secret in the output.
 const MASK: &str = "*****";
 
 impl SettingsTree {
     pub(crate) fn defaults() -> Self {
-        let mut tree = Self(Value::Object(Map::new()));
+        let mut tree = Self { values: Value::Object(Map::new()), configured: BTreeSet::new() };
         for entry in keys() {
             let value = match entry.holds {
                 Holds::Text(text) => Value::from(text),
@@ -53,6 +59,7 @@ impl SettingsTree {
         if let Some(entry) = keys().find(|entry| entry.path.eq_ignore_ascii_case(at)) {
             let value = from_file(entry, value)?;
             self.set(entry.path, value);
+            self.configured.insert(entry.path);
             return Ok(());
         }
         let is_branch = |path: &str| {
@@ -87,6 +94,7 @@ impl SettingsTree {
             let Some(text) = variable(&name).or_else(|| other.and_then(|other| variable(&other))) else { continue };
             let value = from_env(entry, &name, &text)?;
             self.set(entry.path, value);
+            self.configured.insert(entry.path);
         }
         Ok(())
     }
@@ -111,13 +119,27 @@ impl SettingsTree {
         if let Some(Value::Object(variables)) = tree.get_mut("runtime.kubernetes.injector.sidecarContainer.envVars") {
             variables.values_mut().for_each(|value| *value = Value::from(MASK));
         }
-        mask_credentials(&mut tree.0);
-        tree.0
+        mask_credentials(&mut tree.values);
+        tree.values
+    }
+
+    /// Whether the file or the environment sets a key, even if to its default.
+    pub fn is_configured(&self, path: &str) -> bool {
+        self.configured.contains(path)
+    }
+
+    /// Parses the value of a key, written as in its environment variable.
+    ///
+    /// # Errors
+    /// If the key is unknown, or the value cannot be parsed.
+    pub fn parse(path: &str, text: &str) -> Result<Value, SettingsError> {
+        let entry = keys().find(|entry| entry.path == path);
+        from_env(entry.ok_or_else(|| SettingsError::Invalid(format!("unknown key {path}")))?, path, text)
     }
 
     /// Sets a value.
     pub fn set(&mut self, path: &str, value: Value) {
-        let mut at = &mut self.0;
+        let mut at = &mut self.values;
         for segment in path.split('.') {
             if !at.is_object() {
                 *at = Value::Object(Map::new());
@@ -129,13 +151,13 @@ impl SettingsTree {
 
     /// A section or a setting, as JSON.
     pub fn get(&self, path: &str) -> &Value {
-        let found = path.split('.').try_fold(&self.0, |at, segment| at.get(segment));
+        let found = path.split('.').try_fold(&self.values, |at, segment| at.get(segment));
         debug_assert!(found.is_some(), "the table has no key {path}");
         found.unwrap_or(&Value::Null)
     }
 
     fn get_mut(&mut self, path: &str) -> Option<&mut Value> {
-        path.split('.').try_fold(&mut self.0, |at, segment| at.get_mut(segment))
+        path.split('.').try_fold(&mut self.values, |at, segment| at.get_mut(segment))
     }
 
     /// A text; empty when it is none.

@@ -16,11 +16,11 @@ use std::time::Duration;
 use anyhow::Result;
 use model::Key;
 use model::registry::ZONE;
-use store::{KindFilter, Leadership, Put, Revision, State, Store, Txn};
+use store::{KindFilter, Leadership, Put, State, Store, Txn};
 use tokio_util::sync::CancellationToken;
 
 use crate::readiness::Part;
-use crate::settings::{Mode, Settings};
+use crate::settings::{GroupSettings, Mode, Settings};
 
 /// Pause before a retry.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -58,7 +58,7 @@ pub(crate) async fn run(
                 }
             }
         };
-        let follows_empty = !now.leads && store.snapshot().revision() == Revision(0);
+        let follows_empty = !now.leads && store.snapshot().iter().all(|stored| stored.key == GroupSettings::key());
         if !now.leads && !follows_empty {
             ready.set(true);
         }

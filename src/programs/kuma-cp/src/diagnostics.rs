@@ -26,6 +26,8 @@ const BODY_LEN_MAX: usize = 4096;
 pub(crate) struct Diagnostics {
     pub(crate) readiness: Arc<Readiness>,
     pub(crate) metrics: PrometheusHandle,
+    /// The label `zone` of all metrics.
+    pub(crate) zone: Arc<str>,
     pub(crate) log_levels: Arc<LogLevels>,
 }
 
@@ -57,7 +59,24 @@ async fn ready(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
 }
 
 async fn scrape(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], diagnostics.metrics.render())
+    let text = with_zone(&diagnostics.metrics.render(), &diagnostics.zone);
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
+}
+
+/// Adds the label `zone` to the samples that have none. The recorder cannot: it starts before the store, which knows the zone.
+fn with_zone(metrics: &str, zone: &str) -> String {
+    let mut text = String::with_capacity(metrics.len());
+    for line in metrics.split_inclusive('\n') {
+        let is_complete = line.starts_with('#') || line.contains("{zone=\"") || line.contains("\",zone=\"");
+        match line.find(['{', ' ']).filter(|_| !is_complete).map(|at| line.split_at(at)) {
+            Some((name, rest)) => match rest.strip_prefix('{') {
+                Some(labels) => text.extend([name, "{zone=\"", zone, "\",", labels]),
+                None => text.extend([name, "{zone=\"", zone, "\"}", rest]),
+            },
+            None => text.push_str(line),
+        }
+    }
+    text
 }
 
 fn components(levels: BTreeMap<String, String>) -> Response {
@@ -107,6 +126,7 @@ mod tests {
         let diagnostics = Diagnostics {
             readiness: Arc::default(),
             metrics: PrometheusBuilder::new().build_recorder().handle(),
+            zone: "east".into(),
             log_levels: Arc::new(LogLevels::new(handle, base)),
         };
         let api = ApiState::new(Arc::new(MemoryStore::new()), api::Settings::default());
@@ -115,6 +135,13 @@ mod tests {
             Request::builder().method(method).uri(path).header("host", "localhost:5680").extension(connection);
         let request = request.body(Body::from(r#"{"component": "raft", "level": "off"}"#)).unwrap();
         router(diagnostics, Arc::new(api)).oneshot(request).await.unwrap().status()
+    }
+
+    #[test]
+    fn every_sample_has_one_zone() {
+        let unchanged = "# TYPE a gauge\n\na{zone=\"west\"} 1\na{b=\"c\",zone=\"west\"} 1\n";
+        assert_eq!(with_zone(unchanged, "east"), unchanged);
+        assert_eq!(with_zone("a 1\na{b=\"c d\"} 2\n", "east"), "a{zone=\"east\"} 1\na{zone=\"east\",b=\"c d\"} 2\n");
     }
 
     #[tokio::test]

@@ -1,19 +1,21 @@
 //! `kuma-cp run`: opens the store, binds the ports, serves, and shuts down.
 
+use std::os::unix::process::CommandExt;
 use std::sync::Arc;
 
 use actors::ControlPlane;
 use anyhow::{Context, Result, bail};
 use api::{ApiState, DirectAdmin};
+use futures::FutureExt;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use zones::zone::GlobalStatus;
 
 use crate::log_levels::LogLevels;
 use crate::readiness::Part;
 use crate::replica::store::OpenStore;
-use crate::replica::{gossip_payload, replica_admin};
+use crate::replica::{gossip_payload, group_settings, replica_admin};
 use crate::server::certificates::hostname;
 use crate::server::client_limits::{SharedLimits, raise_descriptors};
 use crate::server::context::ServerContext;
@@ -26,7 +28,15 @@ use crate::{defaults, kubernetes, metrics, peers, server};
 /// Bounds of the buckets of all histograms, in seconds.
 const BUCKETS: &[f64] = &[0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
-/// Runs the control plane until it receives a signal or the store fails.
+/// What the process does after the control plane has shut down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Next {
+    Exit,
+    /// The settings of the group have changed.
+    Restart,
+}
+
+/// Runs the control plane until it receives a signal or the store fails. It restarts when the settings of its group change.
 ///
 /// # Errors
 /// If it cannot start, with the setting that can be changed; or if the store failed.
@@ -36,20 +46,16 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     }
     let settings = Arc::new(loaded.settings);
     let limits = SharedLimits::new(settings.client_limits, raise_descriptors());
-    if settings.access.writes_are_open() {
-        tracing::warn!("everybody who can connect to the API may write resources (access.static.writeResources)");
-    }
-    if settings.localhost_is_admin() {
-        tracing::warn!("requests from this machine are the administrator's (apiServer.authn.localhostIsAdmin)");
-    }
-    tracing::info!(version = VERSION, config = %settings.tree.masked(), "starting");
-    let recorder = install_metrics(&settings)?;
+    tracing::info!(version = VERSION, "opening the store");
+    let recorder = install_metrics()?;
     let keys = if crate::replica::store::is_new(&settings.store) {
         defaults::Keys::ahead()
     } else {
         defaults::Keys::default()
     };
-    let open = crate::replica::store::open(&settings.store, settings.site(), &limits).await?;
+    let open = crate::replica::store::open(settings, &limits).await?;
+    let settings = Arc::clone(&open.settings);
+    log_settings(&settings);
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
     if let Some(cluster) = &open.cluster {
         context.serve_webhooks(cluster.webhooks(&settings).await?, &settings)?;
@@ -84,8 +90,9 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     for server in servers {
         tasks.spawn(server);
     }
-    let outcome = until_the_end(&open).await;
-    if let (Ok(()), Some(replica)) = (&outcome, open.replica()) {
+    let mut signals = StopSignals::listen()?;
+    let outcome = until_the_end(&open, &mut signals).await;
+    if let (Ok(Next::Exit), Some(replica)) = (&outcome, open.replica()) {
         replica_admin::transfer_leadership(&replica).await;
     }
     drain.cancel();
@@ -94,8 +101,31 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     }
     tasks.close();
     tasks.wait().await;
+    // A restart would lose a signal that has arrived meanwhile.
+    if matches!(outcome, Ok(Next::Restart)) && signals.next().now_or_never().is_none() {
+        return restart();
+    }
     open.close().await;
-    outcome
+    outcome.map(drop)
+}
+
+/// Replaces this process with a new one that has the same id, arguments and environment. Returns only if that fails.
+///
+/// The store need not be closed first: acknowledged writes are on disk, and the kernel releases its locks.
+fn restart() -> Result<()> {
+    let mut arguments = std::env::args_os();
+    let program = arguments.next().context("could not restart: the name of the program is unknown")?;
+    Err(std::process::Command::new(program).args(arguments).exec()).context("could not restart")
+}
+
+fn log_settings(settings: &Settings) {
+    if settings.access.writes_are_open() {
+        tracing::warn!("everybody who can connect to the API may write resources (access.static.writeResources)");
+    }
+    if settings.localhost_is_admin() {
+        tracing::warn!("requests from this machine are the administrator's (apiServer.authn.localhostIsAdmin)");
+    }
+    tracing::info!(version = VERSION, config = %settings.tree.masked(), "starting");
 }
 
 /// The components that the API uses.
@@ -180,16 +210,40 @@ fn start_controllers(
     Ok(())
 }
 
-/// Waits for a signal to stop, or until the store fails.
-async fn until_the_end(open: &OpenStore) -> Result<()> {
-    let mut terminate = signal(SignalKind::terminate()).context("could not listen for signals")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("could not listen for signals")?;
+/// The signals that stop the process.
+struct StopSignals {
+    terminate: Signal,
+    interrupt: Signal,
+}
+
+impl StopSignals {
+    fn listen() -> Result<Self> {
+        let listen = |kind| signal(kind).context("could not listen for signals");
+        Ok(Self { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
+    }
+
+    /// Waits for one, and returns its name.
+    async fn next(&mut self) -> &'static str {
+        tokio::select! {
+            _ = self.terminate.recv() => "SIGTERM",
+            _ = self.interrupt.recv() => "SIGINT",
+        }
+    }
+}
+
+/// Waits for a reason to shut down.
+async fn until_the_end(open: &OpenStore, signals: &mut StopSignals) -> Result<Next> {
     tokio::select! {
-        _ = terminate.recv() => tracing::info!("SIGTERM: draining"),
-        _ = interrupt.recv() => tracing::info!("SIGINT: draining"),
+        name = signals.next() => {
+            tracing::info!("{name}: draining");
+            Ok(Next::Exit)
+        }
+        () = group_settings::until_changed(&*open.store, &open.settings.tree), if open.group.is_some() => {
+            tracing::info!("the settings of the group have changed: restarting");
+            Ok(Next::Restart)
+        }
         reason = open.failed() => bail!("the store failed: {reason}"),
     }
-    Ok(())
 }
 
 /// `hostname-xxxx`, different at every start.
@@ -198,10 +252,6 @@ fn instance_id() -> String {
     format!("{}-{}", hostname(), &random[..4])
 }
 
-fn install_metrics(settings: &Settings) -> Result<PrometheusHandle> {
-    PrometheusBuilder::new()
-        .add_global_label("zone", settings.zone_of_metrics())
-        .set_buckets(BUCKETS)?
-        .install_recorder()
-        .context("metrics were started twice")
+fn install_metrics() -> Result<PrometheusHandle> {
+    PrometheusBuilder::new().set_buckets(BUCKETS)?.install_recorder().context("metrics were started twice")
 }

@@ -3,11 +3,13 @@
 mod client_limits;
 mod components;
 mod from_tree;
+mod group;
 mod load;
 mod typed;
 mod validate;
 
 pub(crate) use client_limits::ClientLimits;
+pub(crate) use group::GroupSettings;
 pub(crate) use load::{Loaded, load};
 pub(crate) use typed::{Listener, Mode, Settings, StoreSettings, ZoneServerSettings};
 

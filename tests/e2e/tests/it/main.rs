@@ -4,6 +4,7 @@ mod application;
 mod bad_input;
 mod collector;
 mod credentials;
+mod group_settings;
 mod grpc_health;
 mod hostile_peers;
 mod kumactl;

@@ -33,7 +33,7 @@ async fn write_until_acknowledged(replica: &ControlPlaneProcess, resource: &Valu
 }
 
 /// Restores a backup for the control plane that will be called `name`.
-async fn restore(sandbox: &Sandbox, backup: &Path, name: &str) -> Result<()> {
+pub(crate) async fn restore(sandbox: &Sandbox, backup: &Path, name: &str) -> Result<()> {
     let data_dir = sandbox.dir().join(name).join("data");
     std::fs::create_dir_all(&data_dir)?;
     std::fs::copy(sandbox.dir().join("cp-0/data/cluster.keys"), data_dir.join("cluster.keys"))?;

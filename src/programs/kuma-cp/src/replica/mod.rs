@@ -1,6 +1,7 @@
 //! This process as a replica of the Raft group that keeps the store.
 
 pub(crate) mod gossip_payload;
+pub(crate) mod group_settings;
 pub(crate) mod offline_recovery;
 pub(crate) mod replica_admin;
 pub(crate) mod store;

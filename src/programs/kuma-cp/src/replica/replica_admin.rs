@@ -1,5 +1,6 @@
 //! Connects the API for the group of replicas with the store.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +19,12 @@ use raft::{
     AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, RestoreError, Role, Status,
 };
 use serde_json::Value;
-use store::{CommitError, State};
+use store::{CommitError, State, Store};
 use zones::link::Position;
 
 use crate::replica::gossip_payload::GossipPayload;
+use crate::replica::group_settings;
+use crate::settings::{GroupSettings, Settings};
 
 /// How long a leader that is shutting down tries to transfer the leadership.
 const TRANSFER_MAX: Duration = Duration::from_secs(3);
@@ -30,7 +33,7 @@ const TRANSFER_MAX: Duration = Duration::from_secs(3);
 pub(crate) struct RaftGroup {
     pub(crate) replica: RaftStore,
     pub(crate) data_dir: PathBuf,
-    pub(crate) site: Site,
+    pub(crate) settings: Arc<Settings>,
 }
 
 impl RaftGroup {
@@ -53,7 +56,8 @@ impl api::ReplicaPeers for RaftGroup {
 
 impl Group for RaftGroup {
     fn status(&self) -> GroupStatus {
-        shown(&self.replica.status())
+        let settings = GroupSettings::read(&self.replica.snapshot()).unwrap_or_default().0;
+        GroupStatus { settings, ..shown(&self.replica.status()) }
     }
 
     fn join_token(&self) -> Option<String> {
@@ -78,6 +82,11 @@ impl Group for RaftGroup {
         })
     }
 
+    fn set(&self, changes: BTreeMap<String, String>, author: String) -> BoxFuture<'static, Result<(), GroupError>> {
+        let (replica, settings) = (self.replica.clone(), Arc::clone(&self.settings));
+        Box::pin(async move { group_settings::change(&replica, &settings.tree, &changes, &author).await })
+    }
+
     fn vitals(&self) -> BoxFuture<'static, Vec<ReplicaVitals>> {
         let replica = self.replica.clone();
         Box::pin(async move {
@@ -92,7 +101,7 @@ impl Group for RaftGroup {
         with_secrets: bool,
         author: String,
     ) -> BoxFuture<'static, Result<RestoreSummary, GroupError>> {
-        let (replica, path, site) = (self.replica.clone(), self.file("restore"), self.site.clone());
+        let (replica, path, site) = (self.replica.clone(), self.file("restore"), self.settings.site());
         Box::pin(async move {
             let failed = |error: std::io::Error| GroupError::Failed(error.to_string());
             tokio::fs::write(&path, &backup).await.map_err(failed)?;
@@ -156,8 +165,11 @@ async fn taken(replica: &RaftStore, path: PathBuf) -> Result<tokio::fs::File, Ba
 }
 
 /// Dataplanes and insights describe running proxies, so a restore does not change them, unless their mesh
-/// is deleted.
+/// is deleted. Nor does it change the settings of the group.
 fn stays(key: &Key, backup: &State) -> bool {
+    if *key == GroupSettings::key() {
+        return true;
+    }
     let is_of_proxies = key.kind == registry::DATAPLANE || key.kind.name.ends_with("Insight");
     is_of_proxies && (key.mesh.is_empty() || backup.get(&Key::global(registry::MESH, &key.mesh)).is_some())
 }
@@ -245,6 +257,7 @@ fn shown(status: &Status) -> GroupStatus {
         commit: latency(status.commit),
         fsync: latency(status.fsync),
         replicas: replicas.collect(),
+        settings: BTreeMap::new(),
     }
 }
 

@@ -5,18 +5,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use model::labels::Site;
 use raft::{Join, Peers, RaftStore};
 use store::{MemoryStore, Store};
 
 use crate::kubernetes::Cluster;
+use crate::replica::group_settings;
 use crate::replica::replica_admin::RaftGroup;
 use crate::server::client_limits::{Server, SharedLimits};
-use crate::settings::StoreSettings;
+use crate::settings::{Settings, StoreSettings};
 
 /// The open store, and how to close it.
 pub(crate) struct OpenStore {
     pub(crate) store: Arc<dyn Store>,
+    /// The settings to run with: the configured ones, and those of the Raft group.
+    pub(crate) settings: Arc<Settings>,
     replica: Option<RaftStore>,
     /// The cluster, when it keeps the resources.
     pub(crate) cluster: Option<Cluster>,
@@ -36,17 +38,17 @@ pub(crate) fn is_new(settings: &StoreSettings) -> bool {
 /// Opens the configured store.
 ///
 /// # Errors
-/// If the data directory cannot be used.
-pub(crate) async fn open(settings: &StoreSettings, site: Site, limits: &SharedLimits) -> Result<OpenStore> {
-    match settings {
+/// If the data directory cannot be used, or the settings contradict the group.
+pub(crate) async fn open(settings: Arc<Settings>, limits: &SharedLimits) -> Result<OpenStore> {
+    match &settings.store {
         StoreSettings::Memory => {
             tracing::warn!("store.type is memory: everything is lost when the process ends");
-            Ok(OpenStore { store: Arc::new(MemoryStore::new()), replica: None, cluster: None, group: None })
+            Ok(OpenStore { store: Arc::new(MemoryStore::new()), settings, replica: None, cluster: None, group: None })
         }
         StoreSettings::Kubernetes { system_namespace, lease_duration, renew_deadline } => {
             let cluster = Cluster::open(system_namespace, *lease_duration, *renew_deadline).await?;
             let store = Arc::new(cluster.store.clone());
-            Ok(OpenStore { store, replica: None, cluster: Some(cluster), group: None })
+            Ok(OpenStore { store, settings, replica: None, cluster: Some(cluster), group: None })
         }
         StoreSettings::Raft {
             data_dir,
@@ -68,7 +70,7 @@ pub(crate) async fn open(settings: &StoreSettings, site: Site, limits: &SharedLi
             let to_join = if peers.is_empty() { join } else { peers };
             let join = group(to_join, join_token_file.as_deref())?;
             let peers = peer_group(peers, secret_file.as_deref(), advertise.as_deref(), *listen)?;
-            let settings = raft::RaftSettings {
+            let of_replica = raft::RaftSettings {
                 key_file: key_file.clone(),
                 listen: *listen,
                 limits: limits.fitted(Server::Replicas),
@@ -76,6 +78,7 @@ pub(crate) async fn open(settings: &StoreSettings, site: Site, limits: &SharedLi
                 advertise: peers.as_ref().map(|peers| peers.own.clone()).or_else(|| advertise.clone()),
                 join,
                 peers,
+                start_check: group_settings::start_check(&settings.tree),
                 heartbeat: *heartbeat,
                 election_timeout_min: *election_timeout,
                 election_timeout_max: *election_timeout * 3 / 2,
@@ -84,19 +87,17 @@ pub(crate) async fn open(settings: &StoreSettings, site: Site, limits: &SharedLi
                 entries_kept: *entries_kept,
                 ..raft::RaftSettings::new(data_dir)
             };
-            let replica = open_replica(settings)
+            let replica = open_replica(of_replica)
                 .await
                 .with_context(|| format!("could not open the store in {} (store.raft.dataDir)", data_dir.display()))?;
-            // Until it has caught up, a replica accepts the tokens that were revoked while it was down.
-            if let Err(error) = replica.consistent().await {
-                tracing::warn!(%error, "could not catch up with the group, serving the stored state meanwhile");
-            }
+            let settings = Arc::new(group_settings::adopt(&replica, &settings.tree).await?);
             if let Some(token) = replica.join_token() {
                 offer_token(data_dir, &token)?;
             }
-            let group = RaftGroup { replica: replica.clone(), data_dir: data_dir.clone(), site };
+            let group =
+                RaftGroup { replica: replica.clone(), data_dir: data_dir.clone(), settings: Arc::clone(&settings) };
             let store = Arc::new(replica.clone());
-            Ok(OpenStore { store, replica: Some(replica), cluster: None, group: Some(Arc::new(group)) })
+            Ok(OpenStore { store, settings, replica: Some(replica), cluster: None, group: Some(Arc::new(group)) })
         }
     }
 }

@@ -198,6 +198,7 @@ pub(crate) async fn diagnostics(
     let bound = bind(&conf.listener, http).await?;
     let own = context.readiness.register(bound.name());
     let readiness = Arc::new(std::mem::take(&mut context.readiness));
-    let diagnostics = Diagnostics { readiness, metrics, log_levels: Arc::new(log_levels) };
+    let zone = settings.zone_of_metrics().into();
+    let diagnostics = Diagnostics { readiness, metrics, zone, log_levels: Arc::new(log_levels) };
     Ok(Box::pin(serve(bound, diagnostics::router(diagnostics, api), own, context.drain.clone())))
 }

@@ -22,14 +22,15 @@ pub(crate) struct Loaded {
 pub(crate) fn load(file: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Loaded, SettingsError> {
     let (settings, warnings) = settings::load(file, variable, |mut tree| {
         derive(&mut tree);
-        let violations = validate::all(&tree);
-        if violations.is_empty() {
-            Settings::from_tree(tree)
-        } else {
-            Err(SettingsError::Invalid(violations.join("; ")))
-        }
+        checked(tree)
     })?;
     Ok(Loaded { settings, warnings })
+}
+
+/// Validates a tree and converts it.
+pub(super) fn checked(tree: SettingsTree) -> Result<Settings, SettingsError> {
+    let violations = validate::all(&tree);
+    if violations.is_empty() { Settings::from_tree(tree) } else { Err(SettingsError::Invalid(violations.join("; "))) }
 }
 
 /// Sets values that depend on other values, if they are not configured.

@@ -9,6 +9,20 @@ use clap::Subcommand;
 pub(crate) enum RaftCommand {
     /// Show all replicas
     Status,
+    /// Show the settings that all replicas take from the group, such as the mode and the zone name
+    Settings,
+    /// Change settings of the group, for example to rename or federate a zone
+    ///
+    /// All replicas restart at once. One whose configuration file or environment sets another value exits instead, so
+    /// change or remove the setting there first.
+    Set {
+        /// for example multizone.zone.name=east
+        #[arg(value_name = "KEY=VALUE", required = true)]
+        settings: Vec<String>,
+        /// confirm that all replicas restart
+        #[arg(long, required = true)]
+        restart: bool,
+    },
     /// Print the token with which new replicas join
     JoinToken,
     /// Print how to start a new replica. It joins by itself, and becomes a voter while there are fewer than

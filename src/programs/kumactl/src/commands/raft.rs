@@ -19,6 +19,8 @@ use crate::output::table;
 pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
     match command {
         RaftCommand::Status => print!("{}", replicas(&client.get_json("/raft").await?)),
+        RaftCommand::Settings => print!("{}", settings(&client.get_json("/raft").await?)),
+        RaftCommand::Set { settings, .. } => set(client, settings).await?,
         RaftCommand::JoinToken => {
             let answer = client.get_json("/raft/join-token").await?;
             let token = answer.get("token").and_then(Value::as_str).context("the response contains no token")?;
@@ -54,18 +56,37 @@ pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
     Ok(())
 }
 
+/// One row per setting of the group.
+fn settings(group: &Value) -> String {
+    let all = group["settings"].as_object().into_iter().flatten();
+    table(&["KEY", "VALUE"], &all.map(|(key, value)| vec![key.clone(), cell(Some(value))]).collect::<Vec<_>>())
+}
+
+async fn set(client: &Client, settings: &[String]) -> Result<()> {
+    let mut body = json!({});
+    for setting in settings {
+        let (key, value) = setting.split_once('=').with_context(|| format!("expected KEY=VALUE, got {setting:?}"))?;
+        body[key] = value.into();
+    }
+    client.send(Method::POST, "/raft/settings", Some(body.to_string())).await?.success()?;
+    println!("stored. Replicas that run with other values restart in a few seconds: check them with `kumactl status`");
+    Ok(())
+}
+
 /// Writes the token for a new replica and prints how to start it.
 async fn add(client: &Client, address: &str, token_file: &Path) -> Result<()> {
     let answer = client.get_json("/raft/join-token").await?;
     let token = answer.get("token").and_then(Value::as_str).context("the response contains no token")?;
     let failed = || format!("could not write {}", token_file.display());
     private_files::write(token_file, token.as_bytes()).with_context(failed)?;
-    println!("{}", joining(&client.get_json("/raft").await?, address, token_file)?);
+    let (group, config) = (client.get_json("/raft").await?, client.get_json("/config").await?);
+    println!("{}", joining(&group, address, token_file, &config["multizone"]["zone"]["kds"])?);
     Ok(())
 }
 
-/// The instructions for starting a new replica.
-fn joining(group: &Value, address: &str, token_file: &Path) -> Result<String> {
+/// The instructions for starting a new replica. `kds` has the credentials for the global control plane, which the group does
+/// not store.
+fn joining(group: &Value, address: &str, token_file: &Path, kds: &Value) -> Result<String> {
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
     let port = port.with_context(|| format!("expected HOST:PORT, got {address:?}"))?;
     let known = group.get("replicas").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
@@ -74,9 +95,20 @@ fn joining(group: &Value, address: &str, token_file: &Path) -> Result<String> {
     if joins.is_empty() {
         bail!("the control plane does not listen for other replicas (store.raft.listen)");
     }
+    let (mut notes, mut variables) = (String::new(), String::new());
+    let text = |pointer: &str| kds.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
+    let zone_token = text("/auth/tokenPath").or(text("/auth/tokenInline").and(Some("zone.token")));
+    for (what, variable, path) in [
+        ("the zone token", "AUTH_TOKEN_PATH", zone_token),
+        ("the certificate of the global control plane", "ROOT_CA_FILE", text("/rootCaFile")),
+    ] {
+        let Some(path) = path else { continue };
+        notes += &format!("The new replica needs {what} in {path}.\n");
+        variables += &format!("KUMA_MULTIZONE_ZONE_KDS_{variable}='{}' \\\n", path.replace('\'', r"'\''"));
+    }
     Ok(format!(
-        "The token is in {file}. Bring it to the machine of {address}, and start there, with an empty data directory:\n\n\
-         KUMA_STORE_RAFT_LISTEN=0.0.0.0:{port} KUMA_STORE_RAFT_ADVERTISE={address} \\\n\
+        "{notes}The token is in {file}. Bring it to the machine of {address}, and start there, with an empty data directory:\n\n\
+         {variables}KUMA_STORE_RAFT_LISTEN=0.0.0.0:{port} KUMA_STORE_RAFT_ADVERTISE={address} \\\n\
          KUMA_STORE_RAFT_JOIN_TOKEN_FILE={file} kuma-cp run {joins}\n",
         file = token_file.display(),
         joins = joins.join(" "),
@@ -237,10 +269,15 @@ mod tests {
     fn the_command_for_a_new_replica_names_all_that_are_known() {
         let group =
             json!({"replicas": [{"id": 1, "address": "a:1"}, {"id": 2, "address": ""}, {"id": 3, "address": "c:1"}]});
-        let shown = joining(&group, "d:5684", Path::new("token")).unwrap();
+        let shown = joining(&group, "d:5684", Path::new("token"), &Value::Null).unwrap();
         assert!(shown.contains("KUMA_STORE_RAFT_LISTEN=0.0.0.0:5684 KUMA_STORE_RAFT_ADVERTISE=d:5684"), "{shown}");
         assert!(shown.contains("KUMA_STORE_RAFT_JOIN_TOKEN_FILE=token kuma-cp run --join a:1 --join c:1\n"), "{shown}");
-        assert!(joining(&group, "d", Path::new("token")).is_err());
-        assert!(joining(&json!({}), "d:1", Path::new("token")).unwrap_err().to_string().contains("store.raft.listen"));
+        assert!(joining(&group, "d", Path::new("token"), &Value::Null).is_err());
+        assert!(
+            joining(&json!({}), "d:1", Path::new("token"), &Value::Null)
+                .unwrap_err()
+                .to_string()
+                .contains("store.raft.listen")
+        );
     }
 }

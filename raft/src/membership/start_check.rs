@@ -1,0 +1,55 @@
+//! Lets the application refuse to run as a replica of a group, before the replica joins, votes or leads.
+
+use std::time::Duration;
+
+use model::kinds::config::Config;
+use model::{Key, registry};
+use store::Store;
+
+use crate::RaftStore;
+use crate::errors::OpenError;
+use crate::rpc::message::{Reply, Request};
+use crate::settings::StartCheck;
+
+/// How long a member waits for the others. It has a copy of its own, and they may all be down.
+const MEMBER_WAIT: Duration = Duration::from_secs(1);
+
+impl RaftStore {
+    /// Checks the newest copy of the resource: it may have changed while this replica was down. That needs no leader.
+    /// `joined` has the addresses of the group that a new replica joins.
+    pub(crate) async fn check_start(&self, check: &StartCheck, joined: Option<Vec<String>>) -> Result<(), OpenError> {
+        let (addresses, timeout) = match joined {
+            Some(addresses) => (addresses, self.timeout()),
+            None => (self.stored_addresses().await?, MEMBER_WAIT),
+        };
+        let request = Request::Config(check.config.to_owned());
+        let others = addresses.iter().filter(|address| *address != self.address());
+        let replies = futures::future::join_all(others.map(|address| self.call(address, &request, timeout))).await;
+        let copies = replies.into_iter().filter_map(|reply| match reply {
+            Ok(Reply::Config(copy)) => copy,
+            // It is down, or its version does not know the request.
+            _ => None,
+        });
+        match copies.chain(self.stored_config(check.config)).max() {
+            Some((_, content)) => (check.check)(&content).map_err(OpenError::Refused),
+            None => Ok(()),
+        }
+    }
+
+    /// The revision of this replica, and the content of a `Config` at that revision.
+    pub(crate) fn stored_config(&self, name: &str) -> Option<(u64, String)> {
+        let state = self.snapshot();
+        let config = state.get(&Key::global(registry::CONFIG, name))?.spec::<Config>()?;
+        Some((state.revision().0, config.config.clone()))
+    }
+
+    /// The addresses of the other members, from the core: the metrics may be behind.
+    async fn stored_addresses(&self) -> Result<Vec<String>, OpenError> {
+        let own = self.id();
+        let addresses = self.raft().with_raft_state(move |state| {
+            let others = state.membership_state.effective().nodes().filter(|(id, _)| **id != own);
+            others.map(|(_, replica)| replica.address.clone()).collect::<Vec<_>>()
+        });
+        addresses.await.map_err(|e| OpenError::Start(e.to_string()))
+    }
+}
