@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cases::{Tally, family_dir};
 use model::{Resource, registry};
-use policy::inbound::RuleOrigin;
+use policy::RuleOrigin;
 use policy::{MeshRules, PolicySet, PolicyTargets, ProxySubject, ResourceRules, Rules, Shadow};
 use serde_json::{Map, Value, json};
 
