@@ -11,5 +11,5 @@ pub use exclusions::{BadExclusion, BadRange, Family};
 pub use installation::MachineRules;
 pub use machine::{has_ipv6, name_servers};
 pub use programs::{Programs, ProgramsError, ProgramsOfFamilies, find};
-pub use removal::{remove, without_own};
+pub use removal::{is_own, remove, without_own};
 pub use rules::{Machine, rules};

@@ -41,7 +41,8 @@ fn merged(first: &str, second: &str) -> String {
     tables.iter().map(|(table, lines)| format!("*{table}\n{lines}COMMIT\n")).collect()
 }
 
-fn is_own(text: &str) -> bool {
+/// Whether saved rules contain one of ours.
+pub fn is_own(text: &str) -> bool {
     text.contains(COMMENT_PREFIX) || text.contains(CHAIN_PREFIX)
 }
 

@@ -244,6 +244,7 @@ impl Maker<'_> {
         if self.config.log.enabled {
             chain.insert(&format!("-j LOG --log-prefix OUTPUT: --log-level {}", self.config.log.level), "log");
         }
+        self.keep_sessions(chain, "--sport");
         for rule in self.outbound_exclusions()? {
             chain.insert(&rule, SKIP);
         }

@@ -68,6 +68,10 @@ pub struct TproxySettings {
     /// can then pass by the proxy.
     #[serde(deserialize_with = "parsed", skip_serializing_if = "is_false")]
     pub trust_conntrack: bool,
+    /// Keep connections to excluded inbound ports that began before conntrack was active, such as an SSH session. Set by
+    /// the programs that install rules on a running machine.
+    #[serde(skip)]
+    pub keep_excluded_sessions: bool,
     /// Log lines of iptables.
     #[serde(skip_serializing_if = "LogConfig::is_off")]
     pub log: LogConfig,

@@ -26,6 +26,48 @@ pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
     create(path, OWNER_ONLY)?.write_all(content)
 }
 
+/// Replaces the content of a file atomically and durably. It follows links, and keeps owner and mode. A new file gets
+/// [`OWNER_ONLY`].
+///
+/// # Errors
+/// Those of [`check`], and of the file system. The directory must be writable.
+pub fn update(path: &Path, content: &[u8]) -> io::Result<()> {
+    let former = path.metadata().ok();
+    let target =
+        if former.is_some() { check(path).and_then(|()| path.canonicalize()) } else { std::path::absolute(path) }?;
+    let directory = target.parent().ok_or(ErrorKind::InvalidInput)?;
+    check(directory)?;
+    replace_with(&target, content, |file| {
+        let Some(former) = former else { return Ok(()) };
+        fchown(file, Some(former.uid()), Some(former.gid()))?;
+        file.set_permissions(former.permissions())
+    })
+}
+
+/// Replaces a file in one step, with the mode [`OWNER_ONLY`]. After a power failure it has the old or the new content.
+/// A link at `path` is replaced, not followed.
+///
+/// # Errors
+/// Those of the file system.
+pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+    replace_with(path, content, |_| Ok(()))
+}
+
+/// Like [`replace`]. `prepare` can set the mode and owner of the new file before it takes its place.
+///
+/// # Errors
+/// Those of `prepare`, and of the file system.
+pub fn replace_with(path: &Path, content: &[u8], prepare: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let directory = path.parent().ok_or(ErrorKind::IsADirectory)?;
+    let mut file = tempfile::Builder::new().permissions(Permissions::from_mode(OWNER_ONLY)).tempfile_in(directory)?;
+    file.write_all(content)?;
+    prepare(file.as_file())?;
+    file.as_file().sync_all()?;
+    file.persist(&path)?;
+    File::open(directory)?.sync_all()
+}
+
 /// Opens an empty file for writing. An existing one keeps its rights, unless everybody has more than `mode` allows:
 /// then it is replaced, because somebody may have it open.
 ///

@@ -4,6 +4,7 @@
 
 mod access_log;
 mod bootstrap;
+mod control_plane;
 mod credentials;
 mod dataplane;
 mod dns;
@@ -12,6 +13,7 @@ mod envoy;
 mod go_duration;
 mod health;
 mod http;
+mod joining;
 mod lifecycle;
 mod log;
 mod machine;
@@ -19,7 +21,6 @@ mod metrics;
 mod otel;
 mod run;
 mod settings;
-mod stop_notice;
 mod version;
 mod wait;
 
@@ -50,6 +51,11 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
     if let Command::ExecEnvoy { parent, command } = &cli.command {
         return Err(envoy::process::exec_tied_to_parent(*parent, command));
     }
+    if let Command::Join(flags) = &cli.command
+        && let Some(token) = flags.token.as_ref().filter(|token| *token != "-")
+    {
+        credentials::command_line::hide_join_token(token);
+    }
     log::start(&cli.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -57,7 +63,13 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
         .build()
         .context("could not start the runtime")?;
     match cli.command {
-        Command::Run(flags) => runtime.block_on(run::run(*flags, &cli.log.log_level)),
+        Command::Run(flags) => match flags.state_dir.clone() {
+            Some(directory) => runtime.block_on(joining::agent::run(&directory, *flags, &cli.log.log_level)),
+            None => runtime.block_on(run::run(*flags, &cli.log.log_level)),
+        },
+        Command::Join(flags) => runtime.block_on(joining::join_command::run(*flags, &cli.log.log_level)),
+        Command::Leave(flags) => runtime.block_on(joining::leave_command::run(&flags)),
+        Command::Redirect(flags) => joining::agent::install_rules(flags.state_dir.as_deref()),
         Command::Wait(flags) => runtime.block_on(wait::run(&flags)),
         Command::Version { detailed } => {
             version::print(detailed);

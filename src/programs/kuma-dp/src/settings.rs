@@ -4,6 +4,7 @@
 mod dns;
 pub(crate) mod env;
 pub(crate) mod flags;
+pub(crate) mod join_flags;
 pub(crate) mod removed;
 pub(crate) mod transparent_proxy;
 mod validate;

@@ -2,7 +2,7 @@
 //! and TCP disagree about where a connection begins, and so pass by the proxy in both directions. He can also choose what Envoy reads as
 //! the original destination, and so reach its outbounds. These rules drop such packets.
 
-use super::{CLOSED_PORT, DNS_PORT, INBOUND, Maker, OUTBOUND, SKIP, exclude_ports, include};
+use super::{CLOSED_PORT, Chain, DNS_PORT, INBOUND, Maker, OUTBOUND, SKIP, exclude_ports, include};
 use crate::exclusions::{BadExclusion, Family};
 
 const REPLY: &str = "-m conntrack --ctdir REPLY";
@@ -32,6 +32,15 @@ impl Maker<'_> {
         Ok(())
     }
 
+    /// Conntrack takes the next packet of a session that it does not know for a new connection, which would be redirected or
+    /// dropped. `side` is `--sport` or `--dport`.
+    pub(super) fn keep_sessions(&self, chain: &mut Chain<'_>, side: &str) {
+        for port in self.config.redirect.inbound.exclude_ports.0.iter().filter(|_| self.config.keep_excluded_sessions) {
+            let rule = format!("-p tcp {side} {port} ! --syn -m conntrack ! --ctstatus ASSURED -j RETURN");
+            chain.insert(&rule, "keep open sessions at an excluded port");
+        }
+    }
+
     /// Otherwise the zones of conntrack keep the queries of applications apart from all other packets.
     fn has_dns_without_zones(&self) -> bool {
         self.redirects_dns() && self.dns_zones().is_empty()
@@ -54,6 +63,7 @@ impl Maker<'_> {
                 "envoy gets no replies at its redirect port",
             );
         }
+        self.keep_sessions(&mut input, "--dport");
         // A port of an application, whose connection conntrack may have forgotten. Servers with lower ports keep their sessions.
         let rule = format!("! -i {loopback} -p tcp ! --syn --dport 1024:65535 {NEW} -j DROP");
         input.insert(&rule, "a connection begins with a SYN");
@@ -72,6 +82,7 @@ impl Maker<'_> {
         }
         let rule = format!("! -o {loopback} -p tcp -m owner ! --uid-owner {uid} {INVALID} -j DROP");
         output.insert(&rule, "drop packets of applications that would not be redirected");
+        self.keep_sessions(&mut output, "--sport");
         let data = "-p tcp --sport 1024:65535 --tcp-flags SYN,RST NONE";
         let unanswered = "! --ctstate DNAT,UNTRACKED,INVALID ! --ctstatus ASSURED";
         let rule = format!("! -o {loopback} {data} {REPLY} {unanswered} -j DROP");

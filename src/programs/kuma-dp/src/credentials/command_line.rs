@@ -11,6 +11,8 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
+/// The variable that may hold a join token.
+pub(crate) const JOIN_TOKEN_VARIABLE: &str = "KUMA_JOIN_TOKEN";
 /// The flag that holds a token.
 const TOKEN: &str = "--dataplane-token";
 /// The flag that names an open file with the token instead.
@@ -20,8 +22,16 @@ const TOKEN_FD: &str = "--dataplane-token-fd";
 /// in a file in memory. Returns when there is nothing to hide, or it cannot be hidden.
 pub(crate) fn hide_token() {
     let Some((arguments, token)) = without_token(std::env::args_os()) else { return };
-    if let Err(error) = run_again(&arguments, &token) {
+    if let Err(error) = run_again(&arguments, TOKEN_FD, &token) {
         eprintln!("kuma-dp: the token is visible in the list of processes, use --dataplane-token-file: {error:#}");
+    }
+}
+
+/// Like [`hide_token`], for the token of `kuma-dp join`. It is also removed from the environment.
+pub(crate) fn hide_join_token(token: &str) {
+    let arguments: Vec<_> = std::env::args_os().filter(|argument| argument != token).collect();
+    if let Err(error) = run_again(&arguments, "--token-fd", token.as_ref()) {
+        eprintln!("kuma-dp: the token is visible in the list of processes, pass it on standard input: {error:#}");
     }
 }
 
@@ -49,16 +59,17 @@ fn without_token(arguments: impl Iterator<Item = OsString>) -> Option<(Vec<OsStr
 }
 
 /// Returns only on failure.
-fn run_again(arguments: &[OsString], token: &OsStr) -> Result<()> {
+fn run_again(arguments: &[OsString], flag: &str, token: &OsStr) -> Result<()> {
     let program = std::env::current_exe().context("could not find my own executable")?;
     // Without the flag for it, the file stays open in the program that is run.
     let mut file = File::from(memfd_create(c"dataplane-token", MFdFlags::empty())?);
     file.write_all(token.as_bytes())?;
     let (name, arguments) = arguments.split_first().context("no name of the program")?;
-    let descriptor = format!("{TOKEN_FD}={}", file.as_raw_fd());
+    let descriptor = format!("{flag}={}", file.as_raw_fd());
     // Before a `--`, behind which nothing is a flag.
     let at = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());
     let mut command = Command::new(program);
+    command.env_remove(JOIN_TOKEN_VARIABLE);
     command.arg0(name).args(&arguments[..at]).arg(descriptor).args(&arguments[at..]);
     Err(command.exec()).context("could not run kuma-dp again")
 }

@@ -2,7 +2,9 @@
 
 mod facts;
 pub(crate) mod private_files;
+mod programs;
 mod work_dir;
 
 pub(crate) use facts::{has_ipv6, is_ipv6, socket_path, system_ca_path};
+pub(crate) use programs::run_program;
 pub(crate) use work_dir::WorkDir;

@@ -1,7 +1,7 @@
 //! Files, pipes and sockets that only the user of kuma-dp may use, whatever the umask.
 
 use std::fs::Permissions;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -17,14 +17,13 @@ pub(crate) const PRIVATE: u32 = 0o600;
 /// # Errors
 /// When the directory cannot be written.
 pub(crate) fn write(path: &Path, content: &[u8]) -> Result<()> {
-    let replace = || -> std::io::Result<()> {
-        let mut file =
-            tempfile::Builder::new().permissions(Permissions::from_mode(PRIVATE)).tempfile_in(directory(path))?;
-        file.write_all(content)?;
-        file.persist(path)?;
-        Ok(())
-    };
-    replace().with_context(|| format!("could not write {}", path.display()))
+    private_files::replace(path, content).with_context(|| format!("could not write {}", path.display()))
+}
+
+/// Like [`write`], for a file that everybody may read.
+pub(crate) fn write_public(path: &Path, content: &[u8]) -> Result<()> {
+    private_files::replace_with(path, content, |file| file.set_permissions(Permissions::from_mode(0o644)))
+        .with_context(|| format!("could not write {}", path.display()))
 }
 
 /// Makes a named pipe, in place of what is there.

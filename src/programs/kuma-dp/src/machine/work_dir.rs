@@ -22,21 +22,21 @@ const STICKY: u32 = 0o1000;
 pub(crate) enum WorkDirError {
     #[error("could not make a temporary work directory")]
     Temporary(#[source] std::io::Error),
-    #[error("--work-dir: could not make or read {}", .0.display())]
+    #[error("could not make or read {}", .0.display())]
     Io(PathBuf, #[source] std::io::Error),
     #[error(
-        "--work-dir: {} belongs to user {owner}, who could replace the files of kuma-dp there; choose a directory of \
+        "{} belongs to user {owner}, who could replace the files of kuma-dp there; choose a directory of \
          user {user}",
         .path.display()
     )]
     Foreign { path: PathBuf, owner: u32, user: u32 },
     #[error(
-        "--work-dir: other users can write to {path}, and so replace the files of kuma-dp; prevent that with \
+        "other users can write to {path}, and so replace the files of kuma-dp; prevent that with \
          'chmod g-w,o-w {path}', or choose another directory",
         path = .0.display()
     )]
     Writable(PathBuf),
-    #[error("--work-dir: {} is too long for sockets; choose a path of at most {LEN_MAX} bytes", .0.display())]
+    #[error("{} is too long for sockets; choose a path of at most {LEN_MAX} bytes", .0.display())]
     TooLong(PathBuf),
 }
 

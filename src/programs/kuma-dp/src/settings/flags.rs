@@ -6,6 +6,7 @@ use clap::{ArgAction, Args, Parser, Subcommand};
 use model::go::boolean;
 
 use super::Settings;
+use super::join_flags::{JoinFlags, LeaveFlags, StateFlags};
 use crate::credentials::command_line;
 use crate::go_duration;
 
@@ -44,6 +45,13 @@ pub(crate) struct LogFlags {
 pub(crate) enum Command {
     /// Launch the data plane proxy (Envoy)
     Run(Box<RunFlags>),
+    /// Add this machine to a mesh with a join token, and start its proxy
+    Join(Box<JoinFlags>),
+    /// Remove this machine from its mesh, and undo all that join has done
+    Leave(LeaveFlags),
+    /// Installs the iptables rules of a joined proxy, for its systemd unit
+    #[command(hide = true)]
+    Redirect(StateFlags),
     /// Print version
     Version {
         /// Print detailed version
@@ -96,7 +104,7 @@ macro_rules! run_flags {
 }
 
 run_flags! {
-    /// URL of the Control Plane Dataplane Server, as https://localhost:5678
+    /// URL of the Control Plane Dataplane Server, as https://localhost:5678; separate those of several replicas by commas
     #[arg(long)] cp_address: Option<String>,
     /// Path to the CA certificate by which the connection to the Control Plane is verified
     #[arg(long)] ca_cert_file: Option<String>,
@@ -115,6 +123,12 @@ run_flags! {
     #[arg(long)] binary_path: Option<String>,
     /// Directory in which Envoy's configuration and sockets are stored
     #[arg(long)] work_dir: Option<String>,
+    /// Run the proxy that `kuma-dp join` has set up in this directory
+    #[arg(long)] state_dir: Option<std::path::PathBuf>,
+    /// Local port of /ready
+    #[arg(long)] readiness_port: Option<u32>,
+    /// Serve this zone ingress from a non-voting replica on this machine, so that it restarts without a control plane; needs kuma-cp
+    #[arg(long)] replica: bool,
     /// Number of Envoy worker threads
     #[arg(long)] concurrency: Option<u32>,
     /// Path to a file with the dataplane token
@@ -170,6 +184,7 @@ impl RunFlags {
         set(&mut dp.mesh, self.mesh);
         set(&mut dp.name, self.name);
         set(&mut dp.proxy_type, self.proxy_type);
+        set(&mut dp.readiness_port, self.readiness_port);
         set(&mut dp.drain_time, self.drain_time);
         set(&mut runtime.binary_path, self.binary_path);
         set(&mut runtime.work_dir, self.work_dir);

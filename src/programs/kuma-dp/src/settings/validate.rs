@@ -41,7 +41,7 @@ impl Settings {
 
     fn control_plane_faults(&self) -> Vec<String> {
         let mut faults = Vec::new();
-        if reqwest::Url::parse(&self.control_plane.url).is_err() {
+        if self.control_plane.url.split(',').any(|url| reqwest::Url::parse(url).is_err()) {
             faults.push(format!(
                 ".Url is not valid: expected an absolute URL as https://localhost:5678, got {:?}",
                 self.control_plane.url

@@ -1,0 +1,107 @@
+//! Runs and stops a joined proxy: `kuma-dp run` with the settings of a state directory, and the renewal of its token.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use join::Membership;
+use nix::errno::Errno;
+use nix::sys::signal::{Signal, kill};
+use tokio::time::Instant;
+
+use super::proxy::JoinedProxy;
+use super::state::StateDir;
+use super::systemd::SystemdUnit;
+use super::{account, network, redirect};
+use crate::settings::flags::RunFlags;
+
+const INCOMPLETE: &str = "the join was not completed: run `kuma-dp join` again";
+/// Three times the default drain time, as in systemd. After it, the command fails and names the process.
+const STOP_TIMEOUT: Duration = Duration::from_secs(90);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs the proxy of a state directory until it is told to stop. Root first installs the iptables rules and becomes the
+/// user of the proxy. `flags` win over the stored settings.
+///
+/// # Errors
+/// Whatever keeps the proxy from running.
+pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> Result<()> {
+    let state = StateDir::open(Some(directory))?;
+    let _lock = state.lock_proxy()?;
+    let mut proxy = state.proxy()?.context(INCOMPLETE)?;
+    if let Some(user) = state.user()? {
+        install_rules(Some(directory))?;
+        account::switch_to(&user)?;
+    }
+    let membership = state.membership()?.context(INCOMPLETE)?;
+    if !network::is_own(proxy.address) {
+        let former = proxy.address;
+        let remedy = "repeat `kuma-dp join` with another --address, or without it";
+        ensure!(proxy.flags.address.is_none(), "this machine does not have the address {former}: {remedy}");
+        proxy.address = network::own_address(&membership.addresses).await?;
+        tracing::info!(%former, address = %proxy.address, "the address of this machine has changed");
+    }
+    let mut flags = complete(flags, &state, &proxy, &membership);
+    if log_level == "info" {
+        // Envoy's start alone would fill several screens.
+        flags.envoy_log_level.get_or_insert("warn".to_owned());
+    }
+    let state = &state;
+    let load = || async move {
+        let log = |error: &anyhow::Error| tracing::error!(error = format!("{error:#}"), "could not renew the token");
+        state.membership().inspect_err(log).ok().flatten()
+    };
+    let save =
+        |renewed: Membership| async move { state.save_membership(&renewed).map_err(|error| format!("{error:#}")) };
+    tokio::select! {
+        ended = Box::pin(crate::run::run(flags, log_level)) => ended,
+        () = join::keep_renewed(load, save) => anyhow::bail!("the renewal of the token has ended"),
+    }
+}
+
+fn complete(mut flags: RunFlags, state: &StateDir, proxy: &JoinedProxy, membership: &Membership) -> RunFlags {
+    let text = |path: PathBuf| path.display().to_string();
+    flags.cp_address.get_or_insert(membership.urls("https"));
+    flags.ca_cert_file.get_or_insert(text(state.ca_file()));
+    flags.dataplane_token_file.get_or_insert(text(state.token_file()));
+    flags.work_dir.get_or_insert(text(state.work_dir()));
+    flags.binary_path.get_or_insert(text(proxy.envoy.clone()));
+    flags.dataplane.get_or_insert(proxy.dataplane().to_string());
+    flags.transparent_proxy.get_or_insert(proxy.flags.transparent_proxy);
+    flags.dns_enabled.get_or_insert(proxy.flags.transparent_proxy);
+    flags.readiness_port.get_or_insert(proxy.readiness_port.into());
+    flags.replica |= proxy.has_replica();
+    flags
+}
+
+/// Installs the iptables rules of a state directory, if its proxy is transparent.
+///
+/// # Errors
+/// If we are not root, or iptables fails.
+pub(crate) fn install_rules(directory: Option<&Path>) -> Result<()> {
+    let state = StateDir::open(directory)?;
+    let proxy = state.proxy()?.context(INCOMPLETE)?;
+    if proxy.flags.transparent_proxy {
+        redirect::install(&proxy, &state.user()?.context("only root can install iptables rules")?)?;
+    }
+    Ok(())
+}
+
+/// Drains and stops the proxy of a state directory, however it was started.
+pub(super) async fn stop(state: &StateDir) -> Result<()> {
+    if state.running_proxy()?.is_some() {
+        println!("Draining the running proxy.");
+    }
+    SystemdUnit::of(state).stop()?;
+    let Some(process) = state.running_proxy()? else { return Ok(()) };
+    match kill(process, Signal::SIGTERM) {
+        Ok(()) | Err(Errno::ESRCH) => {}
+        Err(error) => return Err(error).with_context(|| format!("could not stop process {process}")),
+    }
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while let Some(process) = state.running_proxy()? {
+        ensure!(Instant::now() < deadline, "the proxy still runs: stop process {process}, and repeat this command");
+        tokio::time::sleep(STOP_POLL_INTERVAL).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,57 @@
+//! `kuma-dp leave`. The state directory goes last, so the same command completes a leave that was interrupted.
+
+use anyhow::{Result, bail};
+
+use super::state::StateDir;
+use super::systemd::SystemdUnit;
+use super::{account, agent, redirect};
+use crate::settings::join_flags::LeaveFlags;
+
+/// Revokes the token, drains the proxy, and removes all that `join` has installed.
+///
+/// # Errors
+/// If the control plane does not confirm, unless forced: then nothing has changed. If something cannot be removed.
+pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
+    let state = StateDir::open(flags.state.state_dir.as_deref())?;
+    let _lock = state.lock_setup()?;
+    let proxy = match state.proxy() {
+        Err(_) if flags.force => {
+            eprintln!(
+                "Warning: the settings are damaged; `kumactl uninstall transparent-proxy` removes iptables rules."
+            );
+            None
+        }
+        read => read?,
+    };
+    let (name, mesh) = proxy.as_ref().map_or(("NAME", "MESH"), |proxy| (&proxy.name, proxy.mesh()));
+    let revoke = format!("kumactl revoke machine {name} --mesh {mesh}");
+    // Callers move to other instances while the proxy still answers.
+    let outcome = match deregister(&state).await {
+        Ok(true) => "Its token is revoked, and its Dataplane is deleted.".to_owned(),
+        Ok(false) => format!("It had no token. If an interrupted join has taken its name, run `{revoke}`."),
+        Err(error) if flags.force => format!("Its token is NOT revoked ({error:#}). Run `{revoke}`."),
+        Err(error) => {
+            bail!("{error:#}\nNothing was changed on this machine. Try again, or add --force and then run `{revoke}`.")
+        }
+    };
+    agent::stop(&state).await?;
+    SystemdUnit::of(&state).remove()?;
+    if proxy.is_some_and(|proxy| proxy.flags.transparent_proxy) {
+        redirect::remove()?;
+    }
+    state.remove_credentials()?;
+    account::remove(&state.instance())?;
+    state.remove()?;
+    println!("The proxy is removed from this machine. {outcome}");
+    Ok(())
+}
+
+/// Ends the membership. Returns whether there was one.
+async fn deregister(state: &StateDir) -> Result<bool> {
+    account::act_as(state.user()?.as_ref(), async {
+        let Some(membership) = state.membership()? else { return Ok(false) };
+        membership.leave().await?;
+        Ok(true)
+    })
+    .await
+}

@@ -1,0 +1,60 @@
+//! Finds the address of the machine, its application and free ports.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self as unix, UnixDatagram};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use futures::future::join_all;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+
+/// Allows for one lost SYN. An address that takes longer counts as silent.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A documentation address (RFC 5737), to which the default route leads. Nothing is sent to it.
+const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
+
+/// The source address of the route to the control plane, whose addresses are `host:port`.
+pub(super) async fn own_address(control_plane: &[String]) -> Result<IpAddr> {
+    let resolved = join_all(control_plane.iter().map(lookup_host)).await;
+    let mut targets: Vec<_> = resolved.into_iter().flatten().flatten().collect();
+    // IPv4 first, because the preferred IPv6 address of a machine is often temporary.
+    targets.sort_by_key(SocketAddr::is_ipv6);
+    let answers = join_all(targets.iter().map(|target| accepts(*target))).await;
+    let usable = targets.iter().zip(&answers).filter(|(_, answered)| **answered || !answers.contains(&true));
+    let source = usable.filter_map(|(target, _)| source_for(*target)).min_by_key(IpAddr::is_loopback);
+    let source = source.with_context(|| {
+        format!("the control plane is unreachable: check the DNS names and routes for {}", control_plane.join(", "))
+    })?;
+    // The control plane runs on this machine, but callers may not.
+    Ok(source_for((ELSEWHERE, 1).into()).filter(|_| source.is_loopback()).unwrap_or(source))
+}
+
+fn source_for(target: SocketAddr) -> Option<IpAddr> {
+    let any: IpAddr = if target.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect(target).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+/// Whether an interface of this machine has the address.
+pub(super) fn is_own(address: IpAddr) -> bool {
+    let mut all = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| interface.address);
+    address.is_loopback()
+        || all.any(|own| {
+            own.as_sockaddr_in().is_some_and(|v4| v4.ip() == address)
+                || own.as_sockaddr_in6().is_some_and(|v6| v6.ip() == address)
+        })
+}
+
+/// Whether something accepts connections there.
+pub(super) async fn accepts(address: SocketAddr) -> bool {
+    matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
+}
+
+/// Keeps other `join` commands from choosing a port that the proxy has not bound yet, until the result is dropped.
+/// `None` if one of them has chosen it.
+pub(super) fn reserve(port: u16) -> Option<UnixDatagram> {
+    UnixDatagram::bind_addr(&unix::SocketAddr::from_abstract_name(format!("kuma-dp/port/{port}")).ok()?).ok()
+}

@@ -1,0 +1,159 @@
+//! Waits until a joined proxy is ready, and prints what Envoy and the application do.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::network::accepts;
+use super::proxy::{JoinedProxy, local};
+use super::state::{StateDir, read_json};
+use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::health::readiness::bind_address;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a ready Envoy says about itself.
+struct EnvoyFacts {
+    listeners: Vec<SocketAddr>,
+    spiffe_id: Option<String>,
+    /// Why its replica gets no changes.
+    outage: Option<String>,
+    /// How often it has reported the health of the application, if it checks that.
+    health_reports: Option<u64>,
+}
+
+/// Prints one line of the report.
+pub(super) fn line(topic: &str, text: &str) {
+    println!("  {:<15}{text}", format!("{topic}:"));
+}
+
+/// Prints the report as soon as the proxy is ready. Its last line starts with `Ready`.
+///
+/// # Errors
+/// Why the proxy is not ready after `timeout`.
+pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: Duration) -> Result<()> {
+    let envoy =
+        wait(state, proxy, timeout).await.with_context(|| format!("the proxy is not ready after {timeout:?}"))?;
+    let remark = if proxy.address.is_loopback() { " (other machines cannot reach it)" } else { "" };
+    line("Address", &format!("{}{remark}", proxy.address));
+    line("Control plane", if proxy.has_replica() { "served by the replica on this machine" } else { "connected" });
+    let mut limits = Vec::from_iter(envoy.outage);
+    if let Some((host, port)) = proxy.advertised() {
+        line(
+            "Zone ingress",
+            &format!("other zones connect to {host}, port {port} (--advertised-address changes that)"),
+        );
+    } else {
+        // Envoy asks for its certificate only when an inbound or a destination needs it.
+        let none = match proxy.application() {
+            Some(_) => "none: traffic is not encrypted until a MeshIdentity selects this proxy",
+            None => "none in use: no MeshIdentity selects this proxy, or it has no destination with mTLS yet",
+        };
+        line("Identity", envoy.spiffe_id.as_deref().unwrap_or(none));
+    }
+    if let (Some(application), Some(port)) = (proxy.application(), proxy.port()) {
+        limits.extend(describe_application(proxy, application, port).await);
+    } else if proxy.port().is_some_and(|port| !envoy.listeners.contains(&(proxy.address, port).into())) {
+        limits.push("its port opens only when the mesh has a MeshIdentity and a service for it".to_owned());
+    }
+    for outbound in &proxy.flags.outbound {
+        let location = outbound.location.as_ref().map(|location| format!("@{location}")).unwrap_or_default();
+        let (from, to) =
+            (local(outbound.local_port.get()), format!("{}{location}:{}", outbound.service, outbound.port));
+        line("Outbound", &format!("{from} leads to {to}"));
+        if !envoy.listeners.contains(&from) {
+            limits.push(format!("{from} is closed until the service {to} exists"));
+        }
+    }
+    if proxy.flags.transparent_proxy {
+        let ports: Vec<_> = proxy.ssh_ports.iter().map(u16::to_string).collect();
+        line("Redirected", &format!("TCP and DNS until `kuma-dp leave`, except SSH (port {})", ports.join(", ")));
+    }
+    println!("Ready{}{}.", if limits.is_empty() { "" } else { ", but " }, limits.join(", and "));
+    Ok(())
+}
+
+/// Callers get the instance only after a health report, so this also waits for one that Envoy has sent while ready.
+async fn wait(state: &StateDir, proxy: &JoinedProxy, timeout: Duration) -> Result<EnvoyFacts> {
+    let (start, mut reports_at_first) = (Instant::now(), None);
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let observed = observe(state, proxy).await.and_then(|envoy| {
+            let has_reported =
+                envoy.health_reports.is_none_or(|reports| reports != *reports_at_first.get_or_insert(reports));
+            ensure!(has_reported, "Envoy has not reported the health of the application yet");
+            Ok(envoy)
+        });
+        if observed.is_ok() || start.elapsed() >= timeout {
+            return observed;
+        }
+    }
+}
+
+/// Prints the lines about the application. Returns why it gets no calls, if so.
+async fn describe_application(proxy: &JoinedProxy, application: SocketAddr, port: u16) -> Option<String> {
+    let (is_up, workload) = (accepts(application).await, proxy.workload());
+    let protocol = proxy.flags.protocol.as_deref().unwrap_or("tcp; HTTP policies need --protocol");
+    line(
+        "Application",
+        &format!("{application} is {} ({protocol})", if is_up { "reachable" } else { "NOT reachable" }),
+    );
+    let direct = SocketAddr::new(proxy.address, application.port());
+    if !proxy.flags.transparent_proxy && port != direct.port() && accepts(direct).await {
+        let remedy = "let the application listen only on 127.0.0.1, and repeat this command";
+        line("Warning", &format!("{direct} is open without mTLS and permissions; {remedy}"));
+    }
+    let by_name = format!("{workload}.svc.mesh.local:{port}");
+    line("Callers use", &format!("--outbound 20001={workload}:{port}, or {by_name} with --transparent-proxy"));
+    (!is_up).then(|| format!("it gets no calls until the application listens on {application}"))
+}
+
+async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
+    let bootstrap: Option<Value> = read_json(&state.work_dir().join("bootstrap.yaml"))?;
+    let admin = bootstrap.as_ref().and_then(AdminAddress::of);
+    let readiness = bind_address(admin.as_ref(), false, &proxy.address.to_string(), proxy.readiness_port);
+    let client = crate::http::local_client_builder().timeout(REQUEST_TIMEOUT).build()?;
+    let answer = client.get(format!("http://{readiness}/ready")).send().await.ok();
+    let answer = answer.context("it has not started, or waits for the control plane")?;
+    let (status, body) = (answer.status(), answer.text().await?);
+    let outage = body.lines().nth(1).map(printable);
+    ensure!(status.is_success() && (outage.is_none() || proxy.has_replica()), outage.unwrap_or(printable(&body)));
+
+    let admin = AdminClient::new(&admin.context("Envoy has no admin interface")?, REQUEST_TIMEOUT)?;
+    ensure!(admin.get("/ready").await?.status().is_success(), "Envoy waits for its configuration");
+    let is_connected = statistic(&admin, "control_plane.connected_state").await? == 1;
+    ensure!(is_connected, "Envoy is not connected to the control plane");
+    // Lines are `name::address`.
+    let listeners = admin.get("/listeners").await?.text().await?;
+    let listeners: Vec<_> = listeners.lines().filter_map(|line| line.split_once("::")?.1.parse().ok()).collect();
+    if let Some(port) = proxy.port().filter(|_| proxy.application().is_some()) {
+        let remedy = format!("see `kumactl inspect dataplane {} --type faults`", proxy.name);
+        ensure!(
+            listeners.contains(&SocketAddr::new(proxy.address, port)),
+            "Envoy does not listen on port {port}: {remedy}"
+        );
+    }
+    let certificates: Value = admin.get("/certs").await?.json().await?;
+    let spiffe_id = certificates["certificates"].as_array().into_iter().flatten().find_map(|certificate| {
+        let names = certificate["cert_chain"][0]["subject_alt_names"].as_array()?;
+        names.iter().filter_map(|name| name["uri"].as_str()).find(|uri| uri.starts_with("spiffe://")).map(printable)
+    });
+    let is_probing = proxy.application().is_some() && statistic(&admin, "hds_delegate.requests").await? > 0;
+    let health_reports = is_probing.then_some(statistic(&admin, "hds_delegate.responses").await?);
+    Ok(EnvoyFacts { listeners, spiffe_id, outage, health_reports })
+}
+
+/// The value of a counter or gauge; 0 if Envoy has none of this name.
+async fn statistic(admin: &AdminClient, name: &str) -> Result<u64> {
+    let line = admin.get(&format!("/stats?filter=^{name}$")).await?.text().await?;
+    Ok(line.split_whitespace().last().and_then(|value| value.parse().ok()).unwrap_or(0))
+}
+
+fn printable(text: &str) -> String {
+    text.trim().replace(char::is_control, " ")
+}

@@ -1,0 +1,250 @@
+//! The state directory of a joined proxy.
+//!
+//! The directory and `proxy.json` belong to the user who joined. `credentials` and `work` belong to the user of the proxy.
+//! Policies can run code as that user, so root takes no settings from these two, and opens their files with the rights
+//! of that user.
+
+use std::fs::{File, Permissions};
+use std::io::ErrorKind;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, lchown};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail, ensure};
+use join::{MemberSecret, Membership};
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::libc;
+use nix::unistd::{Pid, User, geteuid};
+use serde::de::DeserializeOwned;
+
+use super::proxy::JoinedProxy;
+use crate::machine::WorkDir;
+use crate::machine::private_files::{PRIVATE, write, write_public};
+
+const DIRECTORY_OF_ROOT: &str = "/var/lib/kuma-dp";
+const SETTINGS: &str = "proxy.json";
+const CREDENTIALS: &str = "credentials";
+const WORK: &str = "work";
+/// Locked while the proxy runs.
+const PROXY_LOCK: &str = "proxy.lock";
+/// Locked while `join` or `leave` makes changes. It also marks the directory as ours.
+const SETUP_LOCK: &str = "setup.lock";
+/// Far above the size of a CA bundle. A longer file is an error.
+const FILE_LEN_MAX: usize = 16 << 20;
+
+/// A state directory that other users cannot change.
+#[derive(Clone, Debug)]
+pub(super) struct StateDir {
+    path: PathBuf,
+}
+
+impl StateDir {
+    /// Opens the directory, and creates it if it is missing.
+    pub(super) fn create(given: Option<&Path>) -> Result<Self> {
+        let state = Self::checked(&path_or_default(given)?)?;
+        // `leave` deletes what is in it.
+        let is_foreign = |entry: std::fs::DirEntry| entry.file_name() != "lost+found";
+        if !state.path.join(SETUP_LOCK).exists() && state.path.read_dir()?.flatten().any(is_foreign) {
+            bail!("{} has other files; choose an empty directory with --state-dir", state.path.display());
+        }
+        Ok(state)
+    }
+
+    /// Opens the directory of an earlier `join`.
+    pub(super) fn open(given: Option<&Path>) -> Result<Self> {
+        let path = path_or_default(given)?;
+        let remedy = "use the same user and --state-dir as for `kuma-dp join`";
+        ensure!(path.join(SETUP_LOCK).exists(), "no proxy has joined in {}; {remedy}", path.display());
+        Self::checked(&path)
+    }
+
+    fn checked(path: &Path) -> Result<Self> {
+        let text = path.to_str().context("--state-dir: the path is not valid UTF-8")?;
+        Ok(Self { path: WorkDir::open(text).context("--state-dir")?.path().to_owned() })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The name of the systemd unit and of the user. Each proxy of a machine has its own.
+    pub(super) fn instance(&self) -> String {
+        if Path::new(DIRECTORY_OF_ROOT).canonicalize().is_ok_and(|default| default == self.path) {
+            return "kuma-dp".to_owned();
+        }
+        model::names::synced_name("", "kuma-dp", &[&self.path.to_string_lossy()])
+    }
+
+    pub(super) fn work_dir(&self) -> PathBuf {
+        self.path.join(WORK)
+    }
+
+    pub(super) fn token_file(&self) -> PathBuf {
+        self.credential("token")
+    }
+
+    pub(super) fn ca_file(&self) -> PathBuf {
+        self.credential("ca.crt")
+    }
+
+    fn credential(&self, name: &str) -> PathBuf {
+        self.path.join(CREDENTIALS).join(name)
+    }
+
+    /// Creates what the proxy writes to, and gives it to `user`.
+    pub(super) fn prepare(&self, user: Option<&User>) -> Result<()> {
+        self.lock_file(PROXY_LOCK)?;
+        for name in [CREDENTIALS, WORK] {
+            private_files::create_dir(&self.path.join(name))?;
+        }
+        if let Some(user) = user {
+            std::fs::set_permissions(&self.path, Permissions::from_mode(0o755))?;
+            for name in [CREDENTIALS, WORK, PROXY_LOCK] {
+                hand_over(&self.path.join(name), user)?;
+            }
+        }
+        Ok(File::open(&self.path)?.sync_all()?)
+    }
+
+    /// The user who owns the credentials, if that is another one than we are.
+    pub(super) fn user(&self) -> Result<Option<User>> {
+        match self.path.join(CREDENTIALS).metadata() {
+            Ok(metadata) if metadata.uid() != geteuid().as_raw() => {
+                let (uid, path) = (metadata.uid(), self.path.display());
+                let missing = || format!("the user of the proxy is gone: create one with UID {uid}, or delete {path}");
+                Ok(Some(User::from_uid(uid.into())?.with_context(missing)?))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    pub(super) fn proxy(&self) -> Result<Option<JoinedProxy>> {
+        read_json(&self.path.join(SETTINGS))
+    }
+
+    pub(super) fn save_proxy(&self, proxy: &JoinedProxy) -> Result<()> {
+        write_public(&self.path.join(SETTINGS), &serde_json::to_vec_pretty(proxy)?)
+    }
+
+    /// The secret by which the control plane recognizes a repeated join. It is on the disk before it is used.
+    pub(super) fn secret(&self) -> Result<MemberSecret> {
+        let path = self.credential("secret.json");
+        if let Some(secret) = read_json(&path)? {
+            return Ok(secret);
+        }
+        let secret = MemberSecret::generate();
+        write(&path, &serde_json::to_vec(&secret)?)?;
+        Ok(secret)
+    }
+
+    /// The membership, with the CAs of the CA file: a rotation changes that file.
+    pub(super) fn membership(&self) -> Result<Option<Membership>> {
+        let mut membership: Option<Membership> = read_json(&self.credential("membership.json"))?;
+        if let (Some(membership), Some(ca)) = (&mut membership, read(&self.ca_file())?) {
+            membership.ca_pem = String::from_utf8(ca)?;
+        }
+        Ok(membership)
+    }
+
+    /// Writes the membership last, so that it never exists without the other files.
+    pub(super) fn save_membership(&self, membership: &Membership) -> Result<()> {
+        write(&self.ca_file(), membership.ca_pem.as_bytes())?;
+        write(&self.token_file(), membership.token.as_bytes())?;
+        write(&self.credential("membership.json"), &serde_json::to_vec(membership)?)
+    }
+
+    /// Keeps other `join` and `leave` commands out until the file is dropped.
+    pub(super) fn lock_setup(&self) -> Result<File> {
+        self.lock(SETUP_LOCK, "another `kuma-dp join` or `kuma-dp leave`")
+    }
+
+    /// Makes this process the proxy of the directory until the file is dropped.
+    pub(super) fn lock_proxy(&self) -> Result<File> {
+        self.lock(PROXY_LOCK, "a proxy")
+    }
+
+    /// The process of the proxy. The kernel names it, so it is never stale. The proxy itself must not ask: closing the
+    /// file would release its lock.
+    pub(super) fn running_proxy(&self) -> Result<Option<Pid>> {
+        let mut lock = whole_file();
+        fcntl(self.lock_file(PROXY_LOCK)?, FcntlArg::F_GETLK(&mut lock))?;
+        if i32::from(lock.l_type) == libc::F_UNLCK {
+            return Ok(None);
+        }
+        ensure!(lock.l_pid > 0, "the proxy of {} runs in another container; stop it first", self.path.display());
+        Ok(Some(Pid::from_raw(lock.l_pid)))
+    }
+
+    fn lock(&self, name: &str, holder: &str) -> Result<File> {
+        let file = self.lock_file(name)?;
+        match fcntl(&file, FcntlArg::F_SETLK(&whole_file())) {
+            Ok(_) => Ok(file),
+            Err(Errno::EAGAIN | Errno::EACCES) => bail!("{holder} is already running in {}", self.path.display()),
+            Err(error) => Err(error).with_context(|| format!("could not lock {}", self.path.display())),
+        }
+    }
+
+    fn lock_file(&self, name: &str) -> Result<File> {
+        let path = self.path.join(name);
+        private_files::open(&path, File::options().write(true).mode(PRIVATE))
+            .with_context(|| format!("could not open {}", path.display()))
+    }
+
+    /// Deletes the credentials and the files of the proxy.
+    pub(super) fn remove_credentials(&self) -> Result<()> {
+        for path in [WORK, CREDENTIALS].map(|name| self.path.join(name)).iter().filter(|path| path.exists()) {
+            std::fs::remove_dir_all(path).with_context(|| format!("could not delete {}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the rest. The directory stays if it is a mount point or has files of others.
+    pub(super) fn remove(self) -> Result<()> {
+        for path in
+            [SETTINGS, PROXY_LOCK, SETUP_LOCK].map(|name| self.path.join(name)).iter().filter(|path| path.exists())
+        {
+            std::fs::remove_file(path).with_context(|| format!("could not delete {}", path.display()))?;
+        }
+        if let Err(error) = std::fs::remove_dir(&self.path) {
+            eprintln!("Warning: the directory {} was kept: {error}", self.path.display());
+        }
+        Ok(())
+    }
+}
+
+fn path_or_default(given: Option<&Path>) -> Result<PathBuf> {
+    match given {
+        Some(path) => Ok(path.to_owned()),
+        None if geteuid().is_root() => Ok(DIRECTORY_OF_ROOT.into()),
+        None => Ok(std::env::home_dir().context("there is no home directory: set --state-dir")?.join(".kuma-dp")),
+    }
+}
+
+/// Gives a tree of root to `user`. A directory changes its owner after its entries, so the user cannot interfere.
+fn hand_over(path: &Path, user: &User) -> std::io::Result<()> {
+    let metadata = path.symlink_metadata()?;
+    if metadata.uid() != 0 {
+        return Ok(());
+    }
+    if metadata.is_dir() {
+        path.read_dir()?.try_for_each(|entry| hand_over(&entry?.path(), user))?;
+    }
+    lchown(path, Some(user.uid.as_raw()), Some(user.gid.as_raw()))
+}
+
+fn whole_file() -> libc::flock {
+    libc::flock { l_type: libc::F_WRLCK as libc::c_short, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 }
+}
+
+fn read(path: &Path) -> Result<Option<Vec<u8>>> {
+    match private_files::read_regular(path, FILE_LEN_MAX) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).with_context(|| format!("could not read {}", path.display())),
+    }
+}
+
+/// The content of a JSON file; `None` if it does not exist.
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+    let damaged = || format!("{} is damaged; run `kuma-dp leave --force`, and join again", path.display());
+    read(path)?.map(|bytes| serde_json::from_slice(&bytes).with_context(damaged)).transpose()
+}

@@ -1,0 +1,181 @@
+//! The command lines of `kuma-dp join` and `kuma-dp leave`.
+
+use std::net::IpAddr;
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use clap::Args;
+use model::names::{check_name, is_host, is_ip};
+use serde::{Deserialize, Serialize};
+
+use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
+use crate::go_duration;
+
+/// `kuma-dp join`.
+#[derive(Debug, Args)]
+pub(crate) struct JoinFlags {
+    /// The token from `kumactl generate join-token`; - for standard input
+    #[arg(env = JOIN_TOKEN_VARIABLE, hide_env_values = true, required_unless_present = "token_fd")]
+    pub(crate) token: Option<String>,
+    /// Open file with the token
+    #[arg(long, hide = true)]
+    pub(crate) token_fd: Option<i32>,
+    #[command(flatten)]
+    pub(crate) proxy: ProxyFlags,
+    /// Name of the Dataplane, unique in the mesh [default: the host name]
+    #[arg(long)]
+    pub(crate) name: Option<String>,
+    #[command(flatten)]
+    pub(crate) state: StateFlags,
+    /// Run the proxy in this process, not as a systemd unit. Implied without root or systemd
+    #[arg(long)]
+    pub(crate) foreground: bool,
+    /// Existing user that runs the proxy and nothing else [default: a new system user, if one is needed]
+    #[arg(long)]
+    pub(crate) user: Option<String>,
+    /// Path of the Envoy executable
+    #[arg(long, env = "KUMA_DATAPLANE_RUNTIME_BINARY_PATH", default_value = "envoy")]
+    pub(crate) binary_path: String,
+    /// Local port of /ready [default: 9902, or the next free one]
+    #[arg(long, env = "KUMA_READINESS_PORT")]
+    pub(crate) readiness_port: Option<NonZeroU16>,
+    /// How long to wait until the proxy is ready
+    #[arg(long, default_value = "60s", value_parser = go_duration::parse)]
+    pub(crate) timeout: Duration,
+}
+
+/// The flags of `join` that describe the proxy. They are stored as they were given.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ProxyFlags {
+    /// Port on which the application listens. Leave it out if the application only makes calls
+    #[arg(long)]
+    pub(crate) service_port: Option<NonZeroU16>,
+    /// Port at which others call the proxy [default: 8080, or 18080 if that is the service port; the service port with
+    /// --transparent-proxy; 10001 for a zone ingress; 10002 for a zone egress]
+    #[arg(long)]
+    pub(crate) port: Option<NonZeroU16>,
+    /// Protocol of the application [default: tcp]
+    #[arg(long, requires = "service_port", value_parser = ["tcp", "http", "http2", "grpc"])]
+    pub(crate) protocol: Option<String>,
+    /// IP address at which other proxies reach this machine [default: the one that reaches the control plane]
+    #[arg(long)]
+    pub(crate) address: Option<IpAddr>,
+    /// Where other zones reach this zone ingress, if it is behind NAT or a load balancer
+    #[arg(long, value_name = "HOST[:PORT]")]
+    pub(crate) advertised_address: Option<AdvertisedAddress>,
+    /// Local port for calls to a service; repeatable. SERVICE is NAME in this zone, NAME@ZONE, NAME@any for a
+    /// MeshMultiZoneService, or NAME@external for a MeshExternalService
+    #[arg(long, value_name = "LOCAL_PORT=SERVICE:PORT", conflicts_with = "transparent_proxy")]
+    pub(crate) outbound: Vec<OutboundFlag>,
+    /// Redirect the TCP and DNS traffic of this machine to the proxy, except connections to its SSH server
+    #[arg(long)]
+    pub(crate) transparent_proxy: bool,
+    /// More ports of this machine that stay reachable without the proxy
+    #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "transparent_proxy")]
+    pub(crate) exclude_inbound_ports: Vec<NonZeroU16>,
+    /// Ports of other machines that are called without the proxy
+    #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "transparent_proxy")]
+    pub(crate) exclude_outbound_ports: Vec<NonZeroU16>,
+    /// Serve this zone ingress from a non-voting replica on this machine
+    #[arg(long)]
+    pub(crate) replica: bool,
+}
+
+/// Which proxy of the machine is meant.
+#[derive(Debug, Args)]
+pub(crate) struct StateFlags {
+    /// Directory with the settings and credentials of the proxy [default: /var/lib/kuma-dp for root, else ~/.kuma-dp]
+    #[arg(long)]
+    pub(crate) state_dir: Option<PathBuf>,
+}
+
+/// `kuma-dp leave`.
+#[derive(Debug, Args)]
+pub(crate) struct LeaveFlags {
+    #[command(flatten)]
+    pub(crate) state: StateFlags,
+    /// Clean up this machine even if the control plane cannot revoke its token
+    #[arg(long)]
+    pub(crate) force: bool,
+}
+
+/// The value of `--advertised-address`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AdvertisedAddress {
+    pub(crate) host: String,
+    pub(crate) port: Option<NonZeroU16>,
+}
+
+/// A value of `--outbound`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct OutboundFlag {
+    pub(crate) local_port: NonZeroU16,
+    pub(crate) service: String,
+    /// The text after `@`.
+    pub(crate) location: Option<String>,
+    pub(crate) port: NonZeroU16,
+}
+
+impl FromStr for AdvertisedAddress {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "expected HOST or HOST:PORT, such as east.example:10001";
+        let (host, port) = match text.rsplit_once(':').filter(|_| !is_ip(text) && !text.ends_with(']')) {
+            Some((host, port)) => (host, Some(port.parse().map_err(|_| EXPECTED)?)),
+            None => (text, None),
+        };
+        let host = host.trim_matches(['[', ']']);
+        is_host(host).then(|| Self { host: host.to_owned(), port }).ok_or(EXPECTED)
+    }
+}
+
+impl FromStr for OutboundFlag {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parse = || {
+            let (local_port, destination) = text.split_once('=')?;
+            let (name, port) = destination.split_once(':')?;
+            let (service, location) = name.split_once('@').map_or((name, None), |(name, at)| (name, Some(at)));
+            location.iter().chain([&service]).all(|name| check_name(name).is_empty()).then_some(Self {
+                local_port: local_port.parse().ok()?,
+                service: service.to_owned(),
+                location: location.map(str::to_owned),
+                port: port.parse().ok()?,
+            })
+        };
+        parse().ok_or("expected LOCAL_PORT=SERVICE:PORT, such as 20001=orders:8080 or 20001=orders@west:8080")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_advertised_address_may_have_a_port() {
+        for (text, expected) in [
+            ("east.example", Some(("east.example", 0))),
+            ("10.0.0.1:443", Some(("10.0.0.1", 443))),
+            ("fd00::1", Some(("fd00::1", 0))),
+            ("[fd00::1]:443", Some(("fd00::1", 443))),
+            ("east.example:0", None),
+            ("https://east.example:443", None),
+        ] {
+            let parsed = text.parse::<AdvertisedAddress>().ok();
+            assert_eq!(parsed.as_ref().map(|a| (&*a.host, a.port.map_or(0, u16::from))), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn incomplete_outbounds_are_refused() {
+        for text in ["orders:80", "1=orders", "1=:80", "1=orders@:80", "0=orders:80", "1=orders:80@west"] {
+            assert!(text.parse::<OutboundFlag>().is_err(), "{text}");
+        }
+    }
+}
