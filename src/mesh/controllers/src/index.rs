@@ -1,5 +1,6 @@
 //! Indexes for the controllers. They also tell which resources a change can affect.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -8,10 +9,10 @@ use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_service::MeshService;
 use model::kinds::references::is_reserved_for_tokens;
 use model::kri::display_name;
-use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, WORKLOAD as WORKLOAD_LABEL};
+use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, LISTENER_ZONE_INGRESS, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{
-    DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH_IDENTITY, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND,
-    MESH_SERVICE, MESH_TRUST, SECRET, WORKLOAD,
+    DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_MULTI_ZONE_SERVICE,
+    MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
 };
 use model::{Change, Key, Labels, Resource};
 use policy::label_index::{LabelIndex, SelectorIndex};
@@ -80,12 +81,16 @@ impl Index {
             self.insight(change, state, work_set);
         } else if kind.is_destination {
             self.destination(change, work_set);
+        } else if kind == MESH_ZONE_ADDRESS {
+            work_set.zone_addresses.insert(Arc::clone(&key.mesh));
         } else if kind == WORKLOAD {
             self.workload(change, work_set);
         } else if kind == MESH_IDENTITY || kind == MESH_TRUST {
             work_set.identities.insert(Arc::clone(&key.mesh));
             let services = self.meshes.get(&key.mesh).map(|own| own.services.select(&Labels::new()));
             work_set.services.extend(services.into_iter().flatten());
+        } else if kind == ZONE {
+            work_set.identities.extend(state.of_kind(MESH).map(|mesh| Arc::clone(&mesh.key.name)));
         } else if kind == SECRET {
             work_set.identities.insert(Arc::clone(&key.mesh));
         } else if (kind == MESH_OPEN_TELEMETRY_BACKEND || REFERRING.contains(&kind)) && !is_status_alone(change) {
@@ -111,6 +116,17 @@ impl Index {
 
     pub fn services(&self, mesh: &str, labels: &Labels) -> OrdSet<Key> {
         self.meshes.get(mesh).map(|own| own.services.select(labels)).unwrap_or_default()
+    }
+
+    /// The services that can select one of these dataplanes.
+    pub(crate) fn services_of(&self, dataplanes: &[Arc<Resource>]) -> BTreeSet<Key> {
+        let mut found = WorkSet::default();
+        for dataplane in dataplanes {
+            if let Some(own) = self.meshes.get(&dataplane.key.mesh) {
+                own.selectors_of(dataplane, &mut found);
+            }
+        }
+        found.services
     }
 
     /// Virtual addresses in use, and destinations that have none.
@@ -148,6 +164,9 @@ impl Index {
         }
         for dataplane in [&change.before, &change.after].into_iter().flatten() {
             own.selectors_of(dataplane, work_set);
+            if dataplane.label(LISTENER_ZONE_INGRESS).is_some() {
+                work_set.zone_addresses.insert(Arc::clone(&key.mesh));
+            }
             if let Some(name) = workload(dataplane) {
                 work_set.workloads.insert((Arc::clone(&key.mesh), name.to_owned()));
             }

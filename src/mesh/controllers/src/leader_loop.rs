@@ -11,7 +11,7 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{
     DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, MESH_ACCESS_LOG, MESH_EXTERNAL_SERVICE,
     MESH_IDENTITY, MESH_METRIC, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRACE,
-    MESH_TRUST, SECRET, WORKLOAD,
+    MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
 };
 use model::{Change, Key, Kind};
 use store::{CommitError, Event, KindFilter, Leadership, Revision, State, Store, Txn, Watch};
@@ -40,8 +40,10 @@ const KINDS: &[Kind] = &[
     MESH_SERVICE,
     MESH_TRACE,
     MESH_TRUST,
+    MESH_ZONE_ADDRESS,
     SECRET,
     WORKLOAD,
+    ZONE,
 ];
 
 /// Delay before a retry when there was no leader to commit the changes.

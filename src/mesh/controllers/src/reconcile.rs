@@ -7,7 +7,9 @@ use model::registry::MESH;
 
 use super::identities::{ExpiryTimes, WaitingMeshes};
 use super::pass::Pass;
-use super::services::{hostnames, mesh_services, multi_zone_services, service_status};
+use super::services::{
+    hostnames, mesh_services, multi_zone_services, offline_instances, service_status, zone_addresses,
+};
 use super::settings::ControllerSettings;
 use super::stale_insights::{self, Heartbeats, close_dead, collect_garbage};
 use super::vips::LastAllocated;
@@ -18,6 +20,8 @@ use super::{backend_refs, identities, revoked_tokens, vips, workloads};
 pub struct ReconcileState {
     last_allocated: LastAllocated,
     heartbeats: Heartbeats,
+    /// The time of the first pass.
+    term_start: Option<model::Timestamp>,
     waiting_for_authorities: WaitingMeshes,
     expiry_of_authorities: ExpiryTimes,
 }
@@ -30,12 +34,15 @@ pub fn reconcile_all(
     reconcile_state: &mut ReconcileState,
 ) {
     if settings.global {
+        identities::zone_trust::reconcile(pass);
         return;
     }
     if timed {
         close_dead(pass, settings, &mut reconcile_state.heartbeats);
         if !settings.kubernetes {
             collect_garbage(pass, settings);
+            let term_start = *reconcile_state.term_start.get_or_insert(pass.now());
+            offline_instances::reconcile(pass, settings, term_start);
         }
         let retiring: Vec<_> = pass.index().retiring().cloned().collect();
         retiring.iter().for_each(|service| pass.look_at(&service.mesh, &service.name));
@@ -51,6 +58,7 @@ pub fn reconcile_all(
     if !settings.kubernetes {
         mesh_services::reconcile(pass, settings);
         workloads::reconcile(pass, settings);
+        zone_addresses::reconcile(pass, settings);
     }
     vips::reconcile(pass, settings, &mut reconcile_state.last_allocated);
     multi_zone_services::reconcile(pass);

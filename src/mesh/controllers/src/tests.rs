@@ -21,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 use super::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all, run};
 
 mod incremental;
+mod trust;
+mod zone_addresses;
 
 struct World {
     store: Arc<MemoryStore>,
@@ -390,7 +392,7 @@ fn subscriptions_of_a_control_plane_are_closed_together_when_none_moves() {
         let spec =
             DATAPLANE_INSIGHT.codec.admit(json!({"subscriptions": [subscription(instance, generation)]})).unwrap();
         let txn = Txn::new().put(Key::new(DATAPLANE_INSIGHT, "default", name), Labels::new(), spec);
-        state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+        state.apply(&txn, Timestamp::from_second(1_600_000_000 + 150 * i64::from(generation)).unwrap(), 1).unwrap();
     };
     for (name, instance) in [("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")] {
         put(&mut state, name, instance, 0);
@@ -412,7 +414,7 @@ fn subscriptions_of_a_control_plane_are_closed_together_when_none_moves() {
     put(&mut state, "a1", "a", 1);
     assert_eq!(pass(&mut state, start + 200), ["a1", "a2", "b1", "b2"]);
     assert_eq!(pass(&mut state, start + 301), ["a1", "a2"]);
-    assert_eq!(pass(&mut state, start + 501), [""; 0]);
+    assert_eq!(pass(&mut state, start + 451), [""; 0]);
 }
 
 #[tokio::test]

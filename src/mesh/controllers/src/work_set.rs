@@ -23,6 +23,8 @@ pub struct WorkSet {
     pub counts: BTreeSet<Key>,
     /// Meshes in which a reference to an OpenTelemetry backend may have been made or broken.
     pub backend_refs: BTreeSet<Arc<str>>,
+    /// Meshes with a changed zone ingress or MeshZoneAddress.
+    pub zone_addresses: BTreeSet<Arc<str>>,
     /// Whether destinations may lack a virtual address.
     pub addresses: bool,
     /// Whether a list of revoked dataplane tokens may have changed.
@@ -37,6 +39,7 @@ impl WorkSet {
     /// Keeps only the meshes that `keeps` selects.
     pub fn retain(&mut self, keeps: impl Fn(&Arc<str>) -> bool) {
         self.identities.retain(&keeps);
+        self.zone_addresses.retain(&keeps);
         self.backend_refs.retain(&keeps);
         self.workloads.retain(|(mesh, _)| keeps(mesh));
         for keys in [&mut self.multi_zone, &mut self.hostnames, &mut self.services, &mut self.counts] {

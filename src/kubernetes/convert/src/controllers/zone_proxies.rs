@@ -31,8 +31,14 @@ pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<
                 continue;
             }
             let state = if target.is_ready { ListenerState::Ready } else { ListenerState::NotReady };
-            let listener =
-                Listener { kind, address: pod.status.pod_ip.clone(), port: number, name: port.section_name(), state };
+            let listener = Listener {
+                kind,
+                address: pod.status.pod_ip.clone(),
+                port: number,
+                name: port.section_name(),
+                state,
+                advertised: None,
+            };
             found.push((&service.metadata.name, listener));
         }
     }

@@ -134,17 +134,22 @@ fn labels(existing: &Labels, key: &Key, dataplanes: &[Arc<Resource>], settings: 
         Some(propagation) => super::label_propagation::propagate(existing, dataplanes, propagation),
     };
     labels.remove(GRACE_LABEL);
-    for (label, value) in [
+    labels.extend(generated_labels(key, GENERATOR, settings));
+    labels
+}
+
+/// The labels of a resource that `generator` has made in this zone.
+pub(super) fn generated_labels(key: &Key, generator: &str, settings: &ControllerSettings) -> Labels {
+    [
         (MESH_LABEL, &*key.mesh),
         (DISPLAY_NAME, &*key.name),
-        (MANAGED_BY, GENERATOR),
+        (MANAGED_BY, generator),
         (ENV, "universal"),
         (ZONE, settings.zone.as_str()),
         (ORIGIN, "zone"),
-    ] {
-        labels.insert(label.to_owned(), value.to_owned());
-    }
-    labels
+    ]
+    .map(|(label, value)| (label.to_owned(), value.to_owned()))
+    .into()
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 //! Controllers of services: generated MeshServices, the services behind a MeshMultiZoneService, hostnames,
-//! and the status of MeshServices.
+//! the status of MeshServices, and the addresses at which other zones reach them.
 
 pub mod hostnames;
 mod label_propagation;
 pub mod mesh_services;
 pub mod multi_zone_services;
+pub(crate) mod offline_instances;
 pub mod service_status;
+pub mod zone_addresses;

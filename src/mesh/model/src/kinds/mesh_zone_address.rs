@@ -1,5 +1,7 @@
 //! MeshZoneAddress: the public address of a mesh's zone ingress.
 
+use std::net::IpAddr;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -23,18 +25,39 @@ pub struct MeshZoneAddress {
     pub port: i32,
 }
 
+impl MeshZoneAddress {
+    /// A copy with the IP addresses of its name, separated by commas. It is only for [`Self::endpoints`], and cannot be stored.
+    #[must_use]
+    pub fn resolved(&self, addresses: &[IpAddr]) -> Self {
+        Self { address: addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(","), port: self.port }
+    }
+
+    /// Its IP addresses, each with the port; none for a name that is not resolved.
+    pub fn endpoints(&self) -> impl Iterator<Item = (IpAddr, u16)> {
+        self.address.split(',').filter_map(|address| Some((address.parse().ok()?, u16::try_from(self.port).ok()?)))
+    }
+}
+
 impl SpecType for MeshZoneAddress {
     derive_schema!(MeshZoneAddress);
 
     fn check(&self, violations: &mut Violations) {
+        violations.nest("spec", self.violations());
+    }
+}
+
+impl MeshZoneAddress {
+    pub(super) fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
         if self.address.is_empty() {
-            violations.add("spec.address", MUST_NOT_BE_EMPTY);
+            violations.add("address", MUST_NOT_BE_EMPTY);
         } else if is_unspecified(&self.address) {
-            violations.add("spec.address", "must not be 0.0.0.0 or ::");
+            violations.add("address", "must not be 0.0.0.0 or ::");
         } else if !is_host(&self.address) {
-            violations.add("spec.address", "must be a valid IP address or domain name");
+            violations.add("address", "must be a valid IP address or domain name");
         }
-        rules::port(violations, "spec.port", self.port.into());
+        rules::port(&mut violations, "port", self.port.into());
+        violations
     }
 }
 

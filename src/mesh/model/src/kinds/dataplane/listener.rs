@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::kinds::mesh_zone_address::MeshZoneAddress;
 use crate::kinds::proto_json::{self, is_default, proto_enum};
 
 proto_enum! {
@@ -48,6 +49,9 @@ pub struct Listener {
     /// Whether it takes traffic.
     #[serde(skip_serializing_if = "is_default")]
     pub state: ListenerState,
+    /// Where other zones reach this zone ingress. A Universal zone publishes it as a MeshZoneAddress. Not in Kuma.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advertised: Option<MeshZoneAddress>,
 }
 
 impl Listener {

@@ -174,6 +174,12 @@ impl Networking {
                 violations.add(format!("{path}.address"), violation);
             }
             port(&mut violations, &format!("{path}.port"), listener.port);
+            if let Some(advertised) = &listener.advertised {
+                violations.nest(&format!("{path}.advertised"), advertised.violations());
+                if listener.kind != ListenerType::ZoneIngress {
+                    violations.add(format!("{path}.advertised"), "must be left out unless the type is ZoneIngress");
+                }
+            }
             if !listener.name.is_empty() && !names.insert(listener.name.clone()) {
                 let message = format!("name {:?} must be unique across inbounds and listeners", listener.name);
                 violations.add(format!("{path}.name"), message);
