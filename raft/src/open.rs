@@ -31,7 +31,7 @@ use crate::rpc::server::Listener;
 use crate::security::key_file::ClusterKeys;
 use crate::security::trust::Pki;
 use crate::settings::{Join, RaftSettings};
-use crate::storage::data_dir::{DataDir, random_id};
+use crate::storage::data_dir::{DataDir, NON_VOTING, random_id};
 use crate::storage::flusher::Flusher;
 use crate::storage::log::{LogBackend, LogStore};
 use crate::storage::snapshot::SnapshotDir;
@@ -271,6 +271,7 @@ pub(crate) struct GroupEntry {
     accepted: Option<JoinAccepted>,
     /// The certificate authority of the group to create.
     founds: Option<Pki>,
+    non_voting: bool,
 }
 
 /// Locks the directory. With a new one, decides whether to create a group or to join one.
@@ -280,7 +281,15 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
     if let Some(id) = dir.id().filter(|_| dir.expelled()) {
         return Err(OpenError::Removed { path: dir.path().to_owned(), id });
     }
-    let mut entry = GroupEntry { join: settings.join.clone(), ..GroupEntry::default() };
+    if settings.non_voting
+        && !dir.id().map_or(settings.join.is_some() && settings.peers.is_none(), |id| id & NON_VOTING != 0)
+    {
+        let what = "store.raft.nonVoting: only a replica that joins with an empty data directory can become non-voting; see \
+                    `kumactl raft add --non-voting`";
+        return Err(OpenError::Settings(what.to_owned()));
+    }
+    let mut entry =
+        GroupEntry { join: settings.join.clone(), non_voting: settings.non_voting, ..GroupEntry::default() };
     if let Some(peers) = settings.peers.as_ref().filter(|_| !dir.admitted()) {
         let secret = peers.secret.trim().to_owned();
         let derived = blocking(move || Pki::of_shared_secret(&secret).map_err(|e| OpenError::Start(e.to_string())));
@@ -328,7 +337,7 @@ pub(crate) fn read_disk(
     let id = match dir.id().or(provisional) {
         Some(id) => id,
         None => {
-            let id = random_id();
+            let id = if entry.non_voting { random_id() | NON_VOTING } else { random_id() };
             dir.initialise(id, entry.accepted.is_some())?;
             id
         }

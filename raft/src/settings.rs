@@ -73,6 +73,8 @@ pub struct RaftSettings {
     /// The group to join. Without it, a new data directory starts a new group. Ignored by members of a
     /// group.
     pub join: Option<Join>,
+    /// Join as a replica that is never promoted automatically.
+    pub non_voting: bool,
     /// Create a group with these replicas, or join them if they are in a group. Ignored by members of a
     /// group.
     pub peers: Option<Peers>,
@@ -110,6 +112,7 @@ impl RaftSettings {
             limits: GateLimits::default(),
             tls_timeout: Duration::from_secs(10),
             join: None,
+            non_voting: false,
             peers: None,
             start_check: None,
             certificate_renewal: Duration::from_secs(120 * 24 * 60 * 60),

@@ -5,6 +5,7 @@ use openraft::{Membership, ServerState};
 use crate::election::leadership::Contact;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::latency::Percentiles;
+use crate::storage::data_dir::NON_VOTING;
 
 /// The role of a replica in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +33,13 @@ pub struct Member {
     pub voter: bool,
     /// The last log entry that it is known to have. Only the leader knows this.
     pub replicated: Option<u64>,
+}
+
+impl Member {
+    /// Whether it stays a learner until an operator promotes it.
+    pub fn is_non_voting(&self) -> bool {
+        !self.voter && self.id & NON_VOTING != 0
+    }
 }
 
 /// The status of a replica.

@@ -115,6 +115,19 @@ pub(crate) async fn admit(
     Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, dataplane, token })
 }
 
+/// Admits the Envoy of an ingress to the replica on its machine. The group checks it when the replica connects.
+pub(crate) async fn admit_local(
+    shared: &Arc<SharedContext>,
+    token: Arc<PresentedToken>,
+    first: &WireRequest,
+) -> Result<Admitted, AdmissionError> {
+    let id = ProxyId::parse(first.node.as_ref().map_or("", |node| &node.id)).map_err(AdmissionError::InvalidNode)?;
+    let metadata = Arc::new(ProxyMetadata::parse(&first.metadata()?.map_or(Value::Null, Value::Object))?);
+    let slot = ConnectionSlot::take(shared, id.clone()).await.ok_or(AdmissionError::Duplicate)?;
+    let (grants, dataplane, token) = (Grants::everything(), OwnDataplane::Any, StreamToken { id, token });
+    Ok(Admitted { slot, metadata, raw_metadata: Arc::default(), grants, dataplane, token })
+}
+
 /// The account of a Pod. A token counts only if the cluster has accepted it since the Dataplane was made: a former Pod of
 /// this name may have had it.
 async fn account(

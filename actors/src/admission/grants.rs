@@ -127,7 +127,6 @@ impl Grants {
     }
 
     /// Those of a proxy that needs no credential.
-    #[cfg(test)]
     pub(crate) fn everything() -> Self {
         Self { proof: Proof::Unneeded, as_kuma: false, admitted: Arc::default() }
     }

@@ -14,7 +14,7 @@ mod service_account;
 mod stream_token;
 mod token_secrets;
 
-pub(crate) use admit::{Admitted, admit, admit_reporter, check_node};
+pub(crate) use admit::{Admitted, admit, admit_local, admit_reporter, check_node};
 pub use authenticate::Authentication;
 pub(crate) use connection_slot::ConnectionSlot;
 pub use error::{AdmissionError, RegistrationError};

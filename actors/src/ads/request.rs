@@ -35,6 +35,9 @@ pub(crate) struct WireRequest {
     response_nonce: String,
     #[prost(message, optional, tag = "7")]
     error_detail: Option<WireStatus>,
+    /// Not a field of Envoy: the report of an ingress replica, as JSON.
+    #[prost(bytes = "vec", tag = "1000")]
+    pub(crate) replica_report: Vec<u8>,
 }
 
 #[derive(Message)]
@@ -46,7 +49,7 @@ struct WireVersion {
 }
 
 /// The same for `Node`.
-#[derive(Message)]
+#[derive(Clone, Message)]
 pub(crate) struct WireNode {
     #[prost(string, tag = "1")]
     pub(crate) id: String,
@@ -63,6 +66,15 @@ struct WireStatus {
 }
 
 impl WireRequest {
+    pub(crate) fn of_replica(node: Option<WireNode>, replica_report: Vec<u8>) -> Self {
+        Self { node, replica_report, ..Self::default() }
+    }
+
+    /// Whether the proxy has resources from an earlier stream.
+    pub(crate) fn has_initial_versions(&self) -> bool {
+        !self.initial_resource_versions.is_empty()
+    }
+
     /// The metadata of its node as JSON.
     ///
     /// # Errors

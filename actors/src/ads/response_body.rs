@@ -28,6 +28,8 @@ pub(crate) fn short_status(status: Status) -> Status {
 pub(crate) enum Outgoing {
     /// A response, when it was queued, and the permit to keep until it is written.
     Response(DeltaResponse, Instant, Option<WritePermit>),
+    /// A whole gRPC message.
+    Encoded(Bytes),
     /// The end of the stream, with the reason.
     End(Status),
 }
@@ -94,6 +96,7 @@ impl Body for OutgoingBody {
                     crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
                     self.current = Some((encoder, permit));
                 }
+                Poll::Ready(Some(Outgoing::Encoded(bytes))) => return Poll::Ready(Some(Ok(Frame::data(bytes)))),
                 Poll::Ready(Some(Outgoing::End(status))) => return Poll::Ready(Some(Ok(self.end(&status)))),
                 // The actor ended without a status, so the proxy must reconnect.
                 Poll::Ready(None) => {

@@ -14,8 +14,9 @@ use tonic::server::NamedService;
 use tonic::{Status, body::Body};
 
 use super::response_body::OutgoingBody;
-use super::stream;
+use super::stream::{self, Peer};
 use crate::context::SharedContext;
+use crate::ingress_replica::{EnvoyStreams, REPLICATE, ReplicaFeed};
 
 const DELTA: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
 const STATE_OF_THE_WORLD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
@@ -28,14 +29,20 @@ const OUTGOING_LEN_MAX: usize = 8;
 #[derive(Clone)]
 pub struct AdsService {
     shared: Arc<SharedContext>,
+    /// Set in an ingress replica.
+    local: Option<EnvoyStreams>,
 }
 
 impl AdsService {
     pub(crate) fn new(shared: Arc<SharedContext>) -> Self {
-        Self { shared }
+        Self { shared, local: None }
     }
 
-    fn open<B>(&self, request: http::Request<B>) -> http::Response<Body>
+    pub(crate) fn of_replica(shared: Arc<SharedContext>, envoys: EnvoyStreams) -> Self {
+        Self { shared, local: Some(envoys) }
+    }
+
+    fn open<B>(&self, peer: Peer, request: http::Request<B>) -> http::Response<Body>
     where
         B: HttpBody<Data = bytes::Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -45,7 +52,7 @@ impl AdsService {
         let (out, responses) = mpsc::channel(OUTGOING_LEN_MAX);
         let closing = parts.extensions.get::<ConnectionDrain>().map(ConnectionDrain::begin_stream).unwrap_or_default();
         let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), closing);
-        let opened = stream::Opened { client, headers: parts.headers, requests };
+        let opened = stream::Opened { peer, client, headers: parts.headers, requests };
         self.shared.spawn(stream::serve(Arc::clone(&self.shared), opened, out));
         let mut response = http::Response::new(Body::new(body));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
@@ -78,7 +85,11 @@ where
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
         let response = match request.uri().path() {
-            DELTA => self.open(request),
+            DELTA => self.open(self.local.clone().map_or(Peer::Proxy, Peer::LocalEnvoy), request),
+            REPLICATE if self.local.is_none() => match ReplicaFeed::refusal(&self.shared) {
+                Some(status) => status.into_http(),
+                None => self.open(Peer::Replica, request),
+            },
             STATE_OF_THE_WORLD => {
                 Status::unimplemented("state-of-the-world xDS is not served, use api_type DELTA_GRPC").into_http()
             }

@@ -12,18 +12,46 @@ use tracing::{info, warn};
 use super::request::WireRequest;
 use super::request_reader::RequestReader;
 use super::response_body::{Outgoing, OutgoingSender, short_status};
-use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit};
+use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit, admit_local};
 use crate::context::SharedContext;
-use crate::dataplane::DataplaneActor;
+use crate::dataplane::{DataplaneActor, Delivery};
+use crate::ingress_replica::{EnvoyStream, EnvoyStreams, ReplicaFeed};
 use crate::proxy_id::ProxyId;
+use crate::token_status::record_refusal;
 
 /// Maximum size of a request in bytes: enough for the initial versions of 50,000 resources.
 const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
+/// Who has opened a stream.
+pub(super) enum Peer {
+    Proxy,
+    /// An ingress replica, for its proxy.
+    Replica,
+    /// The Envoy of the ingress whose replica this process is.
+    LocalEnvoy(EnvoyStreams),
+}
+
+impl Peer {
+    fn delivery(self, shared: &SharedContext, id: &ProxyId, first: &WireRequest, out: &OutgoingSender) -> Delivery {
+        match self {
+            Self::Proxy => Delivery::Direct,
+            Self::Replica => {
+                Delivery::ToReplica(Box::new(ReplicaFeed::start(shared, Arc::clone(&id.name), out.clone())))
+            }
+            Self::LocalEnvoy(envoys) => {
+                let (reports, progress) = tokio::sync::watch::channel(Default::default());
+                envoys.send_replace(Some(EnvoyStream { node: first.node.clone(), progress }));
+                Delivery::FromReplica(reports)
+            }
+        }
+    }
+}
+
 /// A stream that has sent its headers.
 pub(super) struct Opened<B> {
+    pub(super) peer: Peer,
     pub(super) client: Client,
     pub(super) headers: HeaderMap,
     /// The body with its requests. Nothing of it was read.
@@ -42,7 +70,7 @@ where
     B: HttpBody<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let Opened { client, headers, requests } = opened;
+    let Opened { peer, client, headers, requests } = opened;
     let presented = match PresentedToken::of(&headers, Timestamp::now()) {
         Ok(presented) => presented,
         Err(error) => return refuse(&out, "", error).await,
@@ -62,13 +90,23 @@ where
         Some(Ok(None)) | None => return,
         Some(Err(status)) => return end(&out, status).await,
     };
-    match admit(&shared, presented, &first, &token, out.closed()).await {
-        Ok(admitted) => {
+    let admitted = match peer {
+        Peer::Proxy | Peer::Replica => admit(&shared, Arc::clone(&presented), &first, &token, out.closed()).await,
+        Peer::LocalEnvoy(_) => admit_local(&shared, Arc::clone(&presented), &first).await,
+    };
+    match admitted {
+        Ok(mut admitted) => {
+            admitted.slot.departure.peer = Some(client.address());
             let counted = StreamCounts { _token: token, _authenticated: client.authenticated_stream() };
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
-            DataplaneActor::start(&shared, admitted, first, requests, out, counted);
+            let delivery = peer.delivery(&shared, &admitted.slot.id, &first, &out);
+            DataplaneActor::start(&shared, admitted, first, requests, out, counted, delivery);
         }
-        Err(error) => refuse(&out, first.node.as_ref().map_or("", |node| &node.id), error).await,
+        Err(error) => {
+            let node = first.node.as_ref().map_or("", |node| &node.id);
+            record_refusal(&shared, &presented, node, &error);
+            refuse(&out, node, error).await;
+        }
     }
 }
 

@@ -4,7 +4,9 @@
 mod busy_addresses;
 mod certificates;
 mod rejections;
+mod replica;
 mod responses;
+mod startup;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -23,6 +25,8 @@ use xds::{ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, Reso
 
 use busy_addresses::AddressRetries;
 use certificates::Readiness;
+pub(crate) use replica::Delivery;
+use startup::Startup;
 
 use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
@@ -34,6 +38,7 @@ use crate::ads::request::{WireRequest, delta_request};
 use crate::ads::request_reader::RequestReader;
 use crate::ads::response_body::{Outgoing, OutgoingSender, short_status};
 use crate::context::SharedContext;
+use crate::health::is_end_of_file;
 use crate::identities::{AdminCertificate, CertificateState};
 use crate::insights::StreamInsight;
 use crate::mesh::publisher::PublishedView;
@@ -48,6 +53,7 @@ struct Ended(Status);
 pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,
     session: Session,
+    delivery: Delivery,
     /// Ends the session's wait for clusters that warm.
     warming_timer: Option<SpawnHandle>,
     /// Whether it is in the queue for a permit to send large responses.
@@ -66,6 +72,7 @@ pub(crate) struct DataplaneActor {
     /// What was last reported as not applied.
     unapplied: Option<Box<[Unapplied]>>,
     readiness: Readiness,
+    startup: Startup,
     identity: CertificateState,
     admin: AdminCertificate,
     log: ExchangeLog,
@@ -94,8 +101,11 @@ impl DataplaneActor {
         requests: RequestReader,
         out: OutgoingSender,
         counted: StreamCounts,
+        delivery: Delivery,
     ) {
         let actor_shared = Arc::clone(shared);
+        let is_replica = matches!(delivery, Delivery::ToReplica(_));
+        let is_resumed = is_replica || first.has_initial_versions();
         shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
             // First, so that a token that was revoked just now gets nothing.
             ctx.add_stream(WhenWoken::new(once(ended(Arc::clone(&actor_shared), admitted.token.clone()))));
@@ -103,25 +113,32 @@ impl DataplaneActor {
             ctx.add_stream(WhenWoken::new(once(futures::future::ready(Ok(first))).chain(requests)));
             ctx.add_stream(WhenWoken::new(WatchStream::new(admitted.slot.offers.clone()).map(Offered)));
             metrics::gauge!(crate::metrics::STREAMS_ACTIVE).increment(1.0);
-            actor_shared.insights.connected(StreamInsight::open(&actor_shared.settings, &admitted, Timestamp::now()));
+            actor_shared.insights.connected(StreamInsight::open(
+                &actor_shared.settings,
+                &admitted,
+                is_resumed,
+                Timestamp::now(),
+            ));
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
             Self {
                 shared: actor_shared,
                 session: Session::new(),
+                delivery,
                 warming_timer: None,
                 awaits_write_permit: false,
                 address_retries: AddressRetries::default(),
                 out,
                 inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
                 cache: ProxyCache::default(),
-                exclusions,
+                exclusions: if is_replica { ExcludedPolicies::default() } else { exclusions },
                 token_hash,
                 admin: AdminCertificate::default(),
                 newest: None,
                 offered: None,
                 unapplied: None,
                 readiness: Readiness::Uncertified,
+                startup: Startup::Waiting,
                 identity: CertificateState::default(),
                 log: ExchangeLog::default(),
                 answered: None,
@@ -153,7 +170,11 @@ impl DataplaneActor {
         }
         let Some(published) = self.newest.clone().filter(|published| self.may_use(published)) else { return };
         let started = Instant::now();
-        let former_identity = std::mem::replace(&mut self.inputs.identity, self.identity.workload().cloned());
+        let mut identity = self.identity.workload().cloned();
+        if let Some(expected) = published.expected.clone() {
+            (identity, self.inputs.admin) = (expected.identity, expected.admin);
+        }
+        let former_identity = std::mem::replace(&mut self.inputs.identity, identity);
         match self.exclusions.generate(&published.view, &self.inputs, &mut self.cache) {
             Some(config) => {
                 crate::metrics::GENERATION.record(started.elapsed().as_secs_f64());
@@ -163,11 +184,17 @@ impl DataplaneActor {
                 }
                 self.propagation_timer.made(&published, started);
                 self.offered = Some((published.number, Arc::clone(&config)));
-                self.session.offer(published.revision.0, Arc::clone(&config));
+                // A revision counts as answered only with the certificate that it needs: the old CA is removed after that.
+                let revision = self.offered_revision().filter(|_| self.identity.waits_for_issuer());
+                let revision = revision.unwrap_or(published.revision.0);
+                self.deliver(&published, revision, &config);
                 self.report_unapplied(&config.unapplied);
             }
             None => {
                 self.inputs.identity = former_identity;
+                if let Delivery::ToReplica(feed) = &mut self.delivery {
+                    feed.offer(&published.view, published.revision.0, &self.inputs, None);
+                }
                 self.close_to_callers(published.revision);
             }
         }
@@ -201,7 +228,8 @@ impl DataplaneActor {
         {
             tracing::warn!(proxy = %self.slot.id, "{}", new.message);
         }
-        let all = || unapplied.iter().chain(&of_certificate).chain(&of_memory);
+        let of_replica = self.replica_problem().map(|why| Unapplied::new(&key, UnappliedReason::ReplicaDegraded, why));
+        let all = || unapplied.iter().chain(&of_replica).chain(&of_certificate).chain(&of_memory);
         if !self.unapplied.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
             let unapplied: Box<[_]> = all().cloned().collect();
             self.slot.publisher().unapplied(&self.slot, &unapplied);
@@ -223,7 +251,7 @@ impl DataplaneActor {
     /// Reports the answered revision to the publisher, and message counts to the insight.
     fn report(&mut self) {
         self.shared.insights.exchanged(self.slot.stream, self.log);
-        let (answered, rejections) = (self.session.answered(), self.rejections.news());
+        let (answered, rejections) = self.collect_answers();
         if answered == self.answered && rejections.is_none() {
             return;
         }
@@ -237,6 +265,9 @@ impl DataplaneActor {
     fn receive(&mut self, request: WireRequest, ctx: &mut Context<Self>) {
         if let Err(refusal) = check_node(&self.slot.id, &request) {
             return self.end(refusal.into(), ctx);
+        }
+        if let Delivery::ToReplica(_) = self.delivery {
+            return self.receive_report(&request.replica_report, ctx);
         }
         let Some(mut request) = delta_request(request) else { return };
         // Envoy's error message can quote a Secret, and everybody can read the message.
@@ -276,6 +307,7 @@ impl DataplaneActor {
 
 /// Waits until the token no longer counts, or the control plane shuts down.
 async fn ended(shared: Arc<SharedContext>, token: StreamToken) -> Ended {
+    let _tracked = token.track_expiry(&shared);
     let error = shared.draining.run_until_cancelled(token.end(&shared)).await;
     Ended(error.map_or_else(|| Status::unavailable("the control plane is shutting down"), Status::from))
 }
@@ -298,11 +330,15 @@ impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
     fn handle(&mut self, request: Result<WireRequest, Status>, ctx: &mut Self::Context) {
         match request {
             Ok(request) => self.receive(request, ctx),
-            Err(status) => self.end(status, ctx),
+            Err(status) => {
+                self.slot.departure.is_closed_by_peer = is_end_of_file(&status);
+                self.end(status, ctx);
+            }
         }
     }
 
     fn finished(&mut self, ctx: &mut Self::Context) {
+        self.slot.departure.is_closed_by_peer |= ctx.state().alive();
         ctx.stop();
     }
 }

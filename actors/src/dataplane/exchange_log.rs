@@ -6,9 +6,10 @@ use xds::ResourceType;
 use xds::session::RequestKind;
 
 /// Message counts of one stream, by type.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct ExchangeLog {
     stats: [DiscoveryServiceStats; ResourceType::ALL.len()],
+    #[serde(skip)]
     last: Option<Timestamp>,
 }
 
@@ -27,6 +28,18 @@ impl ExchangeLog {
             RequestKind::Subscription | RequestKind::Stale => return,
         }
         self.last = Some(now);
+    }
+
+    /// Takes the counts that an ingress replica reports. They stop at 2^32, so that no sum of them overflows.
+    pub(crate) fn take_counts(&mut self, reported: &Self, now: Timestamp) {
+        let mut stats = reported.stats;
+        let counts = stats
+            .iter_mut()
+            .flat_map(|it| [&mut it.responses_sent, &mut it.responses_acknowledged, &mut it.responses_rejected]);
+        counts.for_each(|count| *count = (*count).min(1 << 32));
+        if stats != self.stats {
+            *self = Self { stats, last: Some(now) };
+        }
     }
 
     /// Number of NACKs.

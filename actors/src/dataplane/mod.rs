@@ -7,5 +7,5 @@ mod nacks;
 mod propagation_timer;
 mod self_check;
 
-pub(crate) use actor::DataplaneActor;
+pub(crate) use actor::{DataplaneActor, Delivery};
 pub(crate) use exchange_log::ExchangeLog;

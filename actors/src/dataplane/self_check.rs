@@ -97,6 +97,7 @@ mod tests {
         let (former, config) = (Arc::new(ProxyConfig::default()), with_other(&ProxyConfig::default()));
         let published = |number: u64, touched: Touched| PublishedView {
             unapplied: Default::default(),
+            expected: None,
             view: Arc::new(view()),
             with_host_names: Default::default(),
             rebuilt: None,

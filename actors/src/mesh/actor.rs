@@ -108,6 +108,7 @@ impl MeshActor {
             identity_epoch: self.identity_epoch,
             folded_at: Instant::now(),
             unapplied: Default::default(),
+            expected: None,
             propagation: metrics::histogram!(crate::metrics::PROPAGATION, "kind" => folded.kind),
         });
         let touched = self.publisher.publish(&published, &folded.changes);

@@ -39,6 +39,8 @@ pub(crate) struct PublishedView {
     pub(crate) propagation: metrics::Histogram,
     /// Computed on first use.
     pub(crate) unapplied: OnceLock<Vec<Unapplied>>,
+    /// Only set in an ingress replica.
+    pub(crate) expected: Option<crate::ingress_replica::Expected>,
 }
 
 impl PublishedView {

@@ -20,7 +20,7 @@ use crate::world::{Proxy, World, dataplane_document, dataplane_spec, settings};
 const PAYMENTS: &[(&str, &str)] = &[("kuma.io/workload", "payments"), ("app", "payments")];
 
 /// Stores a ready MeshIdentity with its CA. Its proxies are served although no controller runs.
-async fn put_ready(world: &World, name: &str, mut spec: Value) {
+pub(crate) async fn put_ready(world: &World, name: &str, mut spec: Value) {
     let ca = generate_authority(CertificateSubject::TrustDomain("example.org"), model::Timestamp::now()).unwrap();
     let inline = |pem: &str| json!({"type": "InsecureInline", "insecureInline": {"value": pem}});
     let ca = json!({"certificate": inline(&ca.certificate_pem), "privateKey": inline(&ca.key_pem)});
@@ -32,7 +32,7 @@ async fn put_ready(world: &World, name: &str, mut spec: Value) {
     world.store.commit(Txn::new().put_with(put)).await.unwrap();
 }
 
-fn identity(selector: Value, spiffe_id: Value) -> Value {
+pub(crate) fn identity(selector: Value, spiffe_id: Value) -> Value {
     let bundled = json!({"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}});
     json!({"selector": {"dataplane": {"matchLabels": selector}}, "spiffeID": spiffe_id,
         "provider": {"type": "Bundled", "bundled": bundled}})

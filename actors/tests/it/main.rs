@@ -7,6 +7,7 @@ mod admission;
 mod grants;
 mod health;
 mod identity;
+mod ingress_replica;
 mod own_dataplane;
 mod propagation;
 mod rejections;

@@ -9,14 +9,14 @@ use serde_json::json;
 use crate::world::{Proxy, World};
 
 /// A patch that adds a cluster whose type is beyond a simulated proxy.
-async fn put_patch(world: &World, cluster: &str) {
+pub(crate) async fn put_patch(world: &World, cluster: &str) {
     let value = json!({"name": cluster, "type": "STATIC", "connectTimeout": "1s"}).to_string();
     let spec = json!({"default": {"appendModifications": [{"cluster": {"operation": "Add", "value": value}}]}});
     world.put(MESH_PROXY_PATCH, "patch", spec).await;
 }
 
 /// Refuses every response that has the cluster, until `count` were refused that had no other; accepts the others.
-async fn refuse(proxy: &mut Proxy, cluster: &str, count: usize) {
+pub(crate) async fn refuse(proxy: &mut Proxy, cluster: &str, count: usize) {
     let mut refused = 0;
     while refused < count {
         let response = proxy.next().await;
@@ -32,7 +32,7 @@ fn refused(control_plane: &actors::ControlPlane) -> Arc<[RejectedResource]> {
     proxies.first().map_or_else(Arc::default, |proxy| Arc::clone(&proxy.rejections))
 }
 
-fn is_traced_to_the_patch(control_plane: &actors::ControlPlane) -> bool {
+pub(crate) fn is_traced_to_the_patch(control_plane: &actors::ControlPlane) -> bool {
     let refused = refused(control_plane);
     let causes: Vec<_> = refused.iter().flat_map(|refused| refused.causes.iter()).collect();
     matches!(&causes[..], [key] if key.kind == MESH_PROXY_PATCH && &*key.name == "patch")

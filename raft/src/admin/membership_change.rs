@@ -12,6 +12,7 @@ use crate::RaftStore;
 use crate::format::raft_types::{Replica, ReplicaId};
 use crate::rpc::client::CallError;
 use crate::rpc::message::{Change, Reply, Request};
+use crate::storage::data_dir::NON_VOTING;
 
 /// Learners become voters automatically up to this number.
 const VOTERS_MAX: usize = 5;
@@ -44,7 +45,7 @@ pub enum ChangeError {
 }
 
 impl RaftStore {
-    /// Makes a learner a voter, also beyond the number at which that happens automatically.
+    /// Makes a learner a voter, also one that would not become a voter automatically.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -246,7 +247,10 @@ impl RaftStore {
                     let matched = now.replication.as_ref().and_then(|r| r.get(id).copied().flatten());
                     matched.is_some_and(|m| m.index + PROMOTION_LAG_MAX >= last)
                 };
-                let learner = group.nodes().map(|(id, _)| *id).find(|id| !voters.contains(id) && is_close(id));
+                let learner = group
+                    .nodes()
+                    .map(|(id, _)| *id)
+                    .find(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id));
                 learner.filter(|_| voters.len() < VOTERS_MAX)
             };
             if let Some(id) = ready {

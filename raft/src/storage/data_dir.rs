@@ -28,6 +28,9 @@ use crate::storage::fs::{invalid, write_private};
 /// Ids stay below 2^53, so that every JSON parser can represent them.
 const ID_BITS: u32 = 48;
 
+/// Set in the id of a replica that has joined as non-voting. So every leader knows it from the membership alone.
+pub(crate) const NON_VOTING: ReplicaId = 1 << ID_BITS;
+
 /// How long to wait for another process that is just stopping.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 

@@ -238,3 +238,18 @@ async fn messages_are_not_answered_on_the_threads_of_raft() {
     of_api.shutdown_background();
     assert_eq!(said[0].answer, Ok("api".into()));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_non_voting_replica_is_promoted_only_on_request() {
+    let (mut group, dir) = (Group::of(1).await, TempDir::new().unwrap());
+    let founding = RaftSettings { non_voting: true, ..listening(dir.path()) };
+    assert!(matches!(RaftStore::open(founding.clone()).await, Err(OpenError::Settings(_))));
+    let reader = RaftStore::open(RaftSettings { join: Some(group.invitation()), ..founding }).await.unwrap();
+    let (id, later) = (reader.status().id, group.join().await);
+    until(&reader, |status| status.members.iter().any(|member| member.id == later && member.voter)).await;
+    let written = surely(&reader, put(config("c"), number(1))).await;
+    applied(&reader, written.revision).await;
+    assert!(reader.status().members.iter().all(|member| member.is_non_voting() == (member.id == id)));
+    reader.promote(id).await.unwrap();
+    until(&reader, |status| status.members.iter().all(|member| member.voter)).await;
+}

@@ -44,6 +44,7 @@ impl DataplaneActor {
         }
         self.limit_wait_for_clusters(ctx);
         self.report();
+        self.report_presence(ctx);
     }
 
     /// The next response. For a large one it takes a permit, or joins the queue for one.

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::fs::File;
 use tokio::io::AsyncReadExt;
 
+use super::ingress_replicas::{self, IngressReplicaStatus};
 use crate::replicas::replica_admin::{Group, GroupChange, GroupError, ReplicaVitals};
 use crate::request::body::Takes;
 use crate::request::call::Call;
@@ -51,7 +52,16 @@ fn group(call: &Call) -> Result<Arc<dyn Group>, Problem> {
 }
 
 async fn status(call: Call) -> Answer {
-    Ok(json::response(&group(&call)?.status()))
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Body<'a> {
+        #[serde(flatten)]
+        group: super::replica_admin::GroupStatus,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        ingress_replicas: Vec<IngressReplicaStatus<'a>>,
+    }
+    let state = call.api.store.snapshot();
+    Ok(json::response(&Body { group: group(&call)?.status(), ingress_replicas: ingress_replicas::list(&state) }))
 }
 
 async fn join_token(call: Call) -> Answer {

@@ -37,6 +37,14 @@ pub(crate) struct LogFlags {
 pub(crate) enum Command {
     /// Run the control plane.
     Run(RunFlags),
+    /// Join a global control plane as a zone, and run the control plane. Afterwards, `run` is enough.
+    Join {
+        /// The token from `kumactl generate join-token --zone NAME` (multizone.zone.joinToken).
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        token: String,
+        #[command(flatten)]
+        flags: RunFlags,
+    },
     /// Upgrade or downgrade the schema of the store.
     Migrate {
         #[command(subcommand)]
@@ -46,6 +54,9 @@ pub(crate) enum Command {
     Restore(RestoreFlags),
     /// Continue with the last replica of a lost group. Stop the control plane first.
     Recover(RecoverFlags),
+    /// Run the replica of a zone ingress. `kuma-dp run --replica` starts it.
+    #[command(hide = true)]
+    IngressReplica(IngressReplicaFlags),
     /// Print the version.
     Version {
         /// Print version, commit and build date.
@@ -69,6 +80,21 @@ pub(crate) struct RunFlags {
     /// Address (host:port) of a replica of the group to join; repeat for more replicas (store.raft.join).
     #[arg(long)]
     pub(crate) join: Vec<String>,
+}
+
+/// Apart from the directory, these are the settings of `kuma-dp`.
+#[derive(Debug, Args)]
+pub(crate) struct IngressReplicaFlags {
+    #[arg(long)]
+    pub(crate) data_dir: PathBuf,
+    #[arg(long)]
+    pub(crate) cp_address: failover::AddressList,
+    #[arg(long)]
+    pub(crate) ca_cert_file: Option<PathBuf>,
+    #[arg(long)]
+    pub(crate) token_file: Option<PathBuf>,
+    #[arg(long)]
+    pub(crate) skip_verify: bool,
 }
 
 #[derive(Debug, Args)]

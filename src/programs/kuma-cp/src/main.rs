@@ -45,9 +45,11 @@ fn main() -> ExitCode {
 }
 
 fn execute(cli: Cli) -> Result<()> {
+    let join_token = if let Command::Join { token, .. } = &cli.command { Some(token.clone()) } else { None };
     let load = |file: Option<&Path>, join: &[String]| {
         settings::load(file, &|name| match name {
             "KUMA_STORE_RAFT_JOIN" if !join.is_empty() => Some(join.join(",")),
+            "KUMA_MULTIZONE_ZONE_JOIN_TOKEN" if join_token.is_some() => join_token.clone(),
             _ => std::env::var(name).ok(),
         })
     };
@@ -56,13 +58,17 @@ fn execute(cli: Cli) -> Result<()> {
         Command::Migrate { direction: Migration::Up(flag) | Migration::Down(flag) } => {
             migrate(&load(flag.config_file.as_deref(), &[])?);
         }
-        Command::Run(flags) => {
+        Command::Run(flags) | Command::Join { flags, .. } => {
             let log_levels = log::start(&cli.log)?;
             for warning in ::settings::unknown_variables() {
                 tracing::warn!("{warning}");
             }
             let loaded = load(flags.config.config_file.as_deref(), &flags.join)?;
             runtime()?.block_on(run::run(loaded, log_levels))?;
+        }
+        Command::IngressReplica(flags) => {
+            log::start(&cli.log)?;
+            runtime()?.block_on(replica::ingress::run(flags))?;
         }
         Command::Restore(flags) => {
             let loaded = load(flags.config.config_file.as_deref(), &[])?;

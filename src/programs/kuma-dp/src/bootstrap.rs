@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use identity::client_tls::{Trust, client_config};
+use failover::Connector;
+use reqwest::{Method, RequestBuilder};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
+use crate::control_plane::{connector, explain};
+use crate::log::RepeatFilter;
 use crate::settings::{ControlPlane, Settings};
 
 /// How long one attempt may take.
@@ -63,7 +66,7 @@ pub(crate) struct Request {
     pub(crate) spire_resources: Value,
 }
 
-/// The features that kuma-dp announces, in Kuma's order. The last one is not Kuma's. Only control planes
+/// The features that kuma-dp announces, in Kuma's order. The last three are not Kuma's. Only control planes
 /// before Kuma 3.0 read those that are always on.
 pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
     let runtime = &settings.dataplane_runtime;
@@ -76,6 +79,7 @@ pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
         ("feature-strict-inbound-ports", true),
         ("feature-reuse-port", true),
         ("feature-drop-empty-tags", true),
+        ("feature-ca-updates", true),
         ("feature-connection-limit", settings.connection_limit().is_some()),
     ]
     .into_iter()
@@ -84,7 +88,7 @@ pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
 }
 
 /// What came back.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Bootstrap {
     /// Envoy's bootstrap.
     pub(crate) value: Value,
@@ -127,20 +131,20 @@ enum Failure {
 /// A final refusal, or the last error when a configured time is over.
 pub(crate) async fn fetch(settings: &Settings, request: impl AsyncFn() -> Result<Request>) -> Result<Bootstrap> {
     let control_plane = &settings.control_plane;
-    let url = endpoint(&control_plane.url, "/bootstrap")?;
-    retry(control_plane, async || {
+    retry(control_plane, async |number| {
         let request = request().await.map_err(Failure::Final)?;
-        let client = client(control_plane, &request.ca_cert).map_err(Failure::Final)?;
-        attempt(&client, &url, &request).await
+        let connector = connector(control_plane, &request.ca_cert).map_err(Failure::Final)?;
+        attempt(&connector.for_attempt(number), &request).await
     })
     .await
     .context("Failed to fetch Envoy bootstrap config.")
 }
 
-async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn() -> Result<T, Failure>) -> Result<T> {
-    let (url, limit, started) = (&control_plane.url, control_plane.retry_max_duration, Instant::now());
+async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> Result<T, Failure>) -> Result<T> {
+    let (mut logged, mut number) = (RepeatFilter::default(), 0);
+    let (limit, started) = (control_plane.retry_max_duration, Instant::now());
     loop {
-        let failure = match attempt().await {
+        let failure = match attempt(number).await {
             Ok(answer) => return Ok(answer),
             Err(Failure::Final(error)) => return Err(error),
             Err(Failure::Passing(error)) => error,
@@ -150,45 +154,20 @@ async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn() -> Resul
             return Err(failure);
         }
         let wait = control_plane.retry_backoff.min(left);
-        tracing::info!(%url, error = format!("{failure:#}"), retry_in = ?wait, "could not fetch bootstrap configuration");
+        let why = format!("{failure:#}");
+        if logged.allows(&why) {
+            tracing::warn!(retry_every = ?wait, "could not fetch bootstrap configuration: {why}");
+        }
+        number += 1;
         tokio::time::sleep(wait).await;
     }
 }
 
-/// A client that trusts `ca_cert`, or the authorities of the system if that is empty.
-pub(crate) fn client(control_plane: &ControlPlane, ca_cert: &str) -> Result<reqwest::Client> {
-    let trust = if control_plane.tls_skip_verify {
-        Some(Trust::InsecureSkipVerify)
-    } else if ca_cert.is_empty() {
-        None
-    } else {
-        Some(Trust::Pem(ca_cert.to_owned()))
-    };
-    let builder = match trust {
-        Some(trust) => reqwest::Client::builder().tls_backend_preconfigured(client_config(&trust, None)?),
-        None => crate::http::client_builder(),
-    };
-    let mut builder = builder.timeout(ATTEMPT_TIMEOUT);
-    if control_plane.url.starts_with("https") {
-        builder = builder.no_proxy();
-    }
-    builder.build().context("could not make an HTTP client")
-}
-
-/// The control plane's address with another path.
-pub(crate) fn endpoint(address: &str, path: &str) -> Result<reqwest::Url> {
-    let mut url = reqwest::Url::parse(address).with_context(|| format!("invalid control plane address {address:?}"))?;
-    if !matches!(url.scheme(), "http" | "https") {
-        bail!("unsupported URL scheme {:?}, must be http or https", url.scheme());
-    }
-    url.set_path(path);
-    Ok(url)
-}
-
-async fn attempt(client: &reqwest::Client, url: &reqwest::Url, request: &Request) -> Result<Bootstrap, Failure> {
+async fn attempt(connector: &Connector, request: &Request) -> Result<Bootstrap, Failure> {
     let passing = |e: reqwest::Error| Failure::Passing(anyhow!(e));
-    let sent = client.post(url.clone()).header("accept", "application/json").json(request).send().await;
-    let response = sent.map_err(passing)?;
+    let build = |post: RequestBuilder| post.header("accept", "application/json").json(request).timeout(ATTEMPT_TIMEOUT);
+    let response =
+        connector.send(Method::POST, "/bootstrap", build).await.map_err(explain).map_err(Failure::Passing)?;
     let status = response.status();
     let body = response.bytes().await.map_err(passing)?;
     if status.as_u16() == 200 {
@@ -260,7 +239,8 @@ mod tests {
                 "feature-bind-outbounds",
                 "feature-strict-inbound-ports",
                 "feature-reuse-port",
-                "feature-drop-empty-tags"
+                "feature-drop-empty-tags",
+                "feature-ca-updates"
             ]
         );
     }
@@ -268,7 +248,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_wait_for_a_control_plane_ends_only_with_a_configured_limit() {
         let back_at = Instant::now() + Duration::from_hours(24);
-        let attempt = async || if Instant::now() < back_at { Err(Failure::Passing(anyhow!("down"))) } else { Ok(()) };
+        let attempt = async |_| if Instant::now() < back_at { Err(Failure::Passing(anyhow!("down"))) } else { Ok(()) };
         let default = Settings::default().control_plane;
         let limited = ControlPlane { retry_max_duration: Duration::from_mins(5), ..default.clone() };
         assert_eq!(retry(&limited, attempt).await.unwrap_err().to_string(), "down");
@@ -292,12 +272,5 @@ mod tests {
             reconnect_soon(&mut bootstrap);
             assert_eq!(bootstrap, with(expected));
         }
-    }
-
-    #[test]
-    fn the_path_of_the_address_is_replaced() {
-        assert_eq!(endpoint("https://cp:5678/some/path", "/bootstrap").unwrap().as_str(), "https://cp:5678/bootstrap");
-        let error = endpoint("ftp://cp", "/").unwrap_err().to_string();
-        assert_eq!(error, "unsupported URL scheme \"ftp\", must be http or https");
     }
 }

@@ -8,14 +8,19 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use model::kinds::references::without_private_keys;
 use serde_json::{Map, json};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::bootstrap::{self, Bootstrap, Request};
+use crate::control_plane::{CaRotation, CaVersionHandler, ConnectionMonitor, ProxyClient, StopNotice, ads_cluster};
 use crate::credentials::{CredentialSources, EnvoySecrets};
 use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
 use crate::dynamic_config::{Fetcher, Handler};
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::envoy::process::Invocation;
+use crate::envoy::replica::{self, LocalReplica};
+use crate::envoy::stream_log::StreamLog;
 use crate::envoy::{binary, connection_limit, workers};
 use crate::health::probes::{self, Probes};
 use crate::health::readiness::{self, Readiness};
@@ -25,7 +30,6 @@ use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
-use crate::stop_notice::StopNotice;
 use crate::{access_log, version};
 
 /// How long Envoy's admin interface may take.
@@ -92,6 +96,9 @@ fn settle(flags: RunFlags, log_level: &str, open_files: Option<u64>) -> Result<S
     Ok(settings)
 }
 
+/// The running DNS server.
+type DnsTask = AbortOnDropHandle<Result<()>>;
+
 /// A proxy that is ready to be started.
 struct Proxy {
     settings: Settings,
@@ -104,13 +111,16 @@ struct Proxy {
     envoy: PathBuf,
     bootstrap: Bootstrap,
     secrets: EnvoySecrets,
-    dns: Option<(DnsServer, SharedRecords)>,
+    replica: Option<LocalReplica>,
+    dns: Option<(DnsTask, SharedRecords)>,
+    client: ProxyClient,
     own_metrics: OwnMetrics,
     /// `None` when the operator has stored the Dataplane.
     stop_notice: Option<StopNotice>,
 }
 
 async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
+    let has_replica = flags.replica;
     let mut settings = settle(flags, log_level, server::limits::raise_open_files())?;
     tracing::info!(settings = %serde_json::to_string(&settings)?, "effective configuration");
     let resource = dataplane::load(&settings)?;
@@ -118,24 +128,29 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
         settings.dataplane.mesh.clone_from(&resource.mesh);
         settings.dataplane.name.clone_from(&resource.name);
     }
-    let work_dir = WorkDir::open(&settings.dataplane_runtime.work_dir)?;
+    if has_replica && settings.dataplane_runtime.work_dir.is_empty() {
+        settings.dataplane_runtime.work_dir = replica::default_work_dir(&settings)?;
+    }
+    let work_dir = WorkDir::open(&settings.dataplane_runtime.work_dir).context("--work-dir")?;
     let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
     let credentials = CredentialSources::open(&settings, work_dir.path()).await?;
     let own_metrics = OwnMetrics::install()?;
-    // Ports are bound before the control plane is asked, so that a clash is told at once.
-    let dns = if settings.dns.enabled { Some(bind_dns(&settings)?) } else { None };
-    let mut bootstrap = bootstrap::fetch(&settings, async || {
-        request(&settings, resource.as_ref(), &credentials, work_dir.path(), &envoy).await
-    })
-    .await?;
+    // The queries of the machine may be redirected here already, so DNS must not wait for a control plane.
+    let dns = if settings.dns.enabled { Some(start_dns(&settings)?) } else { None };
+    let replica =
+        has_replica.then(|| LocalReplica::prepare(&settings, &credentials, work_dir.path(), log_level)).transpose()?;
+    let request = async || request(&settings, resource.as_ref(), &credentials, work_dir.path(), &envoy).await;
+    let fetch = Box::pin(bootstrap::fetch(&settings, &request));
+    let mut bootstrap = match &replica {
+        Some(replica) => replica.bootstrap(&request().await?, fetch).await?,
+        None => fetch.await?,
+    };
     if let Some(limit) = settings.connection_limit() {
         connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
     }
-    let secrets = if binary::version(&envoy).await?.is_outdated() {
-        tracing::warn!("with this version of Envoy, a changed token or CA file needs a restart: upgrade Envoy");
-        EnvoySecrets::default()
-    } else {
-        EnvoySecrets::install(&mut bootstrap.value, &credentials, work_dir.path()).await?
+    let secrets = match replica {
+        Some(_) => EnvoySecrets::default(),
+        None => connect_directly(&mut bootstrap, &settings, &credentials, work_dir.path(), &envoy).await?,
     };
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
@@ -145,8 +160,8 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
         settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
     // A Dataplane that only the control plane has may want redirection.
     let has_transparent_proxy = is_redirected || resource.is_none();
-    let stop_notice =
-        resource.map(|resource| StopNotice::new(&settings, credentials, &resource.agent_id)).transpose()?;
+    let client = ProxyClient::new(&settings, credentials);
+    let stop_notice = resource.map(|resource| StopNotice::new(client.clone(), resource.agent_id));
     Ok(Proxy {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
@@ -157,18 +172,40 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
         envoy,
         bootstrap,
         secrets,
+        replica,
         dns,
+        client,
         own_metrics,
         stop_notice,
     })
 }
 
-fn bind_dns(settings: &Settings) -> Result<(DnsServer, SharedRecords)> {
+/// Gives Envoy all addresses of the control plane, and credentials that it reloads.
+async fn connect_directly(
+    bootstrap: &mut Bootstrap,
+    settings: &Settings,
+    credentials: &CredentialSources,
+    work_dir: &Path,
+    envoy: &Path,
+) -> Result<EnvoySecrets> {
+    let is_outdated = binary::version(envoy).await?.is_outdated();
+    ads_cluster::add_failover(&mut bootstrap.value, &settings.control_plane, is_outdated)?;
+    let secrets = if is_outdated {
+        tracing::warn!("with this version of Envoy, a changed token or CA file needs a restart: upgrade Envoy");
+        EnvoySecrets::default()
+    } else {
+        EnvoySecrets::install(&mut bootstrap.value, credentials, work_dir).await?
+    };
+    Ok(secrets)
+}
+
+fn start_dns(settings: &Settings) -> Result<(DnsTask, SharedRecords)> {
     let port = u16::try_from(settings.dns.proxy_port).context("--dns-proxy-port")?;
     let addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
     let records = SharedRecords::default();
     let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF)?;
-    Ok((DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?, records))
+    let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?;
+    Ok((AbortOnDropHandle::new(tokio::spawn(server.run(CancellationToken::new()))), records))
 }
 
 async fn request(
@@ -196,7 +233,9 @@ async fn request(
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
     }
-    let token_path = credentials.token_file.as_ref().map(|file| file.path().display().to_string());
+    // With the path, a control plane may choose Google's gRPC client for Envoy, which takes only one address.
+    let token_file = credentials.token_file.as_ref().filter(|_| !settings.control_plane.url.contains(','));
+    let token_path = token_file.map(|file| file.path().display().to_string());
     Ok(Request {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
@@ -237,7 +276,8 @@ impl Proxy {
         let Self { dns, stop_notice, secrets, .. } = self;
         components.add("envoy-secrets", secrets.run(components.stop_token()));
         if let Some((server, _)) = dns {
-            components.add("dns-server", server.run(components.stop_token()));
+            let stop = components.stop_token();
+            components.add("dns-server", async move { stop.run_until_cancelled(server).await.unwrap_or(Ok(Ok(())))? });
         }
         tracing::info!(mesh, dataplane = name, "starting the data plane proxy");
         components.run(signals, Drain { readiness, stop_notice, admin, time }).await
@@ -264,9 +304,20 @@ impl Proxy {
             concurrency: settings.dataplane_runtime.concurrency,
             further_variables: settings.dataplane_runtime.envoy_variables.clone(),
         };
-        components.add("envoy", envoy.spawn()?.watch(stop.clone()));
+        let streams = StreamLog::default();
+        if let Some(replica) = self.replica.clone() {
+            components.add("replica", replica.run(streams.closed.clone(), stop.clone()));
+        }
+        let monitor = ConnectionMonitor {
+            replica: self.replica.as_ref().map(|replica| replica.is_following.subscribe()),
+            client: self.client.clone(),
+            admin: admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?,
+            readiness: Arc::clone(readiness),
+        };
+        components.add("connection-monitor", monitor.run(streams.closed.subscribe(), stop.clone()));
+        components.add("envoy", envoy.spawn(streams)?.watch(stop.clone()));
 
-        let mut handlers: Vec<Box<dyn Handler>> = Vec::new();
+        let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(self.add_ca_rotation(components, admin)?)];
         if let Some((_, records)) = &self.dns {
             handlers.push(Box::new(DnsHandler::new(records.clone(), Arc::clone(readiness))));
         }
@@ -290,6 +341,14 @@ impl Proxy {
         let address = readiness::bind_address(admin, in_kubernetes, &self.bootstrap.dataplane_address, port);
         components.add("readiness-reporter", readiness::serve(Arc::clone(readiness), address, stop));
         Ok(())
+    }
+
+    fn add_ca_rotation(&self, components: &mut Components, admin: Option<&AdminAddress>) -> Result<CaVersionHandler> {
+        let envoy = admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?;
+        let (rotation, (version, announced)) =
+            (CaRotation { client: self.client.clone(), envoy }, tokio::sync::watch::channel(0));
+        components.add("ca-rotation", rotation.run(announced, components.stop_token()));
+        Ok(CaVersionHandler(version))
     }
 
     /// Serves probes of the workload when a port is set for that.

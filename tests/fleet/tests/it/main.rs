@@ -1,3 +1,11 @@
 //! Zones and machines that lose power, links that drop packets, and credentials that expire. Only in `./test.sh --all`.
 
+mod addresses;
+mod control_plane_ca;
+mod endpoints;
 mod group_settings;
+mod ingress_replica;
+mod lockouts;
+mod machines;
+mod mesh_ca;
+mod zone_join;

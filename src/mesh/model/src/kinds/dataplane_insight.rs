@@ -16,6 +16,8 @@ pub const MEMORY_BYTES: &str = "memoryBytes";
 pub const WORKERS: &str = "workers";
 /// The same for a random id of the `kuma-dp` process. It distinguishes proxies with the same name and token.
 pub const AGENT_ID: &str = "agentId";
+/// Among the `features` in the node metadata of a zone ingress that is served by a replica on its machine.
+pub const FEATURE_REPLICA: &str = "feature-replica";
 
 /// Spec of a DataplaneInsight.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -41,6 +41,8 @@ reasons! {
     NoIdentity,
     /// A MeshIdentity cannot issue certificates.
     IdentityNotReady,
+    /// A zone does not trust the CA of another one, so calls between them fail.
+    MissingTrust,
     /// A proxy gets no configuration until it has a certificate.
     NoCertificate,
     /// A proxy keeps a certificate that cannot be renewed.
@@ -61,16 +63,32 @@ reasons! {
     RefusedByZoneSync,
     /// The zone is not connected to its global control plane.
     ZoneDisconnected,
+    /// A proxy or zone is refused, although this control plane has signed its token.
+    LockedOut,
+    /// A token or certificate that is in use has expired.
+    CredentialExpired,
     /// A stored producer policy has unsafe fields, so it applies only to the clients in its namespace.
     ConfinedToNamespace,
+    /// The replica of a zone ingress cannot store changes, or generates another configuration than the control plane.
+    ReplicaDegraded,
     /// Warning: a selector matches nothing. That is normal until the workload is deployed.
     NoMatch,
     /// Warning: a service did not get one of its hostnames, but has another one.
     HostnameSkipped,
+    /// Warning: instances of a service still get calls although they are offline, because too few others could take over.
+    OfflineEndpoints,
     /// Warning: the services of another zone cannot be called from this one.
     ZoneUnreachable,
+    /// Warning: a new CA waits for the acknowledgements of proxies or zones.
+    WaitingForTrust,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
+    /// Warning: a token or certificate expires soon.
+    CredentialExpiring,
+    /// Warning: a client is refused that cannot prove that it is a proxy or zone of this control plane.
+    ClientRefused,
+    /// Warning: a replica serves a certificate from before its group had a CA, so its clients may not trust the others.
+    CertificateNotShared,
     /// A reason of a newer control plane.
     #[default]
     #[serde(other)]
@@ -80,7 +98,18 @@ reasons! {
 impl UnappliedReason {
     /// Whether it can also occur in a working mesh, so that no command fails because of it.
     pub fn is_warning(self) -> bool {
-        matches!(self, Self::NoMatch | Self::HostnameSkipped | Self::ZoneUnreachable | Self::HighMemoryUse)
+        matches!(
+            self,
+            Self::CredentialExpiring
+                | Self::ClientRefused
+                | Self::NoMatch
+                | Self::CertificateNotShared
+                | Self::HostnameSkipped
+                | Self::WaitingForTrust
+                | Self::OfflineEndpoints
+                | Self::ZoneUnreachable
+                | Self::HighMemoryUse
+        )
     }
 
     /// Whether the proxy gets no changes at all.

@@ -23,7 +23,7 @@ use crate::resource_set::{Chain, ClusterResource, ListenerResource, NetworkFilte
 const CONTROL_PLANE: &str = "kuma-cp";
 
 /// Certificates of the admin listener, PEM.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AdminCerts {
     /// The CA of the control plane's client certificate.
     pub ca: Vec<u8>,

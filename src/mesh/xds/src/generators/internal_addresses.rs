@@ -9,7 +9,7 @@ use crate::envoy::core::CidrRange;
 use crate::envoy::{UInt32Value, hcm};
 
 /// An address range in Envoy's form.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct InternalRange {
     pub address: String,
     /// Prefix length in bits.
@@ -17,7 +17,7 @@ pub struct InternalRange {
 }
 
 /// Ranges of internal addresses (`ipam.knownInternalCIDRs`).
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct InternalAddresses(Vec<InternalRange>);
 
 impl InternalAddresses {

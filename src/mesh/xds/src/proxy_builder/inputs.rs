@@ -16,7 +16,7 @@ use crate::redact::Redactor;
 use crate::view::{DataplaneEntry, MeshView};
 
 /// Where the certificate of a workload comes from.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum IdentitySource {
     /// Issued by the control plane.
     Issued {

@@ -17,6 +17,7 @@ mod identities;
 mod mesh_view;
 mod policies;
 pub(crate) mod reachable_backends;
+mod replicated;
 pub(crate) mod scope;
 mod settings;
 #[cfg(test)]
@@ -35,6 +36,7 @@ pub(crate) use mesh_view::DESTINATION_KINDS;
 pub use mesh_view::MeshView;
 pub use policies::Policies;
 pub use reachable_backends::{BackendSelector, ReachableBackends};
+pub use replicated::as_replicated;
 pub use settings::{Mode, ViewSettings};
 pub use touched::Touched;
 pub use versions::{EndpointsVersion, PortsVersion};

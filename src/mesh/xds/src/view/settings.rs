@@ -11,7 +11,7 @@ use policy::backend::Referrer;
 use crate::generators::internal_addresses::InternalAddresses;
 
 /// The mode of the control plane.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Mode {
     /// Zone: it serves proxies.
     #[default]
@@ -21,7 +21,8 @@ pub enum Mode {
 }
 
 /// Settings of the control plane that affect the configuration of proxies.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
 pub struct ViewSettings {
     pub zone: Arc<str>,
     pub mode: Mode,

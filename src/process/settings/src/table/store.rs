@@ -13,6 +13,7 @@ pub(super) const KEYS: &[Entry] = &[
     text("store.raft.advertise", "STORE_RAFT_ADVERTISE", ""),
     list("store.raft.join", "STORE_RAFT_JOIN", &[]),
     text("store.raft.joinTokenFile", "STORE_RAFT_JOIN_TOKEN_FILE", ""),
+    flag("store.raft.nonVoting", "STORE_RAFT_NON_VOTING", false),
     list("store.raft.peers", "STORE_RAFT_PEERS", &[]),
     text("store.raft.secretFile", "STORE_RAFT_SECRET_FILE", ""),
     flag("store.raft.spreadProxies", "STORE_RAFT_SPREAD_PROXIES", true),

@@ -177,6 +177,14 @@ fn stays(key: &Key, backup: &State) -> bool {
 /// Whether another control plane has sent a resource, it describes the link to that one, or it is a zone that has joined since
 /// the backup.
 fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
+    // Clients trust the current CA, so a restore treats it as theirs.
+    if api::control_plane_ca::is_key(&resource.key) {
+        return true;
+    }
+    // Old records would make used join tokens and revoked members valid again.
+    if api::joining::is_join_record(&resource.key) || model::kinds::secret::is_internal(&resource.key) {
+        return true;
+    }
     let is_new_zone = resource.key.kind == registry::ZONE && backup.get(&resource.key).is_none();
     let has_others = !matches!(site, Site::Zone { federated: false, .. });
     let is_of_link = resource.key.kind == registry::ZONE_INSIGHT || Position::is_key(&resource.key);
@@ -235,6 +243,7 @@ fn shown(status: &Status) -> GroupStatus {
         role: match (status.leader == Some(member.id), member.voter) {
             (true, _) => "leader",
             (false, true) => "voter",
+            (false, false) if member.is_non_voting() => "non-voting",
             (false, false) => "learner",
         },
         replicated_index: member.replicated.or((member.id == status.id).then_some(status.last_log_index)),

@@ -9,8 +9,8 @@ use raft::{Join, Peers, RaftStore};
 use store::{MemoryStore, Store};
 
 use crate::kubernetes::Cluster;
-use crate::replica::group_settings;
 use crate::replica::replica_admin::RaftGroup;
+use crate::replica::{group_settings, zone_join};
 use crate::server::client_limits::{Server, SharedLimits};
 use crate::settings::{Settings, StoreSettings};
 
@@ -40,6 +40,7 @@ pub(crate) fn is_new(settings: &StoreSettings) -> bool {
 /// # Errors
 /// If the data directory cannot be used, or the settings contradict the group.
 pub(crate) async fn open(settings: Arc<Settings>, limits: &SharedLimits) -> Result<OpenStore> {
+    let zone_token = zone_join::token(&settings)?;
     match &settings.store {
         StoreSettings::Memory => {
             tracing::warn!("store.type is memory: everything is lost when the process ends");
@@ -48,6 +49,7 @@ pub(crate) async fn open(settings: Arc<Settings>, limits: &SharedLimits) -> Resu
         StoreSettings::Kubernetes { system_namespace, lease_duration, renew_deadline } => {
             let cluster = Cluster::open(system_namespace, *lease_duration, *renew_deadline).await?;
             let store = Arc::new(cluster.store.clone());
+            let settings = zone_join::apply(&*store, settings, zone_token.as_ref()).await?;
             Ok(OpenStore { store, settings, replica: None, cluster: Some(cluster), group: None })
         }
         StoreSettings::Raft {
@@ -78,6 +80,7 @@ pub(crate) async fn open(settings: Arc<Settings>, limits: &SharedLimits) -> Resu
                 advertise: peers.as_ref().map(|peers| peers.own.clone()).or_else(|| advertise.clone()),
                 join,
                 peers,
+                non_voting: settings.tree.flag("store.raft.nonVoting"),
                 start_check: group_settings::start_check(&settings.tree),
                 heartbeat: *heartbeat,
                 election_timeout_min: *election_timeout,
@@ -91,6 +94,7 @@ pub(crate) async fn open(settings: Arc<Settings>, limits: &SharedLimits) -> Resu
                 .await
                 .with_context(|| format!("could not open the store in {} (store.raft.dataDir)", data_dir.display()))?;
             let settings = Arc::new(group_settings::adopt(&replica, &settings.tree).await?);
+            let settings = zone_join::apply(&replica, settings, zone_token.as_ref()).await?;
             if let Some(token) = replica.join_token() {
                 offer_token(data_dir, &token)?;
             }

@@ -43,6 +43,13 @@ pub(crate) fn find(configured: &str) -> Result<PathBuf> {
     }
 }
 
+/// Finds another program of this release: beside kuma-dp, or else in `PATH`.
+pub(super) fn find_sibling(name: &str) -> Option<PathBuf> {
+    let beside = std::env::current_exe().ok().map(|exe| exe.with_file_name(name));
+    let in_path = candidates(name, &std::env::var_os("PATH").unwrap_or_default(), None);
+    beside.into_iter().chain(in_path).find(|path| is_executable(path))
+}
+
 /// Where Envoy may be. Nothing is searched in the current directory, because others may write there.
 fn candidates(configured: &str, path: &OsStr, beside: Option<PathBuf>) -> Vec<PathBuf> {
     let mut candidates: Vec<_> = if configured.contains('/') {

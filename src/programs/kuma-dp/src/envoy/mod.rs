@@ -6,4 +6,6 @@ pub(crate) mod connection_limit;
 mod environment;
 mod log;
 pub(crate) mod process;
+pub(crate) mod replica;
+pub(crate) mod stream_log;
 pub(crate) mod workers;

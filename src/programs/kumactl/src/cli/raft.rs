@@ -23,6 +23,15 @@ pub(crate) enum RaftCommand {
         #[arg(long, required = true)]
         restart: bool,
     },
+    /// Show or change the names for which the server certificates of all replicas are valid
+    Names {
+        /// DNS name or IP address by which clients reach the replicas, such as that of a load balancer
+        #[arg(long, value_name = "NAME", value_delimiter = ',')]
+        add: Vec<String>,
+        /// name that no client uses any more
+        #[arg(long, value_name = "NAME", value_delimiter = ',')]
+        remove: Vec<String>,
+    },
     /// Print the token with which new replicas join
     JoinToken,
     /// Print how to start a new replica. It joins by itself, and becomes a voter while there are fewer than
@@ -34,6 +43,9 @@ pub(crate) enum RaftCommand {
         /// file for the join token, to be copied to the machine of the new replica
         #[arg(long, default_value = "join-token")]
         token_file: PathBuf,
+        /// add a read replica: it serves proxies and the API, and becomes a voter only by `kumactl raft promote`
+        #[arg(long)]
+        non_voting: bool,
     },
     /// Replace the token with which new replicas join
     RotateJoinToken,

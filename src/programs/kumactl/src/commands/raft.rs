@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::cli::RaftCommand;
 use crate::client::Client;
+use crate::commands::unapplied;
 use crate::commands::zones::ZoneStates;
 use crate::output::table;
 
@@ -21,12 +22,13 @@ pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
         RaftCommand::Status => print!("{}", replicas(&client.get_json("/raft").await?)),
         RaftCommand::Settings => print!("{}", settings(&client.get_json("/raft").await?)),
         RaftCommand::Set { settings, .. } => set(client, settings).await?,
+        RaftCommand::Names { add, remove } => names(client, add, remove).await?,
         RaftCommand::JoinToken => {
             let answer = client.get_json("/raft/join-token").await?;
             let token = answer.get("token").and_then(Value::as_str).context("the response contains no token")?;
             println!("{token}");
         }
-        RaftCommand::Add { address, token_file } => add(client, address, token_file).await?,
+        RaftCommand::Add { address, token_file, non_voting } => add(client, address, token_file, *non_voting).await?,
         RaftCommand::RotateJoinToken => {
             change(client, "rotate-join-token", None).await?;
             println!("new join token: see `kumactl raft join-token`");
@@ -62,6 +64,17 @@ fn settings(group: &Value) -> String {
     table(&["KEY", "VALUE"], &all.map(|(key, value)| vec![key.clone(), cell(Some(value))]).collect::<Vec<_>>())
 }
 
+async fn names(client: &Client, add: &[String], remove: &[String]) -> Result<()> {
+    if !add.is_empty() || !remove.is_empty() {
+        let body = json!({"add": add, "remove": remove}).to_string();
+        client.send(Method::POST, "/raft/names", Some(body)).await?.success()?;
+    }
+    for name in client.get_json("/raft/names").await?["names"].as_array().into_iter().flatten() {
+        println!("{}", cell(Some(name)));
+    }
+    Ok(())
+}
+
 async fn set(client: &Client, settings: &[String]) -> Result<()> {
     let mut body = json!({});
     for setting in settings {
@@ -74,19 +87,19 @@ async fn set(client: &Client, settings: &[String]) -> Result<()> {
 }
 
 /// Writes the token for a new replica and prints how to start it.
-async fn add(client: &Client, address: &str, token_file: &Path) -> Result<()> {
+async fn add(client: &Client, address: &str, token_file: &Path, non_voting: bool) -> Result<()> {
     let answer = client.get_json("/raft/join-token").await?;
     let token = answer.get("token").and_then(Value::as_str).context("the response contains no token")?;
     let failed = || format!("could not write {}", token_file.display());
     private_files::write(token_file, token.as_bytes()).with_context(failed)?;
     let (group, config) = (client.get_json("/raft").await?, client.get_json("/config").await?);
-    println!("{}", joining(&group, address, token_file, &config["multizone"]["zone"]["kds"])?);
+    println!("{}", joining(&group, address, token_file, non_voting, &config["multizone"]["zone"]["kds"])?);
     Ok(())
 }
 
 /// The instructions for starting a new replica. `kds` has the credentials for the global control plane, which the group does
 /// not store.
-fn joining(group: &Value, address: &str, token_file: &Path, kds: &Value) -> Result<String> {
+fn joining(group: &Value, address: &str, token_file: &Path, non_voting: bool, kds: &Value) -> Result<String> {
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
     let port = port.with_context(|| format!("expected HOST:PORT, got {address:?}"))?;
     let known = group.get("replicas").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
@@ -106,6 +119,9 @@ fn joining(group: &Value, address: &str, token_file: &Path, kds: &Value) -> Resu
         notes += &format!("The new replica needs {what} in {path}.\n");
         variables += &format!("KUMA_MULTIZONE_ZONE_KDS_{variable}='{}' \\\n", path.replace('\'', r"'\''"));
     }
+    if non_voting {
+        variables += "KUMA_STORE_RAFT_NON_VOTING=true \\\n";
+    }
     Ok(format!(
         "{notes}The token is in {file}. Bring it to the machine of {address}, and start there, with an empty data directory:\n\n\
          {variables}KUMA_STORE_RAFT_LISTEN=0.0.0.0:{port} KUMA_STORE_RAFT_ADVERTISE={address} \\\n\
@@ -123,11 +139,24 @@ pub(crate) async fn status(client: &Client, now: Timestamp) -> Result<()> {
     let group = client.get_json("/raft").await?;
     let vitals = client.get_json("/raft/vitals").await?;
     let zones = ZoneStates::fetch(client).await;
-    print!("{}\n{}", summary(&group, &vitals, zones.as_ref()), pulses(&vitals));
+    print!("{}\n{}", summary(&group, &vitals, zones.as_ref()), pulses(&vitals) + &ingress_replicas(&group));
     if let Some(zones) = zones {
         print!("\n{}", zones.summary(now));
     }
+    match client.get_json("/faults").await {
+        Ok(report) => print!("{}", faults(&report)),
+        Err(error) => println!("\ncould not read the errors of proxies and zones: {error}"),
+    }
     Ok(())
+}
+
+/// All errors, and the warnings about connections and credentials.
+fn faults(report: &Value) -> String {
+    let (of_connections, of_resources) = unapplied::split_connections(unapplied::list(report, "items"));
+    let (warnings, _) = unapplied::split_connections(unapplied::list(report, "warnings"));
+    let sections = [("errors", of_connections), ("not applied", of_resources), ("warnings", warnings)];
+    let sections = sections.iter().filter(|(_, items)| !items.is_empty());
+    sections.map(|(title, items)| format!("\n{title}:\n{}\n", unapplied::summary(items))).collect()
 }
 
 async fn change(client: &Client, what: &str, id: Option<u64>) -> Result<()> {
@@ -155,6 +184,19 @@ fn replicas(group: &Value) -> String {
         std::iter::once(here.to_owned()).chain(fields).collect()
     };
     table(&["ANSWERS", "ID", "ADDRESS", "ROLE", "REPLICATED"], &all.iter().map(row).collect::<Vec<_>>())
+        + &ingress_replicas(group)
+}
+
+/// One row per zone ingress with a replica, after an empty line; nothing if there is none.
+fn ingress_replicas(group: &Value) -> String {
+    let Some(all) = group["ingressReplicas"].as_array() else { return String::new() };
+    let row = |replica: &Value| {
+        let state = replica["follows"]
+            .as_str()
+            .map_or_else(|| "disconnected".to_owned(), |instance| format!("follows {instance}"));
+        ["name", "mesh", "address"].map(|field| cell(replica.get(field))).into_iter().chain([state]).collect()
+    };
+    format!("\n{}", table(&["INGRESS REPLICA", "MESH", "ADDRESS", "STATE"], &all.iter().map(row).collect::<Vec<_>>()))
 }
 
 fn items(vitals: &Value) -> &[Value] {
@@ -269,12 +311,12 @@ mod tests {
     fn the_command_for_a_new_replica_names_all_that_are_known() {
         let group =
             json!({"replicas": [{"id": 1, "address": "a:1"}, {"id": 2, "address": ""}, {"id": 3, "address": "c:1"}]});
-        let shown = joining(&group, "d:5684", Path::new("token"), &Value::Null).unwrap();
+        let shown = joining(&group, "d:5684", Path::new("token"), false, &Value::Null).unwrap();
         assert!(shown.contains("KUMA_STORE_RAFT_LISTEN=0.0.0.0:5684 KUMA_STORE_RAFT_ADVERTISE=d:5684"), "{shown}");
         assert!(shown.contains("KUMA_STORE_RAFT_JOIN_TOKEN_FILE=token kuma-cp run --join a:1 --join c:1\n"), "{shown}");
-        assert!(joining(&group, "d", Path::new("token"), &Value::Null).is_err());
+        assert!(joining(&group, "d", Path::new("token"), false, &Value::Null).is_err());
         assert!(
-            joining(&json!({}), "d:1", Path::new("token"), &Value::Null)
+            joining(&json!({}), "d:1", Path::new("token"), false, &Value::Null)
                 .unwrap_err()
                 .to_string()
                 .contains("store.raft.listen")

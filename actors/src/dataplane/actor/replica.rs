@@ -1,0 +1,83 @@
+//! An ingress with a replica has two actors. That of the group admits it, issues its certificates and records its answers.
+//! That of the replica talks to Envoy.
+
+use std::sync::Arc;
+
+use actix::prelude::*;
+use tokio::sync::watch;
+use xds::ProxyConfig;
+
+use super::DataplaneActor;
+use crate::ingress_replica::{ProgressReport, ReplicaFeed, fingerprint};
+use crate::mesh::publisher::PublishedView;
+use crate::propagation::RejectedResource;
+
+/// How configurations reach Envoy.
+pub(crate) enum Delivery {
+    /// Envoy is connected to this control plane.
+    Direct,
+    /// An ingress replica is connected in its place. The session is not used.
+    ToReplica(Box<ReplicaFeed>),
+    /// This process is that replica, and reports the answers of Envoy here.
+    FromReplica(watch::Sender<ProgressReport>),
+}
+
+impl DataplaneActor {
+    /// Sends a new configuration on its way.
+    pub(super) fn deliver(&mut self, published: &PublishedView, revision: u64, config: &Arc<ProxyConfig>) {
+        match &mut self.delivery {
+            Delivery::Direct => {}
+            Delivery::ToReplica(feed) => return feed.offer(&published.view, revision, &self.inputs, Some(config)),
+            Delivery::FromReplica(progress) => {
+                let expected = published.expected.as_ref().and_then(|expected| expected.fingerprint);
+                let differs = self.exclusions.is_empty() && expected != Some(fingerprint(config));
+                progress.send_modify(|progress| progress.differs = differs);
+            }
+        }
+        self.session.offer(revision, Arc::clone(config));
+    }
+
+    /// The revision of the last configuration.
+    pub(super) fn offered_revision(&self) -> Option<u64> {
+        if let Delivery::ToReplica(feed) = &self.delivery {
+            feed.offered_revision()
+        } else {
+            self.session.offered_revision()
+        }
+    }
+
+    /// The newest revision that Envoy has answered, and its rejections if they have changed. A replica passes them on.
+    pub(super) fn collect_answers(&mut self) -> (Option<u64>, Option<Arc<[RejectedResource]>>) {
+        let (answered, rejections) = (self.session.answered(), self.rejections.news());
+        if let Delivery::ToReplica(feed) = &mut self.delivery {
+            return (feed.answered(), feed.rejections.take());
+        }
+        if let Delivery::FromReplica(progress) = &self.delivery {
+            progress.send_modify(|progress| {
+                progress.is_listening = self.has_accepted_listeners();
+                (progress.answered, progress.log) = (answered.unwrap_or(0), self.log);
+                rejections.iter().for_each(|rejections| progress.set_rejections(rejections));
+            });
+        }
+        (answered, rejections)
+    }
+
+    /// Records the report of a replica.
+    pub(super) fn receive_report(&mut self, json: &[u8], ctx: &mut Context<Self>) {
+        let Delivery::ToReplica(feed) = &mut self.delivery else { return };
+        let former_problem = feed.problem();
+        match feed.receive(json) {
+            Ok(report) => self.log.take_counts(&report.log, model::Timestamp::now()),
+            Err(status) => return self.end(status, ctx),
+        }
+        if feed.problem() != former_problem {
+            self.generate();
+        }
+        self.pump(ctx);
+    }
+
+    /// What is wrong with the replica of this proxy.
+    pub(super) fn replica_problem(&self) -> Option<&'static str> {
+        if let Delivery::ToReplica(feed) = &self.delivery { feed.problem() } else { None }
+    }
+}

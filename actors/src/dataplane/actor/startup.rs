@@ -1,0 +1,61 @@
+//! Finds out when a proxy can answer calls.
+
+use std::time::Duration;
+
+use actix::prelude::*;
+use model::kinds::dataplane::Presence;
+use xds::{ResourceType, names};
+
+use super::DataplaneActor;
+
+/// Envoy acknowledges its first listeners before it asks for their secrets and starts its workers, and reports neither. Callers of
+/// one that needs longer than this retry at another instance.
+const LISTEN_DELAY: Duration = Duration::from_millis(200);
+
+/// How far the proxy of a stream has started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Startup {
+    /// It has not accepted its listeners and secrets.
+    Waiting,
+    /// It has, less than [`LISTEN_DELAY`] ago.
+    Acknowledged,
+    /// It can answer calls.
+    Configured,
+}
+
+impl DataplaneActor {
+    /// Advances the startup, and has the presence of the Dataplane corrected if it is wrong.
+    pub(super) fn report_presence(&mut self, ctx: &mut Context<Self>) {
+        if self.startup == Startup::Waiting && self.has_accepted_listeners() {
+            self.startup = Startup::Acknowledged;
+            ctx.run_later(LISTEN_DELAY, |actor, _| {
+                actor.startup = if actor.has_accepted_listeners() { Startup::Configured } else { Startup::Waiting };
+                actor.record_presence();
+            });
+        }
+        // The leader may have taken this replica for dead, or a user has created the Dataplane again.
+        match self.stored_presence() {
+            Presence::Offline(_) => self.record_presence(),
+            Presence::Pending if self.startup == Startup::Configured => self.record_presence(),
+            Presence::Pending | Presence::Serving => {}
+        }
+    }
+
+    pub(super) fn has_accepted_listeners(&self) -> bool {
+        if let super::Delivery::ToReplica(feed) = &self.delivery {
+            return feed.is_listening();
+        }
+        self.session.answered().is_some()
+            && !self.session.waits_for_secrets()
+            && !self.session.rejections().any(|it| it.ty == ResourceType::Secret || names::takes_calls(&it.name))
+    }
+
+    fn stored_presence(&self) -> Presence {
+        self.checked_dataplane.as_ref().map(|entry| entry.presence()).unwrap_or_default()
+    }
+
+    fn record_presence(&self) {
+        let is_stored = self.stored_presence() == Presence::Serving;
+        self.shared.insights.configured(self.slot.stream, self.startup == Startup::Configured, is_stored);
+    }
+}

@@ -1,0 +1,111 @@
+//! An entry of the log of an ingress replica. It is the same JSON on the wire and on disk.
+
+use std::sync::Arc;
+
+use model::{Key, Labels, Meta, Resource, Timestamp, registry};
+use serde::{Deserialize, Serialize};
+use xds::generators::admin::AdminCerts;
+use xds::{ContentHash, IdentitySource, ProxyConfig, ViewSettings};
+
+/// The gRPC method. Requests are those of ADS, and responses are [`WireEntry`].
+pub(crate) const REPLICATE: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/ReplicateToIngress";
+
+/// A [`LogEntry`] in a gRPC message.
+#[derive(prost::Message)]
+pub(super) struct WireEntry {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) json: Vec<u8>,
+}
+
+/// The committed changes since the last entry. The first entry of a stream or a file has all resources.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct LogEntry {
+    /// Increases within a stream, from 1, with gaps. Reports refer to it.
+    pub(super) index: u64,
+    /// The revision of the group.
+    pub(super) revision: u64,
+    pub(super) mesh: Arc<str>,
+    pub(super) settings: Arc<ViewSettings>,
+    /// The certificates of the ingress itself, as every proxy gets them.
+    pub(super) identity: Option<IdentityRecord>,
+    pub(super) admin: Option<Arc<AdminCerts>>,
+    /// See [`fingerprint`]; `None` when the Dataplane was deleted.
+    pub(super) fingerprint: Option<u64>,
+    pub(super) put: Vec<ReplicatedResource>,
+    pub(super) deleted: Vec<ReplicatedKey>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct IdentityRecord {
+    pub(super) mesh_identity: String,
+    pub(super) spiffe_id: String,
+    pub(super) source: IdentitySource,
+}
+
+/// What a replica takes from the group instead of computing it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Expected {
+    pub(crate) identity: Option<Arc<xds::WorkloadIdentity>>,
+    pub(crate) admin: Option<Arc<AdminCerts>>,
+    pub(crate) fingerprint: Option<u64>,
+}
+
+/// A hash of a configuration. It shows whether a replica, which may be of another release, generates the same as the group.
+pub(crate) fn fingerprint(config: &ProxyConfig) -> u64 {
+    config.iter().map(|it| ContentHash::of(it.resource.name.as_bytes()).mix(it.version).0).fold(0, u64::wrapping_add)
+}
+
+/// Why an entry cannot be applied.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read {0}: install the release of the control plane on this machine")]
+pub(super) struct UnreadableEntry(pub(super) String);
+
+/// Kind and name of a resource in the mesh of the ingress.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct ReplicatedKey(String, Arc<str>);
+
+impl ReplicatedKey {
+    pub(super) fn of(key: &Key) -> Self {
+        Self(key.kind.name.to_owned(), Arc::clone(&key.name))
+    }
+
+    pub(super) fn key(&self, mesh: &str) -> Result<Key, UnreadableEntry> {
+        let kind = registry::by_name(&self.0).ok_or_else(|| UnreadableEntry(format!("the kind {}", self.0)))?;
+        Ok(Key::new(kind, mesh, &self.1))
+    }
+}
+
+/// Spec and status are JSON texts.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct ReplicatedResource {
+    pub(super) key: ReplicatedKey,
+    labels: Labels,
+    created: Timestamp,
+    spec: String,
+    status: Option<String>,
+}
+
+impl ReplicatedResource {
+    pub(super) fn of(resource: &Resource) -> Self {
+        Self {
+            key: ReplicatedKey::of(&resource.key),
+            labels: resource.meta.labels.clone(),
+            created: resource.meta.creation_time,
+            spec: resource.spec.json().to_owned(),
+            status: resource.status.as_ref().map(|status| status.json().to_owned()),
+        }
+    }
+
+    pub(super) fn resource(&self, mesh: &str, version: u64) -> Result<Resource, UnreadableEntry> {
+        let key = self.key.key(mesh)?;
+        let unreadable = |error| UnreadableEntry(format!("{key} ({error})"));
+        let spec = (key.kind.codec.restore)(&self.spec).map_err(unreadable)?;
+        let status = self.status.as_deref().map(key.kind.codec.restore_status).transpose().map_err(unreadable)?;
+        Ok(Resource {
+            key,
+            meta: Meta { labels: self.labels.clone(), version, ..Meta::new(self.created) },
+            spec,
+            status,
+        })
+    }
+}

@@ -1,0 +1,166 @@
+//! The side of the group: sends entries to one ingress replica, and reads its reports.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::BufMut;
+use prost::Message;
+use store::Atomicity;
+use tokio::sync::watch;
+use tonic::Status;
+use xds::view::as_replicated;
+use xds::{MeshView, ProxyConfig, ProxyInputs};
+
+use super::entry::{IdentityRecord, LogEntry, ReplicatedKey, ReplicatedResource, WireEntry, fingerprint};
+use super::report::ProgressReport;
+use crate::ads::response_body::{Outgoing, OutgoingSender};
+use crate::context::SharedContext;
+use crate::propagation::RejectedResource;
+
+/// The revisions of so many entries are kept. An older entry counts as the first one of the stream.
+const REVISIONS_KEPT: usize = 1024;
+
+/// A view, and its entry without resources.
+type Offer = Option<(Arc<MeshView>, LogEntry)>;
+
+/// Feeds one replica. A slow one gets fewer and larger entries, and nothing waits for it.
+pub(crate) struct ReplicaFeed {
+    ingress: Arc<str>,
+    offers: watch::Sender<Offer>,
+    /// Index of the last entry.
+    index: u64,
+    first_revision: u64,
+    /// Revisions of the last entries, newest first.
+    revisions: VecDeque<u64>,
+    report: ProgressReport,
+    /// Those of the last report, until they are taken.
+    pub(crate) rejections: Option<Arc<[RejectedResource]>>,
+}
+
+impl ReplicaFeed {
+    /// Why this control plane feeds no replicas.
+    pub(crate) fn refusal(shared: &SharedContext) -> Option<Status> {
+        let why = "this zone stores its resources in Kubernetes, and has no Raft group to replicate";
+        (shared.store.atomicity() == Atomicity::Resource).then(|| Status::unimplemented(why))
+    }
+
+    pub(crate) fn start(shared: &SharedContext, ingress: Arc<str>, out: OutgoingSender) -> Self {
+        let (offers, offered) = watch::channel(None);
+        shared.spawn(send_entries(Arc::clone(&ingress), offered, out));
+        let (revisions, report) = Default::default();
+        Self { ingress, offers, index: 0, first_revision: 0, revisions, report, rejections: None }
+    }
+
+    /// Sends a view. `config` is what the replica must generate from it.
+    pub(crate) fn offer(
+        &mut self,
+        view: &Arc<MeshView>,
+        revision: u64,
+        inputs: &ProxyInputs,
+        config: Option<&ProxyConfig>,
+    ) {
+        if self.index == 0 {
+            // The first view may be older than the registration. It must not replace what the replica has.
+            if config.is_none() {
+                return;
+            }
+            self.first_revision = revision;
+        }
+        self.index += 1;
+        self.revisions.push_front(revision);
+        self.revisions.truncate(REVISIONS_KEPT);
+        let entry = LogEntry {
+            index: self.index,
+            revision,
+            mesh: Arc::clone(view.mesh()),
+            settings: Arc::clone(view.settings()),
+            identity: inputs.identity.as_ref().map(|identity| IdentityRecord {
+                mesh_identity: identity.mesh_identity.to_string(),
+                spiffe_id: identity.spiffe_id.clone(),
+                source: identity.source.clone(),
+            }),
+            admin: inputs.admin.clone(),
+            fingerprint: config.map(fingerprint),
+            put: Vec::new(),
+            deleted: Vec::new(),
+        };
+        self.offers.send_replace(Some((Arc::clone(view), entry)));
+    }
+
+    pub(crate) fn offered_revision(&self) -> Option<u64> {
+        self.revisions.front().copied()
+    }
+
+    /// Reads a report.
+    ///
+    /// # Errors
+    /// It is malformed, or answers an entry that was not sent.
+    pub(crate) fn receive(&mut self, json: &[u8]) -> Result<&ProgressReport, Status> {
+        let report = serde_json::from_slice::<ProgressReport>(json).ok().filter(|report| report.answered <= self.index);
+        self.report = report.ok_or_else(|| Status::invalid_argument("the report of the replica is not valid"))?;
+        let view = self.offers.borrow().as_ref().map(|(view, _)| Arc::clone(view));
+        self.rejections = view.map(|view| self.report.rejected(&view, &self.ingress, |index| self.revision_of(index)));
+        Ok(&self.report)
+    }
+
+    /// The newest revision that Envoy has fully answered.
+    pub(crate) fn answered(&self) -> Option<u64> {
+        Some(self.revision_of(self.report.answered)).filter(|revision| *revision > 0)
+    }
+
+    /// Whether Envoy has accepted its listeners.
+    pub(crate) fn is_listening(&self) -> bool {
+        self.report.is_listening
+    }
+
+    /// What the operator has to know about the replica.
+    pub(crate) fn problem(&self) -> Option<&'static str> {
+        const UNSAVED: &str = "its replica cannot write to the work directory of kuma-dp, and would restart with an outdated \
+                               configuration: see the log of kuma-dp";
+        const DIFFERS: &str = "its replica generates another configuration than the control plane: install the same release of \
+                               kuma-cp on the ingress, or run it without --replica";
+        self.report.is_unsaved.then_some(UNSAVED).or(self.report.differs.then_some(DIFFERS))
+    }
+
+    fn revision_of(&self, index: u64) -> u64 {
+        let age = usize::try_from(self.index.saturating_sub(index)).unwrap_or(usize::MAX);
+        if index == 0 { 0 } else { self.revisions.get(age).copied().unwrap_or(self.first_revision) }
+    }
+}
+
+async fn send_entries(ingress: Arc<str>, mut offers: watch::Receiver<Offer>, out: OutgoingSender) {
+    let mut former: Option<Arc<MeshView>> = None;
+    while offers.changed().await.is_ok() {
+        let Ok(permit) = out.reserve().await else { return };
+        let Some((view, entry)) = offers.borrow_and_update().clone() else { continue };
+        let message = encode(entry, &ingress, former.as_deref(), &view);
+        permit.send(Box::new(message.map_or_else(Outgoing::End, |bytes| Outgoing::Encoded(bytes.into()))));
+        former = Some(view);
+    }
+}
+
+/// The gRPC message with the difference of two views.
+fn encode(mut entry: LogEntry, ingress: &str, former: Option<&MeshView>, view: &MeshView) -> Result<Vec<u8>, Status> {
+    if view.dataplane(ingress).is_some_and(|own| !own.may_have_replica()) {
+        return Err(Status::unimplemented(
+            "only a zone ingress can have a replica: its Dataplane must have listeners of type ZoneIngress, and no others, \
+             no inbound, no outbound and no transparentProxying",
+        ));
+    }
+    let mut sent = former.map_or_else(BTreeMap::new, |former| former.replicated_to(ingress));
+    for (key, resource) in view.replicated_to(ingress) {
+        if !sent.remove(key).is_some_and(|sent| Arc::ptr_eq(sent, resource)) {
+            match as_replicated(resource) {
+                Some(resource) => entry.put.push(ReplicatedResource::of(&resource)),
+                None => entry.deleted.push(ReplicatedKey::of(key)),
+            }
+        }
+    }
+    entry.deleted.extend(sent.into_keys().map(ReplicatedKey::of));
+    let failed = |error: &dyn std::fmt::Display| Status::internal(format!("could not encode an entry: {error}"));
+    let message = WireEntry { json: serde_json::to_vec(&entry).map_err(|e| failed(&e))? };
+    let mut bytes = vec![0];
+    bytes.put_u32(u32::try_from(message.encoded_len()).map_err(|e| failed(&e))?);
+    message.encode(&mut bytes).map_err(|e| failed(&e))?;
+    Ok(bytes)
+}

@@ -1,0 +1,224 @@
+//! The side of the ingress: follows the group, stores its entries, and serves the local Envoy from them.
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use http::uri::PathAndQuery;
+use store::MemoryStore;
+use tokio::sync::watch;
+use tokio_stream::wrappers::WatchStream;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status, Streaming};
+use tracing::{error, info, warn};
+
+use super::entry::{REPLICATE, UnreadableEntry, WireEntry};
+use super::log_file::LogFile;
+use super::report::{EnvoyStream, ProgressReport};
+use super::state::AppliedState;
+use crate::admission::Authentication;
+use crate::ads::AdsService;
+use crate::ads::request::WireRequest;
+use crate::arbiters::{Arbiters, RuntimeError};
+use crate::context::SharedContext;
+use crate::settings::ActorSettings;
+
+/// The pause before the next connection. It doubles while no entry arrives, like that of Envoy.
+const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(250);
+const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// How often a failed write is repeated.
+const SAVE_RETRY: Duration = Duration::from_secs(5);
+
+/// Connects to the dataplane server of any member of the group.
+#[async_trait::async_trait]
+pub trait GroupDialer: Send + Sync {
+    /// A new connection that fails when its peer goes silent, and the current dataplane token.
+    ///
+    /// # Errors
+    /// One line for the log. The call is repeated.
+    async fn dial(&self) -> Result<(Channel, Option<String>), String>;
+
+    /// Is told why each attempt has ended, and `Ok` when a stream has brought its first entry.
+    fn observe(&self, _status: &Status) {}
+}
+
+/// Why an ingress replica cannot run.
+#[derive(Debug, thiserror::Error)]
+pub enum IngressReplicaError {
+    /// The thread of its actor did not start.
+    #[error(transparent)]
+    Runtime(#[from] RuntimeError),
+    /// It has no data, and will get none.
+    #[error("the control plane does not serve this replica ({0}): start kuma-dp without --replica")]
+    Unsupported(String),
+}
+
+/// A non-voting replica that serves one zone ingress, also while no member of the group answers.
+pub struct IngressReplica {
+    shared: Arc<SharedContext>,
+    envoys: watch::Sender<Option<EnvoyStream>>,
+    log: LogFile,
+    state: Option<AppliedState>,
+    /// Increases with each entry that this process applies.
+    position: u64,
+    is_unsaved: bool,
+}
+
+impl std::fmt::Debug for IngressReplica {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("IngressReplica").field("log", &self.log.path).finish_non_exhaustive()
+    }
+}
+
+impl IngressReplica {
+    /// Starts with the entries in `log_file`. What cannot be read is logged, and replaced when the group answers.
+    ///
+    /// # Errors
+    /// [`IngressReplicaError::Runtime`].
+    pub fn open(log_file: PathBuf) -> Result<Self, IngressReplicaError> {
+        let settings = ActorSettings {
+            instance_id: "ingress-replica".into(),
+            authentication: Authentication::None,
+            ..ActorSettings::default()
+        };
+        // The store stays empty: certificates, registration and the insight are up to the group.
+        let shared = Arc::new(SharedContext::new(settings, Arc::new(MemoryStore::new()), Arbiters::start(Some(1))?));
+        shared.spawn(crate::insights::write(Arc::clone(&shared)));
+        let (envoys, log) = (watch::Sender::new(None), LogFile::at(log_file));
+        let mut replica = Self { shared, envoys, log, state: None, position: 0, is_unsaved: false };
+        if let Err(error) = replica.replay() {
+            warn!(file = %replica.log.path.display(), %error, "could not read the log of the replica");
+        }
+        match &replica.state {
+            Some(state) => {
+                info!(revision = state.last.revision, "the replica starts from its log");
+                state.publish(&replica.shared, replica.position);
+            }
+            None => info!("the replica is empty, and waits for the control plane"),
+        }
+        Ok(replica)
+    }
+
+    fn replay(&mut self) -> Result<(), Box<dyn std::error::Error>> {
+        for json in self.log.read()? {
+            self.position += 1;
+            self.state = Some(AppliedState::after(self.state.as_ref(), &json, self.position)?);
+        }
+        Ok(())
+    }
+
+    /// The discovery service for the local Envoy. It checks no token, so nobody else may reach it.
+    pub fn ads(&self) -> AdsService {
+        AdsService::of_replica(Arc::clone(&self.shared), self.envoys.clone())
+    }
+
+    /// Follows the group while Envoy is connected, so the group never takes a dead proxy for a live one. It blocks its thread
+    /// while it writes to disk.
+    pub async fn follow(mut self, dialer: &dyn GroupDialer) -> IngressReplicaError {
+        let mut envoys = WatchStream::new(self.envoys.subscribe());
+        loop {
+            let Some(envoy) = envoys.next().await.flatten() else { continue };
+            let mut progress = envoy.progress.clone();
+            tokio::select! {
+                error = self.stay_connected(dialer, &envoy) => return error,
+                () = async { while progress.changed().await.is_ok() {} } => {}
+            }
+        }
+    }
+
+    async fn stay_connected(&mut self, dialer: &dyn GroupDialer, envoy: &EnvoyStream) -> IngressReplicaError {
+        let mut pause = RECONNECT_PAUSE_MIN;
+        loop {
+            let start = self.position;
+            let Err(status) = self.replicate(dialer, envoy).await;
+            if self.position > start {
+                pause = RECONNECT_PAUSE_MIN;
+                info!(reason = status.message(), "the replica has lost its stream, and keeps serving the proxy");
+            }
+            let reason = status.message();
+            if status.code() == Code::Unimplemented && self.state.is_none() {
+                return IngressReplicaError::Unsupported(reason.to_owned());
+            }
+            dialer.observe(&status);
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(RECONNECT_PAUSE_MAX);
+        }
+    }
+
+    /// Runs one stream until it fails.
+    async fn replicate(&mut self, dialer: &dyn GroupDialer, envoy: &EnvoyStream) -> Result<Infallible, Status> {
+        let (start, mut progress) = (self.position, envoy.progress.clone());
+        let reports = watch::Sender::new(ProgressReport::default());
+        let mut entries = open_stream(dialer, envoy, reports.subscribe()).await?;
+        loop {
+            tokio::select! {
+                entry = entries.message() => {
+                    let entry = entry?.ok_or_else(|| Status::unavailable("the stream ended"))?;
+                    let is_first = self.position == start;
+                    self.apply(&entry.json, start).map_err(|error| Status::internal(error.to_string()))?;
+                    if is_first {
+                        dialer.observe(&Status::ok(""));
+                    }
+                }
+                Ok(()) = progress.changed() => {}
+                () = tokio::time::sleep(SAVE_RETRY), if self.is_unsaved => self.save(None),
+            }
+            if self.position > start {
+                let mut report = progress.borrow_and_update().clone().since(start);
+                report.is_unsaved = self.is_unsaved;
+                reports.send_if_modified(|last| std::mem::replace(last, report) != *last);
+            }
+        }
+    }
+
+    /// Stores an entry before Envoy gets it. So what Envoy has acknowledged survives a power loss.
+    fn apply(&mut self, json: &[u8], start: u64) -> Result<(), UnreadableEntry> {
+        let is_first = self.position == start;
+        let state = AppliedState::after(self.state.as_ref().filter(|_| !is_first), json, self.position + 1)?;
+        if is_first {
+            info!(revision = state.last.revision, "the replica follows the control plane");
+        }
+        self.position = start.saturating_add(state.last.index);
+        self.state = Some(state);
+        self.save(Some(json).filter(|_| !is_first));
+        self.state.iter().for_each(|state| state.publish(&self.shared, self.position));
+        Ok(())
+    }
+
+    /// Writes the last entry, or the whole state. A full disk is reported, and does not keep changes from Envoy.
+    fn save(&mut self, entry: Option<&[u8]>) {
+        let Some(state) = &self.state else { return };
+        let snapshot = || state.snapshot().map_err(std::io::Error::from);
+        let saved = match entry {
+            Some(json) => self.log.append(json, snapshot),
+            None => snapshot().and_then(|json| self.log.replace(&json)),
+        };
+        if let (Err(error), false) = (&saved, self.is_unsaved) {
+            error!(file = %self.log.path.display(), %error, "could not write the log of the replica");
+        }
+        self.is_unsaved = saved.is_err();
+    }
+}
+
+/// Introduces Envoy to the group, as it has introduced itself to the replica.
+async fn open_stream(
+    dialer: &dyn GroupDialer,
+    envoy: &EnvoyStream,
+    reports: watch::Receiver<ProgressReport>,
+) -> Result<Streaming<WireEntry>, Status> {
+    let (channel, token) = dialer.dial().await.map_err(Status::unavailable)?;
+    let mut node = envoy.node.clone();
+    let encode = move |report| WireRequest::of_replica(node.take(), serde_json::to_vec(&report).unwrap_or_default());
+    let mut request = Request::new(WatchStream::new(reports).map(encode));
+    if let Some(token) = token {
+        let token = token.parse().map_err(|_| Status::unauthenticated("the dataplane token is malformed"))?;
+        request.metadata_mut().insert("authorization", token);
+    }
+    let mut client = tonic::client::Grpc::new(channel).max_decoding_message_size(usize::MAX);
+    client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+    let codec = tonic_prost::ProstCodec::default();
+    Ok(client.streaming(request, PathAndQuery::from_static(REPLICATE), codec).await?.into_inner())
+}

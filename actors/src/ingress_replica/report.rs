@@ -1,0 +1,97 @@
+//! What an ingress replica tells the group: the answers of its Envoy. It can send nothing else.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use xds::session::{Rejection, RevisionRange};
+use xds::{ContentHash, MeshView, ResourceType};
+
+use super::entry::ReplicatedKey;
+use crate::ads::request::WireNode;
+use crate::dataplane::ExchangeLog;
+use crate::propagation::RejectedResource;
+
+/// A report names so many rejected resources, to keep it small. The log of the replica has the others.
+const REJECTIONS_MAX: usize = 256;
+
+/// The stream of the local Envoy. It has ended when `progress` is closed.
+#[derive(Clone)]
+pub(crate) struct EnvoyStream {
+    pub(crate) node: Option<WireNode>,
+    pub(crate) progress: watch::Receiver<ProgressReport>,
+}
+
+/// Announces the newest stream.
+pub(crate) type EnvoyStreams = watch::Sender<Option<EnvoyStream>>;
+
+/// The state of an Envoy. Positions are indexes of entries; 0 is anything before the stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ProgressReport {
+    /// The last entry that it has fully answered.
+    pub(crate) answered: u64,
+    pub(crate) log: ExchangeLog,
+    /// Whether it has accepted its listeners and secrets.
+    pub(crate) is_listening: bool,
+    /// Whether its configuration has another fingerprint than the group expects.
+    pub(crate) differs: bool,
+    /// Whether the last entry could not be written to disk.
+    pub(super) is_unsaved: bool,
+    rejections: Vec<ReportedRejection>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct ReportedRejection {
+    type_url: String,
+    name: String,
+    version: u64,
+    message: String,
+    /// See [`Rejection::spans`].
+    spans: Vec<[u64; 2]>,
+    causes: Vec<ReplicatedKey>,
+}
+
+impl ProgressReport {
+    pub(crate) fn set_rejections(&mut self, rejected: &[RejectedResource]) {
+        let reported = |RejectedResource { rejection, causes }: &RejectedResource| ReportedRejection {
+            type_url: rejection.ty.type_url().to_owned(),
+            name: rejection.name.to_string(),
+            version: rejection.version.0,
+            message: rejection.message.to_string(),
+            spans: rejection.spans.iter().map(|span| [span.after, span.upto]).collect(),
+            causes: causes.iter().map(ReplicatedKey::of).collect(),
+        };
+        self.rejections = rejected.iter().take(REJECTIONS_MAX).map(reported).collect();
+    }
+
+    /// The same report for a stream that began after the local position `start`.
+    pub(super) fn since(mut self, start: u64) -> Self {
+        let spans = self.rejections.iter_mut().flat_map(|rejection| &mut rejection.spans).flatten();
+        spans.chain([&mut self.answered]).for_each(|position| *position = position.saturating_sub(start));
+        self
+    }
+
+    /// The rejections, with revisions of the group. The ingress can blame only resources that it is sent.
+    pub(super) fn rejected(
+        &self,
+        view: &MeshView,
+        ingress: &str,
+        revision: impl Fn(u64) -> u64,
+    ) -> Arc<[RejectedResource]> {
+        let sent = std::cell::LazyCell::new(|| view.replicated_to(ingress));
+        let span = |[after, upto]: &[u64; 2]| RevisionRange { after: revision(*after), upto: revision((*upto).max(1)) };
+        let rejected = |reported: &ReportedRejection| {
+            let rejection = Rejection {
+                ty: ResourceType::from_type_url(&reported.type_url)?,
+                name: model::shortened(reported.name.clone()).into(),
+                version: ContentHash(reported.version),
+                message: model::shortened(reported.message.clone()).into(),
+                spans: reported.spans.iter().map(span).collect(),
+            };
+            let causes = reported.causes.iter().filter_map(|cause| cause.key(view.mesh()).ok());
+            Some(RejectedResource { rejection, causes: causes.filter(|key| sent.contains_key(key)).collect() })
+        };
+        self.rejections.iter().take(REJECTIONS_MAX).filter_map(rejected).collect()
+    }
+}

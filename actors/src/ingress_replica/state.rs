@@ -1,0 +1,94 @@
+//! The state machine of an ingress replica: entries in, views of the mesh out.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use imbl::OrdMap;
+use model::{Change, Key, Kri, Resource, Timestamp};
+use store::Revision;
+use xds::{MeshView, Touched, WorkloadIdentity};
+
+use super::entry::{Expected, LogEntry, ReplicatedResource, UnreadableEntry};
+use crate::context::SharedContext;
+use crate::mesh::publisher::PublishedView;
+use crate::propagation::{RevisionEffect, ViewChanges};
+
+/// The result of all entries so far.
+pub(super) struct AppliedState {
+    /// The last entry, without its resources.
+    pub(super) last: LogEntry,
+    resources: OrdMap<Key, Arc<Resource>>,
+    view: Arc<MeshView>,
+    expected: Expected,
+    /// What the last entry has changed; `None` if it was the first.
+    changed: Option<Arc<[Key]>>,
+}
+
+impl AppliedState {
+    /// Applies the JSON of an entry to a state, or to none. `position` is greater than that of all former entries.
+    pub(super) fn after(former: Option<&Self>, json: &[u8], position: u64) -> Result<Self, UnreadableEntry> {
+        let mut entry: LogEntry =
+            serde_json::from_slice(json).map_err(|e| UnreadableEntry(format!("an entry ({e})")))?;
+        let mut resources = former.map(|former| former.resources.clone()).unwrap_or_default();
+        let mut changes = Vec::new();
+        for deleted in std::mem::take(&mut entry.deleted) {
+            let key = deleted.key(&entry.mesh)?;
+            changes.push(Change { before: resources.remove(&key), key, after: None });
+        }
+        for put in std::mem::take(&mut entry.put) {
+            let after = Arc::new(put.resource(&entry.mesh, position)?);
+            let before = resources.insert(after.key.clone(), Arc::clone(&after));
+            changes.push(Change { key: after.key.clone(), before, after: Some(after) });
+        }
+        let view = match former.filter(|former| former.last.settings == entry.settings) {
+            Some(former) => former.view.fold(&changes).0,
+            None => MeshView::build(&entry.mesh, resources.values(), &entry.settings),
+        };
+        let expected = expected(&entry, former.map(|former| &former.expected))?;
+        let changed = former.map(|_| changes.into_iter().map(|change| change.key).collect());
+        Ok(Self { last: entry, resources, view: Arc::new(view), expected, changed })
+    }
+
+    /// The JSON of one entry that leads to this state.
+    pub(super) fn snapshot(&self) -> serde_json::Result<Vec<u8>> {
+        let put = self.resources.values().map(|resource| ReplicatedResource::of(resource)).collect();
+        serde_json::to_vec(&LogEntry { put, ..self.last.clone() })
+    }
+
+    /// Offers the view to the local Envoy. Its session counts positions, because revisions go back after a restore.
+    pub(super) fn publish(&self, shared: &SharedContext, position: u64) {
+        let revision = Revision(position);
+        let mut changes = ViewChanges::of(revision);
+        match self.changed.clone() {
+            Some(changed) => changes.steps.push(RevisionEffect { revision, touched: Touched::All, changed }),
+            None => changes.anew = Some(revision),
+        }
+        let published = PublishedView {
+            view: Arc::clone(&self.view),
+            with_host_names: OrdMap::new(),
+            rebuilt: None,
+            number: position,
+            revision,
+            touched: Touched::All,
+            committed_at: Timestamp::now(),
+            identity_epoch: 0,
+            folded_at: Instant::now(),
+            propagation: metrics::Histogram::noop(),
+            unapplied: Default::default(),
+            expected: Some(self.expected.clone()),
+        };
+        shared.publisher(self.view.mesh()).publish(&Arc::new(published), &changes);
+    }
+}
+
+fn expected(entry: &LogEntry, former: Option<&Expected>) -> Result<Expected, UnreadableEntry> {
+    let mut next = Expected { identity: None, admin: entry.admin.clone(), fingerprint: entry.fingerprint };
+    if let Some(record) = entry.identity.clone() {
+        let mesh_identity = Kri::parse(&record.mesh_identity).ok_or(UnreadableEntry(record.mesh_identity))?;
+        next.identity =
+            Some(Arc::new(WorkloadIdentity { mesh_identity, spiffe_id: record.spiffe_id, source: record.source }));
+    }
+    // Unchanged inputs are recognized by their pointers.
+    let same = former.filter(|former| former.identity == next.identity && former.admin == next.admin);
+    Ok(same.map_or(next, |same| Expected { fingerprint: entry.fingerprint, ..same.clone() }))
+}

@@ -1,0 +1,93 @@
+//! `kuma-cp ingress-replica`, the child process of `kuma-dp run --replica`. It opens no port, and reads no settings.
+//!
+//! It runs until its standard input closes. Each line of its output is the state of its stream: a gRPC code and a message.
+
+use std::io::Write;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use actors::{GroupDialer, IngressReplica};
+use anyhow::{Context, Result, anyhow};
+use credential_files::CredentialFile;
+use failover::AddressList;
+use identity::client_tls::{Trust, client_config};
+use tokio::net::UnixListener;
+use tonic::transport::{Channel, Server};
+
+use crate::cli::IngressReplicaFlags;
+
+/// A silent control plane is pinged after this time, and left if it does not answer.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// # Errors
+/// The data directory is unusable, or the control plane serves no replica to this proxy.
+pub(crate) async fn run(flags: IngressReplicaFlags) -> Result<()> {
+    // The log is consistent at any moment.
+    std::thread::spawn(|| {
+        drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
+        std::process::exit(0)
+    });
+    let directory = &flags.data_dir;
+    let unusable = || format!("could not use {} for the replica", directory.display());
+    private_files::create_dir(directory).with_context(unusable)?;
+    let lock = std::fs::File::open(directory).with_context(unusable)?;
+    // The socket checks no token, and the log has the private keys of the proxy.
+    lock.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700)).with_context(unusable)?;
+    lock.try_lock().context("another kuma-dp has the same --work-dir").with_context(unusable)?;
+    let socket = directory.join("ads.sock");
+    drop(std::fs::remove_file(&socket));
+    let listener = UnixListener::bind(&socket).with_context(unusable)?;
+    let replica = IngressReplica::open(directory.join("log"))?;
+    let connections =
+        futures::stream::poll_fn(move |cx| listener.poll_accept(cx).map_ok(|(stream, _)| stream).map(Some));
+    tokio::spawn(Server::builder().add_service(replica.ads()).serve_with_incoming(connections));
+    let dialer = Dialer {
+        addresses: flags.cp_address,
+        ca: flags.ca_cert_file.map(CredentialFile::authorities),
+        token: flags.token_file.map(CredentialFile::token),
+        skip_verify: flags.skip_verify,
+        attempts: AtomicUsize::new(0),
+    };
+    Err(Box::pin(replica.follow(&dialer)).await.into())
+}
+
+struct Dialer {
+    addresses: AddressList,
+    ca: Option<CredentialFile>,
+    token: Option<CredentialFile>,
+    skip_verify: bool,
+    attempts: AtomicUsize,
+}
+
+impl Dialer {
+    async fn connect(&self) -> Result<(Channel, Option<String>)> {
+        let trust = match read(self.ca.as_ref()).await?.filter(|pem| !pem.is_empty()) {
+            _ if self.skip_verify => Trust::InsecureSkipVerify,
+            Some(pem) => Trust::Pem(pem),
+            None => Trust::System,
+        };
+        let mut tls = client_config(&trust, None)?;
+        tls.alpn_protocols = vec![b"h2".to_vec()];
+        let addresses = self.addresses.clone().for_attempt(self.attempts.fetch_add(1, Ordering::Relaxed));
+        let stream =
+            failover::connect_stream(&addresses, Some(tls)).await.map_err(|e| anyhow!("could not connect to {e}"))?;
+        Ok((zones::zone::grpc_channel(stream, PING_INTERVAL).await?, read(self.token.as_ref()).await?))
+    }
+}
+
+#[async_trait::async_trait]
+impl GroupDialer for Dialer {
+    async fn dial(&self) -> Result<(Channel, Option<String>), String> {
+        self.connect().await.map_err(|error| format!("{error:#}"))
+    }
+
+    fn observe(&self, status: &tonic::Status) {
+        // Without a reader, this process is about to exit.
+        drop(writeln!(std::io::stdout(), "{} {}", i32::from(status.code()), status.message().replace('\n', " ")));
+    }
+}
+
+async fn read(file: Option<&CredentialFile>) -> Result<Option<String>> {
+    let Some(file) = file else { return Ok(None) };
+    Ok(Some(file.read().await?))
+}
