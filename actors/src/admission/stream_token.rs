@@ -43,6 +43,12 @@ impl StreamToken {
         TokenHash(blake3::hash(self.token.text.as_bytes()).into())
     }
 
+    /// Reports the expiry of a dataplane token until the result is dropped. Kubernetes renews the tokens of Pods.
+    pub(crate) fn track_expiry(&self, shared: &SharedContext) -> Option<Arc<()>> {
+        let is_dataplane_token = matches!(shared.settings.authentication, Authentication::Token { .. });
+        is_dataplane_token.then(|| shared.token_lifetimes.track(&self.id, &self.token.text))
+    }
+
     /// Waits until the stream must end, and says why. What happened before the first call counts as well.
     pub(crate) async fn end(&self, shared: &SharedContext) -> AdmissionError {
         let why = tokio::select! {
@@ -117,8 +123,8 @@ impl StreamToken {
         };
         let valid_for = Duration::try_from(expiry.duration_since(Timestamp::now())).unwrap_or_default();
         tokio::time::sleep(valid_for).await;
-        // Pods renew their tokens by themselves.
-        if matches!(settings.authentication, Authentication::Token { .. }) {
+        // The proxy may have a renewed token.
+        if shared.token_lifetimes.expires(&self.id) == Some(expiry) {
             warn!(proxy = %self.id, "the token of a connected proxy has expired: it needs a new one to connect again");
         }
         // ADS and HDS of one proxy end together and return with the same renewed token. Only that token gets health checks.

@@ -2,19 +2,23 @@
 
 use std::sync::Arc;
 
+use identity::token::JoinedMember;
 use model::kinds::references::is_reserved_for_tokens;
-use model::registry::{GLOBAL_SECRET, SECRET};
+use model::registry::{CONFIG, GLOBAL_SECRET, SECRET};
 use store::{Event, KindFilter};
 
 use crate::context::SharedContext;
 
-/// Makes all open streams check their tokens when such a Secret changes.
+/// Makes all open streams check their tokens when such a Secret changes, or a member is revoked.
 pub(crate) async fn follow(shared: Arc<SharedContext>) {
-    let mut watch = shared.store.watch(None, KindFilter::Only(vec![SECRET, GLOBAL_SECRET]));
+    let mut watch = shared.store.watch(None, KindFilter::Only(vec![SECRET, GLOBAL_SECRET, CONFIG]));
     while let Some(event) = watch.next().await {
         let is_concerned = match event {
             Event::Snapshot(_) => true,
-            Event::Batch(batch) => batch.changes.iter().any(|change| is_reserved_for_tokens(&change.key.name)),
+            Event::Batch(batch) => batch
+                .changes
+                .iter()
+                .any(|change| is_reserved_for_tokens(&change.key.name) || JoinedMember::is_revoked_by(change)),
         };
         if is_concerned {
             shared.token_secrets.send_modify(|count| *count += 1);

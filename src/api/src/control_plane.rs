@@ -32,8 +32,29 @@ pub trait RunningControlPlane: Send + Sync + 'static {
     fn unapplied(&self) -> Vec<Unapplied>;
 }
 
+/// The server at which others join: that for proxies in a zone, and that for zones on a global control plane.
+pub trait JoinServer: Send + Sync + 'static {
+    /// Its certificate chain, and the other CAs that its clients should trust.
+    fn certificates_pem(&self) -> String;
+
+    /// The port on which it listens.
+    fn port(&self) -> u16;
+
+    /// The addresses or names of this replica for which its certificate is valid, including loopback.
+    fn own_hosts(&self) -> Vec<String>;
+
+    /// Whether its certificate is valid for a name or IP address.
+    fn is_valid_for(&self, host: &str) -> bool;
+
+    /// A setting, as `key: value`, without which it cannot issue or accept the tokens of members.
+    fn missing_setting(&self) -> Option<String>;
+}
+
 /// Returns what a component of this process cannot apply now.
 pub type UnappliedSource = Arc<dyn Fn() -> Vec<Unapplied> + Send + Sync>;
+
+/// Returns the credentials that a component of this process uses now.
+pub type ExpirySource = Arc<dyn Fn() -> Vec<model::Expiry> + Send + Sync>;
 
 /// Something that is not in effect: an item of `GET /faults`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -5,8 +5,11 @@
 //! nowhere else.
 
 pub mod control_plane;
+pub mod control_plane_ca;
 mod envoy_admin;
 mod inspect;
+pub mod joining;
+mod mesh_ca;
 mod meta;
 mod replicas;
 mod request;
@@ -19,8 +22,9 @@ mod tokens;
 mod zones;
 
 pub use ::server::http::Connection;
-pub use control_plane::UnappliedSource;
+pub use control_plane::{ExpirySource, UnappliedSource};
 pub use envoy_admin::direct_admin::DirectAdmin;
+pub use mesh_ca::acknowledger::acknowledge_trusts;
 pub use replicas::replica_admin;
 pub use replicas::replica_admin::ReplicaPeers;
 pub use replicas::replica_question::answer_replica;

@@ -1,6 +1,6 @@
 //! The settings of the API, and the components that it uses.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use identity::AccessRules;
@@ -8,10 +8,11 @@ use identity::token::PublicKeyEntry;
 use model::labels::Site;
 use serde_json::Value;
 use store::{QuotaTracker, Store};
+use tokio::sync::Semaphore;
 use xds::ViewSettings;
 use xds::view::Mode;
 
-use crate::control_plane::{EnvoyAdmin, RunningControlPlane, UnappliedSource};
+use crate::control_plane::{EnvoyAdmin, ExpirySource, JoinServer, RunningControlPlane, UnappliedSource};
 use crate::replicas::replica_admin::{Group, ReplicaPeers};
 use crate::request::queues::Queues;
 use crate::zones::zone_question::ZoneConnections;
@@ -142,6 +143,14 @@ pub struct ApiState {
     pub peers: Option<Arc<dyn ReplicaPeers>>,
     /// Further components that know of resources that are not in effect.
     pub unapplied_sources: Vec<UnappliedSource>,
+    /// Components whose tokens or certificates expire.
+    pub expiry_sources: Vec<ExpirySource>,
+    /// Who new CAs wait for. It is current only on the leader.
+    pub(crate) trust_waits: tokio::sync::watch::Sender<Vec<model::Unapplied>>,
+    /// Set when that server is bound, unless it has no TLS.
+    pub join_server: Arc<OnceLock<Box<dyn JoinServer>>>,
+    /// Lets one join at a time commit on this replica.
+    pub(crate) join_turn: Arc<Semaphore>,
     pub(crate) queues: Queues,
 }
 
@@ -165,6 +174,10 @@ impl ApiState {
             group: None,
             peers: None,
             unapplied_sources: Vec::new(),
+            expiry_sources: Vec::new(),
+            trust_waits: tokio::sync::watch::Sender::default(),
+            join_server: Arc::default(),
+            join_turn: Arc::new(Semaphore::new(1)),
             queues: Queues::default(),
         }
     }

@@ -8,8 +8,8 @@ use axum::response::Response;
 use http::StatusCode;
 use identity::Action;
 use identity::token::{
-    Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKeyError, UserClaims, ZoneClaims, issue,
-    latest_signing_key,
+    Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKey, SigningKeyError, TokenError, UserClaims,
+    Validator, ZoneClaims, issue, latest_signing_key, secret_data,
 };
 use jiff::SignedDuration;
 use model::input::{Successors, unknown_keys};
@@ -18,7 +18,7 @@ use model::labels::{LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, ZONE};
 use model::{Key, Timestamp, Violations, registry};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use store::{CommitError, KindFilter, Snapshot, Txn};
+use store::{CommitError, KindFilter, Snapshot, State, Txn};
 use tokio::time::Instant;
 
 use crate::request::call::Call;
@@ -200,7 +200,7 @@ fn allowed(enabled: bool) -> Result<(), Problem> {
 
 /// The newest state. A control plane that starts for the first time takes requests before it has made the keys of user and
 /// zone tokens, so a missing one is waited for.
-async fn state_with_key(call: &Call, ring: &KeyRing) -> Result<Snapshot, Problem> {
+pub(crate) async fn state_with_key(call: &Call, ring: &KeyRing) -> Result<Snapshot, Problem> {
     let limit = Instant::now() + KEY_LIMIT;
     loop {
         let state = call.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
@@ -220,11 +220,7 @@ async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C
     let state = state_with_key(&call, &ring).await?;
     call.check_token(&state)?;
     let sign = move || {
-        let secrets: Vec<_> = match &ring {
-            KeyRing::User | KeyRing::Zone => state.of_kind(registry::GLOBAL_SECRET).collect(),
-            KeyRing::Dataplane { mesh } => state.in_mesh(registry::SECRET, mesh).collect(),
-        };
-        let key = latest_signing_key(&ring, secrets.into_iter().map(|secret| &**secret)).map_err(|e| match e {
+        let key = signing_key(&state, &ring).map_err(|e| match e {
             SigningKeyError::NotFound(missing) => Problem::signing_key_missing(missing.to_string()),
             SigningKeyError::Key(error) => Problem::internal(TITLE, error),
         })?;
@@ -232,4 +228,20 @@ async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C
     };
     let token = tokio::task::spawn_blocking(sign).await.map_err(|e| Problem::internal(TITLE, e))??;
     Ok(text::response(token))
+}
+
+/// The stored key that signs new tokens.
+pub(crate) fn signing_key(state: &State, ring: &KeyRing) -> Result<SigningKey, SigningKeyError> {
+    let secrets: Vec<_> = match ring {
+        KeyRing::User | KeyRing::Zone => state.of_kind(registry::GLOBAL_SECRET).collect(),
+        KeyRing::Dataplane { mesh } => state.in_mesh(registry::SECRET, mesh).collect(),
+    };
+    latest_signing_key(ring, secrets.into_iter().map(|secret| &**secret))
+}
+
+/// Whether a token is valid and has the signature of a stored key, whatever it grants.
+pub(crate) fn validate_with_secrets(state: &State, ring: KeyRing, token: &str) -> Result<(), TokenError> {
+    let validator = Validator { ring, public_keys: &[], use_secrets: true, in_memory: false };
+    // Missing claims are empty, so any type of claims will do.
+    validator.validate::<ZoneClaims>(token, &|key| secret_data(state.get(key)?), Timestamp::now()).map(drop)
 }

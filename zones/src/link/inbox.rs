@@ -395,7 +395,7 @@ impl Inbox {
         let txn = match &self.sender {
             Sender::Global { term } => Txn::new().require_term(*term),
             Sender::Zone { name } => {
-                require_same_tokens(Txn::new().require_present(Key::global(ZONE, name)), &self.store.snapshot())
+                require_same_tokens(Txn::new().require_present(Key::global(ZONE, name)), &self.store.snapshot(), name)
             }
         };
         let exchange = Position::key(self.sender.zone());

@@ -1,12 +1,15 @@
 //! Has the leader decide whether the token of a zone is still valid. A replica ends a connection when it learns that the token was
 //! withdrawn, but one that lags behind learns that late, and would forward the zone's changes until then.
 
-use identity::token::KeyRing;
+use identity::token::{JoinedMember, KeyRing};
 use model::registry::GLOBAL_SECRET;
 use store::{State, Txn};
 
-/// Makes a transaction fail unless the revoked zone tokens and their keys are still those of `state`.
-pub(super) fn require_same_tokens(txn: Txn, state: &State) -> Txn {
+/// Makes a transaction fail unless the revoked zone tokens and their keys are still those of `state`, and a zone that has joined
+/// is still a member.
+pub(super) fn require_same_tokens(txn: Txn, state: &State, zone: &str) -> Txn {
+    let member = JoinedMember::key("", zone);
+    let txn = if state.get(&member).is_some() { txn.require_present(member) } else { txn };
     let keys = state.of_kind(GLOBAL_SECRET).map(|secret| &secret.key).filter(|key| KeyRing::Zone.has(key));
     keys.cloned().chain(KeyRing::Zone.revocations()).fold(txn, |txn, key| txn.require_as_in(state, key))
 }
@@ -33,7 +36,7 @@ mod tests {
             (put("zone-token-signing-key-1", "Yg=="), true),
             (Txn::new().delete(key("zone-token-signing-key-1")), true),
         ] {
-            let forwarded = require_same_tokens(Txn::new(), &leader);
+            let forwarded = require_same_tokens(Txn::new(), &leader, "east");
             leader.apply(&change, Timestamp::UNIX_EPOCH, 1).unwrap();
             assert_eq!(leader.apply(&forwarded, Timestamp::UNIX_EPOCH, 1).is_err(), is_refused, "{change:?}");
         }

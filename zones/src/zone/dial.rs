@@ -6,20 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use credential_files::CredentialFileError;
+use failover::{AddressList, ByteStream, ConnectError, Unreachable, connect_stream};
+use futures::FutureExt;
 use hyper_util::rt::TokioIo;
 use identity::client_tls::{ClientTlsError, Trust, client_config};
-use rustls_pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
+use store::Store;
+use tokio_rustls::rustls::ClientConfig;
 use tonic::transport::{Channel, Endpoint, Uri};
 
+use super::global_ca;
 use super::settings::{GlobalTrust, ZoneSettings};
 use super::unencrypted::Unencrypted;
 
-/// How long a connection may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the answer to a ping may take.
 const PONG_TIMEOUT: Duration = Duration::from_secs(10);
 /// How much may be on its way before it is read. The first synchronisation of a large mesh needs much.
@@ -39,47 +37,21 @@ pub(super) enum DialError {
     /// It is called without TLS, and says nothing, or speaks TLS.
     #[error("the global control plane does not answer without TLS: use grpcs:// in multizone.zone.globalAddress")]
     ExpectsTls,
-    /// Nobody answers there, or not as expected.
-    #[error("could not connect to {address}: {cause}")]
-    Connect {
-        /// The address.
-        address: String,
-        /// Why, down to the first cause.
-        cause: String,
-    },
+    /// No address answers as expected.
+    #[error("could not connect to {0}. {remedy}", remedy = remedy(.0.cause()))]
+    Connect(#[from] Unreachable),
+    /// HTTP/2 could not be started.
+    #[error("could not connect: {0}")]
+    Http2(ConnectError),
 }
 
-/// Why a TLS handshake failed, so that an operator knows what to change.
-#[derive(Debug, thiserror::Error)]
-enum HandshakeError {
-    #[error(
-        "its certificate is not trusted: {0}. Name the file with that certificate, or with its authority, in \
-         multizone.zone.kds.rootCaFile"
-    )]
-    Untrusted(rustls::Error),
-    #[error("{0}. Use one of these names in multizone.zone.globalAddress")]
-    OtherName(rustls::Error),
-    #[error("it is not the port for zones (multizone.global.kds.grpcPort)")]
-    OtherPort,
-    #[error("it does not speak TLS: use grpc:// in multizone.zone.globalAddress, or the port for zones")]
-    WithoutTls,
-    #[error("{0}")]
-    Other(io::Error),
-}
-
-impl From<io::Error> for HandshakeError {
-    fn from(error: io::Error) -> Self {
-        match error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>()) {
-            Some(
-                cause @ rustls::Error::InvalidCertificate(
-                    CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-                ),
-            ) => Self::OtherName(cause.clone()),
-            Some(cause @ rustls::Error::InvalidCertificate(_)) => Self::Untrusted(cause.clone()),
-            Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => Self::OtherPort,
-            Some(rustls::Error::InvalidMessage(_)) => Self::WithoutTls,
-            _ => Self::Other(error),
+fn remedy(cause: &ConnectError) -> String {
+    match cause {
+        ConnectError::NotTls | ConnectError::WrongProtocol => {
+            "Use the port for zones (multizone.global.kds.grpcPort) in multizone.zone.globalAddress, with grpc:// if it has no TLS"
+                .to_owned()
         }
+        _ => cause.remedy("multizone.zone.globalAddress", "multizone.zone.kds.rootCaFile"),
     }
 }
 
@@ -97,70 +69,56 @@ impl Dialed {
 }
 
 /// Opens a connection to the global control plane. While it is silent, it is asked each `ping` whether it lives.
-pub(super) async fn dial(settings: &ZoneSettings, ping: Duration) -> Result<Dialed, DialError> {
+pub(super) async fn dial(
+    store: &dyn Store,
+    settings: &ZoneSettings,
+    attempt: usize,
+    ping: Duration,
+) -> Result<Dialed, DialError> {
     let address = || DialError::Address(settings.global_address.clone());
-    let uri: Uri = settings.global_address.parse().map_err(|_| address())?;
-    let (host, port) = (uri.host().ok_or_else(address)?.to_owned(), uri.port_u16().ok_or_else(address)?);
-    let tls = match uri.scheme_str() {
-        Some("grpcs") => Some(tls(&settings.trust).await?),
-        Some("grpc") => None,
+    let addresses = settings.current_address().parse::<AddressList>().map_err(|_| address())?.for_attempt(attempt);
+    let tls = match addresses.scheme() {
+        "grpcs" => Some(tls(store, &settings.trust).await?),
+        "grpc" => None,
         _ => return Err(address()),
     };
-    // An address of IPv6 stands in brackets.
-    let host: Arc<str> = host.trim_matches(['[', ']']).into();
     // What speaks TLS has answered when the connection is there.
-    let is_answered = Arc::new(AtomicBool::new(tls.is_some()));
-    let noted = Arc::clone(&is_answered);
+    let has_tls = tls.is_some();
+    let is_answered = Arc::new(AtomicBool::new(has_tls));
+    let mut stream = connect_stream(&addresses, tls).await?;
+    if !has_tls {
+        stream = Box::new(Unencrypted::new(stream, Arc::clone(&is_answered)));
+    }
+    Ok(Dialed { channel: grpc_channel(stream, ping).await.map_err(DialError::Http2)?, is_answered })
+}
+
+/// A gRPC channel on one connection, with a ping after each `ping` of silence. It does not reconnect.
+///
+/// # Errors
+/// If the connection is already closed.
+pub async fn grpc_channel(stream: Box<dyn ByteStream>, ping: Duration) -> Result<Channel, ConnectError> {
+    let mut stream = Some(TokioIo::new(stream));
     let connect = tower::service_fn(move |_: Uri| {
-        let (tls, host, is_answered) = (tls.clone(), Arc::clone(&host), Arc::clone(&noted));
-        async move {
-            let stream = TcpStream::connect((&*host, port)).await?;
-            stream.set_nodelay(true)?;
-            let stream: Box<dyn Stream> = match tls {
-                None => Box::new(Unencrypted::new(stream, is_answered)),
-                Some(tls) => {
-                    let name = ServerName::try_from(host.to_string()).map_err(io::Error::other)?;
-                    let connected = tls.connect(name, stream).await;
-                    Box::new(connected.map_err(|error| io::Error::other(HandshakeError::from(error)))?)
-                }
-            };
-            Ok::<_, io::Error>(TokioIo::new(stream))
-        }
+        std::future::ready(stream.take().ok_or_else(|| io::Error::other("the connection was closed")))
     });
     // The scheme is plain because TLS is done by the connector.
     let endpoint = Endpoint::from_static("http://global")
-        .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(ping)
         .keep_alive_timeout(PONG_TIMEOUT)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW);
-    let channel = endpoint.connect_with_connector(connect).await;
-    let unreached = |error| DialError::Connect { address: settings.global_address.clone(), cause: first_cause(&error) };
-    Ok(Dialed { channel: channel.map_err(unreached)?, is_answered })
+    endpoint.connect_with_connector(connect).boxed().await.map_err(|error| ConnectError::of(&error))
 }
 
-/// Any transport.
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
-
-async fn tls(trust: &GlobalTrust) -> Result<TlsConnector, DialError> {
+async fn tls(store: &dyn Store, trust: &GlobalTrust) -> Result<ClientConfig, DialError> {
     let trust = match trust {
         GlobalTrust::InsecureSkipVerify => Trust::InsecureSkipVerify,
-        GlobalTrust::File(file) => Trust::Pem(file.read().await?),
+        GlobalTrust::File(file) => Trust::Pem(global_ca::updated(&store.snapshot(), file.read().await?)),
+        GlobalTrust::Joined(joined) => Trust::Pem(joined.membership().map(|own| own.ca_pem).unwrap_or_default()),
         GlobalTrust::System => Trust::System,
     };
     let mut config = client_config(&trust, None)?;
     config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(TlsConnector::from(Arc::new(config)))
-}
-
-/// What is at the bottom of an error: the upper layers only say that something failed.
-fn first_cause(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    cause.to_string()
+    Ok(config)
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::{Expiry, Timestamp};
 use rand::Rng;
 use store::{Leadership, Store};
 use tokio::sync::watch;
@@ -13,6 +14,7 @@ use super::answers::ZoneAnswers;
 use super::kds_session;
 use super::link_session::{self, LinkError};
 use super::settings::{GlobalTrust, ZoneSettings, ZoneToken};
+use crate::token_expiry::token_expiry;
 
 /// The first pause after a connection ended; it doubles with each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
@@ -28,6 +30,23 @@ pub struct GlobalStatus {
     pub error: Option<String>,
     /// Resources of this zone that the global control plane refused.
     pub refused: Vec<crate::link::RefusedResource>,
+    /// Since when this leader has had no connection, and a cause that anybody may read.
+    pub outage: Option<(Timestamp, String)>,
+    /// The token with which this replica will connect next.
+    pub token: Option<Expiry>,
+}
+
+impl GlobalStatus {
+    pub(super) fn connect(&mut self) {
+        (self.connected, self.error, self.outage) = (true, None, None);
+    }
+
+    fn disconnect(&mut self, error: &LinkError) {
+        let since = self.outage.take().map_or_else(Timestamp::now, |(since, _)| since);
+        (self.connected, self.error, self.outage) =
+            (false, Some(error.to_string()), Some((since, error.public_cause())));
+        self.refused.clear();
+    }
 }
 
 /// Keeps the connection until `stop`, whenever this replica leads.
@@ -43,14 +62,15 @@ pub async fn run(
         let Leadership { term, leads } = *leadership.borrow_and_update();
         let connect = async {
             if leads {
-                keep_connected(&store, &settings, &answers, &status, term).await;
+                tokio::join!(keep_connected(&store, &settings, &answers, &status, term), renew(&settings));
             } else {
                 std::future::pending::<()>().await;
             }
         };
         tokio::select! {
             () = connect => {}
-            () = follow_files(&settings) => {}
+            () = follow_files(&settings, &status) => {}
+            () = super::global_ca::update_file(&*store, &settings.trust) => {}
             changed = leadership.changed() => if changed.is_err() { return },
             () = stop.cancelled() => return,
         }
@@ -60,16 +80,27 @@ pub async fn run(
 
 /// Reads the token and CA files between connections too, and on followers. So a damaged file is logged at once, and the next
 /// connection has the last good value. A file that never had one is reported by that connection.
-async fn follow_files(settings: &ZoneSettings) {
+async fn follow_files(settings: &ZoneSettings, status: &watch::Sender<GlobalStatus>) {
     loop {
-        if let Some(ZoneToken::File(file)) = &settings.token {
-            drop(file.read().await);
-        }
+        let token = link_session::current_token(settings).await.ok().flatten();
+        let token = token.and_then(|token| token_expiry(&settings.name, &token));
+        status.send_if_modified(|status| std::mem::replace(&mut status.token, token) != status.token);
         if let GlobalTrust::File(file) = &settings.trust {
             drop(file.read().await);
         }
         tokio::time::sleep(credential_files::RELOAD_INTERVAL).await;
     }
+}
+
+/// Renews the credentials of a zone that has joined, at the addresses to which it connects.
+async fn renew(settings: &ZoneSettings) {
+    let Some(ZoneToken::Joined(joined)) = &settings.token else { return };
+    let load = || {
+        let urls = settings.current_address();
+        let addresses = urls.split(',').map(|url| url.trim().trim_start_matches("grpcs://").to_owned()).collect();
+        std::future::ready(joined.membership().map(|stored| join::Membership { addresses, ..stored }))
+    };
+    Box::pin(join::keep_renewed(load, |renewed| joined.save(renewed))).await;
 }
 
 async fn keep_connected(
@@ -80,11 +111,11 @@ async fn keep_connected(
     term: u64,
 ) {
     let mut backoff = BACKOFF_MIN;
-    loop {
+    for attempt in 0.. {
         let begun = Instant::now();
-        let mut ended = link_session::run(store, settings, answers, status, term).await;
+        let mut ended = link_session::run(store, settings, answers, status, term, attempt).await;
         if ended.is_unknown_protocol() {
-            ended = kds_session::run(store, settings, answers, status, term).await;
+            ended = kds_session::run(store, settings, answers, status, term, attempt).await;
             if ended.is_unknown_protocol() {
                 ended = LinkError::NotForZones;
             }
@@ -104,7 +135,7 @@ async fn keep_connected(
         } else {
             tracing::warn!(global, error, "not connected to the global control plane, will try again");
         }
-        status.send_replace(GlobalStatus { connected: false, error: Some(error), refused: Vec::new() });
+        status.send_modify(|status| status.disconnect(&ended));
         tokio::time::sleep(pause).await;
         backoff = (backoff * 2).min(settings.backoff_max);
     }

@@ -51,8 +51,9 @@ pub(super) async fn run(
     answers: &Arc<dyn ZoneAnswers>,
     status: &watch::Sender<GlobalStatus>,
     term: u64,
+    attempt: usize,
 ) -> LinkError {
-    let session = match Session::open(store, settings, term).await {
+    let session = match Session::open(store, settings, term, attempt).await {
         Ok(session) => session,
         Err(error) => return error,
     };
@@ -85,7 +86,12 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    async fn open(store: &'a Arc<dyn Store>, settings: &'a ZoneSettings, term: u64) -> Result<Self, LinkError> {
+    async fn open(
+        store: &'a Arc<dyn Store>,
+        settings: &'a ZoneSettings,
+        term: u64,
+        attempt: usize,
+    ) -> Result<Self, LinkError> {
         let mut headers = introduced(Request::new(()), settings).await?.metadata().clone();
         headers.insert("kds-version", MetadataValue::from_static(VERSION));
         headers.insert("zone-version", MetadataValue::from_static(VERSION));
@@ -94,7 +100,7 @@ impl<'a> Session<'a> {
         if let Ok(version) = MetadataValue::try_from(&settings.version) {
             headers.insert("version", version);
         }
-        let channel = dial(settings, PING).await?.channel;
+        let channel = dial(&**store, settings, attempt, PING).await?.channel;
         let sync = KdsSyncServiceClient::new(channel.clone())
             .max_decoding_message_size(MESSAGE_LEN_MAX)
             .accept_compressed(CompressionEncoding::Gzip)
@@ -122,7 +128,7 @@ impl<'a> Session<'a> {
         // The call returns when the first response comes, so it is made when the first requests are there.
         let responses = async {
             let responses = self.sync.clone().global_to_zone_sync(request).await?.into_inner();
-            status.send_modify(|status| (status.connected, status.error) = (true, None));
+            status.send_modify(GlobalStatus::connect);
             tracing::info!(global = global_address, "connected to a global control plane of Kuma");
             Ok(responses)
         };

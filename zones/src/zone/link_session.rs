@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use failover::ConnectError;
 use futures::stream::{self, StreamExt};
 use model::Key;
 use store::{Event, KindFilter, Store, Watch};
@@ -66,6 +67,21 @@ pub(super) enum LinkError {
 }
 
 impl LinkError {
+    /// The cause for anonymous clients of the API: without addresses, paths and names of resources.
+    pub(super) fn public_cause(&self) -> String {
+        match self {
+            Self::Dial(DialError::Connect(all)) => match all.cause() {
+                ConnectError::WrongName(_) => "its certificate is for other names".to_owned(),
+                cause => cause.to_string(),
+            },
+            Self::Refused(_) | Self::NotForZones | Self::Dial(DialError::ExpectsTls) => self.to_string(),
+            Self::Ended(_) | Self::Dial(DialError::Http2(_)) => "the connection was lost".to_owned(),
+            Self::Dial(_) => "its address or CA file is unusable".to_owned(),
+            Self::Token(_) => "the zone token is unusable".to_owned(),
+            Self::Inbox(_) | Self::StoreId(_) => "the zone cannot store what it receives".to_owned(),
+        }
+    }
+
     /// Whether the other side does not know the protocol. Control planes of Kuma do not know the link.
     pub(super) fn is_unknown_protocol(&self) -> bool {
         matches!(self, Self::Refused(status) if status.code() == Code::Unimplemented)
@@ -79,13 +95,14 @@ pub(super) async fn run(
     answers: &Arc<dyn ZoneAnswers>,
     status: &watch::Sender<GlobalStatus>,
     term: u64,
+    attempt: usize,
 ) -> LinkError {
     let changes = store.watch(Some(store.snapshot().revision()), KindFilter::All);
-    let session = match open(store, settings, term).await {
+    let session = match open(store, settings, term, attempt).await {
         Ok(session) => session,
         Err(error) => return error,
     };
-    status.send_replace(GlobalStatus { connected: true, ..GlobalStatus::default() });
+    status.send_modify(GlobalStatus::connect);
     tracing::info!(global = settings.global_address, "connected to the global control plane");
     let Session { inbox, outbox, messages, outgoing, received } = session;
     // Says what was refused before, which may be long ago.
@@ -140,7 +157,12 @@ struct Outgoing {
     report: watch::Sender<Option<ZoneReport>>,
 }
 
-async fn open(store: &Arc<dyn Store>, settings: &ZoneSettings, term: u64) -> Result<Session, LinkError> {
+async fn open(
+    store: &Arc<dyn Store>,
+    settings: &ZoneSettings,
+    term: u64,
+    attempt: usize,
+) -> Result<Session, LinkError> {
     let own_id = store_id(&**store).await?;
     let inbox = Inbox::new(Arc::clone(store), Sender::Global { term });
     let hello = ZoneHello {
@@ -150,7 +172,7 @@ async fn open(store: &Arc<dyn Store>, settings: &ZoneSettings, term: u64) -> Res
         config: settings.config.clone(),
         received: inbox.resumes_at().map(Into::into),
     };
-    let dialed = dial(settings, PING).await?;
+    let dialed = dial(&**store, settings, attempt, PING).await?;
     let (changes, changes_receiver) = mpsc::channel(CHANGES_LEN_MAX);
     let (received, report) = (watch::Sender::new(None), watch::Sender::new(None));
     let received_values = WatchStream::from_changes(received.subscribe())
@@ -194,15 +216,22 @@ pub(super) fn check_version(global: &str, own: &str) {
 pub(super) async fn introduced<T>(mut request: Request<T>, settings: &ZoneSettings) -> Result<Request<T>, LinkError> {
     let value = |text: &str| MetadataValue::try_from(text).map_err(|error| LinkError::Token(error.to_string()));
     request.metadata_mut().insert("client-id", value(&settings.name)?);
+    let Some(token) = current_token(settings).await? else { return Ok(request) };
+    request.metadata_mut().insert("authorization", value(token.trim())?);
+    Ok(request)
+}
+
+/// The token for the next connection.
+pub(super) async fn current_token(settings: &ZoneSettings) -> Result<Option<String>, LinkError> {
     let token = match &settings.token {
-        None => return Ok(request),
+        None => return Ok(None),
+        Some(ZoneToken::Joined(joined)) => return Ok(joined.membership().map(|own| own.token)),
         Some(ZoneToken::Inline(token)) => token.clone(),
         Some(ZoneToken::File(file)) => {
             file.read().await.map_err(|error| LinkError::Token(format!("tokenPath {error}")))?
         }
     };
-    request.metadata_mut().insert("authorization", value(token.trim())?);
-    Ok(request)
+    Ok(Some(token))
 }
 
 fn message(message: zone_message::Message) -> ZoneMessage {

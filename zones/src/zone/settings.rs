@@ -4,13 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use credential_files::CredentialFile;
+use store::Store;
+
+use super::membership::JoinedZone;
 
 /// Settings of the zone's side.
 #[derive(Clone, Debug)]
 pub struct ZoneSettings {
     /// `multizone.zone.name`.
     pub name: Arc<str>,
-    /// `multizone.zone.globalAddress`, as `grpcs://host:port` or `grpc://host:port`.
+    /// `multizone.zone.globalAddress`, as `grpcs://host:port` or `grpc://host:port`; several are separated by commas.
     pub global_address: String,
     /// Whom it trusts to be the global control plane.
     pub trust: GlobalTrust,
@@ -30,11 +33,31 @@ pub struct ZoneSettings {
     pub backoff_max: Duration,
 }
 
+impl ZoneSettings {
+    /// Uses the token and the CAs in the store, if the zone has joined under this name and no token is configured.
+    #[must_use]
+    pub fn with_membership(self, store: &Arc<dyn Store>) -> Self {
+        let joined = JoinedZone(Arc::clone(store));
+        if self.token.is_some() || joined.membership().is_none_or(|membership| *membership.name != *self.name) {
+            return self;
+        }
+        Self { trust: GlobalTrust::Joined(joined.clone()), token: Some(ZoneToken::Joined(joined)), ..self }
+    }
+
+    /// The addresses of the global control plane for the next connection, in the format of `global_address`.
+    pub(super) fn current_address(&self) -> String {
+        let Some(ZoneToken::Joined(joined)) = &self.token else { return self.global_address.clone() };
+        joined.global_address(&self.global_address).unwrap_or_else(|| self.global_address.clone())
+    }
+}
+
 /// Whom a zone trusts to be the global control plane.
 #[derive(Clone, Debug)]
 pub enum GlobalTrust {
     /// The certificate authorities in this file (`multizone.zone.kds.rootCaFile`).
     File(CredentialFile),
+    /// Those that it has received by joining.
+    Joined(JoinedZone),
     /// Those of the operating system.
     System,
     /// Anybody (`multizone.zone.kds.tlsSkipVerify`).
@@ -44,6 +67,8 @@ pub enum GlobalTrust {
 /// The source of a zone token.
 #[derive(Clone)]
 pub enum ZoneToken {
+    /// The store of a zone that has joined.
+    Joined(JoinedZone),
     /// `multizone.zone.kds.auth.tokenInline`.
     Inline(String),
     /// `multizone.zone.kds.auth.tokenPath`.
@@ -53,6 +78,7 @@ pub enum ZoneToken {
 impl std::fmt::Debug for ZoneToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
+            Self::Joined(joined) => joined.fmt(f),
             Self::Inline(_) => f.debug_tuple("Inline").finish_non_exhaustive(),
             Self::File(path) => f.debug_tuple("File").field(path).finish(),
         }

@@ -4,6 +4,7 @@ use axum::routing::MethodFilter;
 use model::{Kind, Scope, registry};
 
 use crate::inspect::insights;
+use crate::joining::{generate, revoke};
 use crate::replicas::{propagation, raft_routes};
 use crate::request::body::Takes;
 use crate::request::routes::Routes;
@@ -12,7 +13,7 @@ use crate::resources::{by_kri, delete, list, put, read};
 use crate::response::errors::Problem;
 use crate::settings::Settings;
 use crate::zones::zone_vitals;
-use crate::{inspect, meta, tokens};
+use crate::{control_plane_ca, inspect, meta, tokens};
 
 /// The routes of this control plane.
 pub(crate) fn table(settings: &Settings) -> Routes {
@@ -29,10 +30,17 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     routes.post("/tokens/dataplane", tokens::dataplane);
     routes.post("/tokens/zone", tokens::zone);
     routes.post("/tokens/user", tokens::user);
+    routes.post("/tokens/join", generate::generate);
+    routes.post("/tokens/revoke", revoke::revoke);
     routes.get("/propagation", propagation::propagation);
     routes.get("/zones/_vitals", zone_vitals::zone_vitals);
+    routes.get("/raft/names", control_plane_ca::list_names);
+    routes.post("/raft/names", control_plane_ca::change_names);
+    routes.get("/control-plane-ca", control_plane_ca::rotation::status);
+    routes.post("/control-plane-ca/advance", control_plane_ca::rotation::advance);
     inspect::add(&mut routes);
     raft_routes::add(&mut routes);
+    crate::mesh_ca::routes::add(&mut routes);
     crate::status::routes::add(&mut routes, meta::served());
     for kind in meta::served() {
         for path in [kind.path, kind.alt_path].into_iter().filter(|path| !path.is_empty()) {

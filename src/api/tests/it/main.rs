@@ -5,6 +5,7 @@
 mod access;
 mod admin;
 mod input;
+mod joining;
 mod negotiation;
 mod races;
 mod raft_routes;

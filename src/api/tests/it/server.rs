@@ -13,7 +13,7 @@ use tower::ServiceExt;
 
 pub(crate) struct Server {
     pub(crate) store: Arc<MemoryStore>,
-    router: Router,
+    pub(crate) router: Router,
 }
 
 #[derive(Debug)]

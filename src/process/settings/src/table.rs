@@ -1,7 +1,7 @@
 //! Every setting: its path, its environment variable, and its default. These are Kuma's settings, and our own
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
 //! `quotas`,
-//! `multizone.global.kds.sendAllSecrets`,
+//! `multizone.global.kds.sendAllSecrets`, `multizone.zone.joinToken`,
 //! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,
 //! `policies.resumeTls12Sessions`, `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.

@@ -103,9 +103,10 @@ impl SettingsTree {
     pub fn masked(&self) -> Value {
         let mut tree = self.clone();
         tree.set("store.postgres.password", Value::from(MASK));
-        let zone_token = "multizone.zone.kds.auth.tokenInline";
-        if !tree.text(zone_token).is_empty() {
-            tree.set(zone_token, Value::from(MASK));
+        for token in ["multizone.zone.kds.auth.tokenInline", "multizone.zone.joinToken"] {
+            if !tree.text(token).is_empty() {
+                tree.set(token, Value::from(MASK));
+            }
         }
         for kind in ["apiServer.authn.tokens", "dpServer.authn.dpProxy.dpToken", "multizone.global.kds.auth.zoneToken"]
         {

@@ -1,8 +1,10 @@
 //! The server for proxies: one TLS port for `POST /bootstrap`, `POST /stopping` and gRPC.
 
 mod bootstrap;
+pub(crate) mod ca_update;
 mod server_name;
 mod stop_notice;
+mod token_check;
 
 use std::sync::Arc;
 
@@ -37,11 +39,15 @@ pub(crate) fn router(bootstrap: Arc<BootstrapService>, proxies: Router) -> Route
 
 /// The routes of connected proxies: their gRPC services, and the last word of those that stop.
 pub(crate) fn of_proxies(proxies: ControlPlane, grpc: Router) -> Router {
-    Router::new().route("/stopping", post(stop_notice::answer)).with_state(proxies).merge(grpc)
+    Router::new()
+        .route("/stopping", post(stop_notice::answer))
+        .route("/token-check", post(token_check::answer))
+        .with_state(proxies)
+        .merge(grpc)
 }
 
 /// Reads the body of a request from a client that has not authenticated. The message counts until it is answered.
-async fn read_limited(request: Request, next: Next) -> Response {
+pub(crate) async fn read_limited(request: Request, next: Next) -> Response {
     let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
     let (parts, body) = request.into_parts();
     // The body contains the Dataplane as a string, where quotes and line breaks take twice the space.

@@ -66,6 +66,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let global_status = watch::Sender::new(GlobalStatus::default());
     let api = api_state(&settings, &open, proxies.as_ref(), &context, global_status.subscribe());
     let api = start_status(&settings, &open, api, &mut context);
+    context.start_group_certificate(&api, &settings).await?;
     let mut servers = server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
     zone_connection::start(&settings, &context.instance_id, &api, global_status, &context.tasks, context.drain.clone());
     let diagnostics = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context);
@@ -146,21 +147,32 @@ fn api_state(
         state.peers = Some(group.clone());
     }
     if let Some(zone) = state.settings.zone().filter(|_| settings.is_federated_zone()) {
+        let status = global_status.clone();
+        state.expiry_sources.push(Arc::new(move || Vec::from_iter(status.borrow().token.clone())));
         state.unapplied_sources.push(zone_connection::unapplied(zone, Arc::clone(store), global_status));
     }
     if settings.zone_server.is_some() {
         let (store, zones) = (Arc::clone(store), context.zones.clone());
-        state.zones = Some(Arc::new(connections::Connections { store, zones }));
+        let connections = Arc::new(connections::Connections { store, zones: zones.clone() });
+        state.zones = Some(connections.clone());
+        state.unapplied_sources.push(Arc::new(move || connections.zones.lockouts(&connections.store.snapshot())));
+        state
+            .expiry_sources
+            .push(Arc::new(move || zones.status().into_values().filter_map(|zone| zone.token).collect()));
     }
+    context.certificate_status.report_to(&mut state);
     state.view_settings = Arc::new(settings.view(&state.view_settings));
     if let Some(proxies) = proxies {
+        let (refusing, serving) = (proxies.clone(), proxies.clone());
+        state.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
+        state.expiry_sources.push(Arc::new(move || serving.token_expiries()));
         state.running = Some(Arc::new(proxies.clone()));
         state.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));
     }
     state
 }
 
-/// Starts what reports unapplied resources: the gauge, and on Kubernetes the link between replicas and events.
+/// Starts what reports unapplied resources: the gauge, the waits of new CAs, and on Kubernetes the link between replicas and events.
 fn start_status(
     settings: &Arc<Settings>,
     open: &OpenStore,
@@ -177,6 +189,10 @@ fn start_status(
         None => Arc::new(api),
     };
     context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(metrics::count_unapplied(Arc::clone(&api))));
+    let state = Arc::clone(&api);
+    context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(async move {
+        kubernetes_store::while_leading(state.store.leadership(), |_| api::acknowledge_trusts(&state)).await;
+    }));
     api
 }
 
@@ -205,7 +221,14 @@ fn start_controllers(
         context.tasks.spawn(close_gone(Arc::clone(store), instances, idle_timeout, stop.clone()));
     }
     context.tasks.spawn(defaults::run(Arc::clone(store), Arc::clone(settings), keys, ready, stop.clone()));
+    if open.group.is_some() {
+        let servers = [context.of_proxies.clone(), context.of_zones.clone()];
+        context
+            .tasks
+            .spawn(stop.clone().run_until_cancelled_owned(context.quorum.clone().run(Arc::clone(store), servers)));
+    }
     context.tasks.spawn(metrics::run(Arc::clone(store), context.instance_id.clone(), stop.clone()));
+    context.tasks.spawn(stop.clone().run_until_cancelled_owned(api::joining::collect_expired(Arc::clone(store))));
     context.tasks.spawn(controllers::run(Arc::clone(store), settings.controllers()?, stop));
     Ok(())
 }

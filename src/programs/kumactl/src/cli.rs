@@ -2,8 +2,10 @@
 
 mod config;
 mod generate;
+mod joining;
 mod raft;
 mod resources;
+mod rotate;
 mod values;
 
 use std::time::Duration;
@@ -13,8 +15,10 @@ use jiff::Timestamp;
 
 pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand};
 pub(crate) use generate::{GenerateCommand, OfflineFlags};
+pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{ApplyFlags, DeleteFlags, ExportFlags, GetFlags, InspectFlags, WaitFlags};
+pub(crate) use rotate::{RotateCommand, RotateFlags};
 pub(crate) use values::Format;
 
 use crate::install::{InstallCommand, UninstallCommand};
@@ -97,6 +101,16 @@ pub(crate) enum Command {
     Raft {
         #[command(subcommand)]
         command: RaftCommand,
+    },
+    /// Replace a certificate authority (CA) without interrupting traffic
+    Rotate {
+        #[command(subcommand)]
+        command: RotateCommand,
+    },
+    /// Revoke a zone, a machine or a token
+    Revoke {
+        #[command(subcommand)]
+        command: RevokeCommand,
     },
     /// Save all resources
     Backup {

@@ -86,6 +86,10 @@ async fn execute(cli: Cli) -> Result<()> {
         }
         Command::Apply(flags) => commands::apply::run(&flags, client()).await,
         Command::Wait(flags) => commands::wait::run(&flags, &client()?).await,
+        Command::Rotate { command } => {
+            let server = &file.config.active(&global.context)?.coordinates.api_server;
+            commands::rotate::run(&command, server, global.api_timeout).await
+        }
         Command::Raft { command } => commands::raft::run(&command, &client()?).await,
         Command::Backup { command: BackupCommand::Create { file } } => {
             commands::backup::create(&file, &client()?).await
@@ -101,6 +105,7 @@ async fn execute(cli: Cli) -> Result<()> {
             }
             commands::generate::run(command, client).await
         }
+        Command::Revoke { command } => commands::joining::revoke(command, &client()?).await,
         Command::Export(flags) => commands::export::run(&flags, &client()?).await,
         Command::Delete(flags) => commands::delete::run(&flags, &checked(client()?).await).await,
         Command::Get(flags) => commands::get::run(&flags, &checked(client()?).await, now).await,

@@ -31,6 +31,7 @@ mod upgrades;
 mod warming;
 mod world;
 mod zone_connections;
+mod zone_join;
 mod zone_secrets;
 mod zones;
 mod zones_from_global;

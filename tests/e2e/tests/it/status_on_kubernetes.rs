@@ -9,14 +9,20 @@ use test_cluster::{TestCluster, eventually};
 
 use crate::kumactl::Kumactl;
 use crate::nack::patch;
+use crate::rotation::ROTATE;
 use crate::status::{WAIT, expect, resource};
 use crate::world::SOON;
 
 const OBJECTS: &str = "/apis/kuma.io/v1alpha1/namespaces/kuma-system";
 
-async fn start(sandbox: &Sandbox, cluster: &TestCluster, name: &str) -> Result<ControlPlaneProcess> {
+pub(crate) async fn start(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    name: &str,
+    more: &[(&'static str, String)],
+) -> Result<ControlPlaneProcess> {
     // Without Pods, proxies register with tokens.
-    let variables = vec![
+    let mut variables = vec![
         ("KUBECONFIG", cluster.kubeconfig()?.display().to_string()),
         ("KUMA_ENVIRONMENT", "kubernetes".to_owned()),
         ("KUMA_DP_SERVER_AUTHN_DP_PROXY_TYPE", "dpToken".to_owned()),
@@ -25,6 +31,7 @@ async fn start(sandbox: &Sandbox, cluster: &TestCluster, name: &str) -> Result<C
         ("KUMA_GENERAL_TLS_CERT_FILE", sandbox.dir().join(name).join("kuma-cp.crt").display().to_string()),
         ("KUMA_GENERAL_TLS_KEY_FILE", sandbox.dir().join(name).join("kuma-cp.key").display().to_string()),
     ];
+    variables.extend_from_slice(more);
     let pair = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     std::fs::create_dir_all(sandbox.dir().join(name))?;
     std::fs::write(&variables[5].1, pair.cert.pem())?;
@@ -74,8 +81,8 @@ async fn replicas_on_kubernetes_report_on_each_others_proxies() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.install_definitions().await?;
-    let mut first = start(&sandbox, &cluster, "first").await?;
-    let mut second = start(&sandbox, &cluster, "second").await?;
+    let mut first = start(&sandbox, &cluster, "first", &[]).await?;
+    let mut second = start(&sandbox, &cluster, "second", &[]).await?;
     // On Kubernetes, a mesh gets its signing key a moment after it is created.
     eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
     let _proxy =
@@ -113,5 +120,29 @@ async fn replicas_on_kubernetes_report_on_each_others_proxies() -> Result<()> {
     first.process().stop().await?;
     let maps = cluster.request(Method::GET, "/api/v1/namespaces/kuma-system/configmaps", &Value::Null).await?;
     assert!(!maps.to_string().contains("cp-replica-"), "{maps}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_ca_in_kubernetes_is_rotated_for_the_proxy_of_another_replica() -> Result<()> {
+    let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
+    let sandbox = Sandbox::new().await?;
+    cluster.create_namespace("kuma-system", json!({})).await?;
+    cluster.install_definitions().await?;
+    let (first, second) = (start(&sandbox, &cluster, "first").await?, start(&sandbox, &cluster, "second", &[]).await?);
+    eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
+    let mut spec = sandbox::resources::identity("24h")["spec"].take();
+    spec["spiffeID"] = json!({"path": "/web"});
+    let identity =
+        json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshIdentity", "metadata": {"name": "id"}, "spec": spec});
+    cluster.request(Method::POST, &format!("{OBJECTS}/meshidentities"), &identity).await?;
+    let proxy =
+        Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;
+    let before = proxy.certificate().await?;
+
+    expect(&Kumactl::of(&sandbox, &first).await?, ROTATE, &Value::Null, 0, "is replaced").await?;
+    assert_ne!(proxy.certificate().await?, before);
+    let trust = cluster.request(Method::GET, &format!("{OBJECTS}/meshtrusts/id"), &Value::Null).await?;
+    assert_eq!(trust["spec"]["caBundles"].as_array().map(Vec::len), Some(1));
     Ok(())
 }

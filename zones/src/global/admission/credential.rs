@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::Stream;
-use identity::token::{self, KeyRing, PublicKeyEntry, Validator, ZoneClaims, secret_data};
+use identity::token::{self, JoinedMember, KeyRing, PublicKeyEntry, Validator, ZoneClaims, secret_data};
 use jiff::Timestamp;
-use model::registry::GLOBAL_SECRET;
+use model::registry::{CONFIG, GLOBAL_SECRET};
 use server::limits::{AuthenticatedStream, OpenCall};
-use store::{KindFilter, State, Store};
+use store::{Event, KindFilter, State, Store, Watch};
 use tonic::Status;
 
 use super::authentication::ZoneRefused;
@@ -59,7 +59,7 @@ impl ZoneCredential {
     /// Without a token this never ends.
     pub(crate) async fn end(&self, store: &dyn Store) -> ZoneRefused {
         let expiry = self.token.as_deref().and_then(token::expiry);
-        let mut secrets = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET]));
+        let mut secrets = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET, CONFIG]));
         loop {
             let now = Timestamp::now();
             if let Err(refused) = check(&self.zone, self.token.as_deref(), &self.keys, &store.snapshot(), now) {
@@ -68,13 +68,22 @@ impl ZoneCredential {
             let left = expiry.map(|expiry| Duration::try_from(expiry.duration_since(now)).unwrap_or_default());
             tokio::select! {
                 () = tokio::time::sleep(left.unwrap_or(TIMER_MAX).min(TIMER_MAX)) => {}
-                changed = secrets.next() => if changed.is_none() {
-                    // The store has stopped, and with it everything else.
-                    std::future::pending::<()>().await;
-                }
+                () = token_change(&mut secrets) => {}
             }
         }
     }
+}
+
+/// Waits for a change that may make tokens invalid. Other Configs change with every message of a zone.
+async fn token_change(events: &mut Watch) {
+    while let Some(event) = events.next().await {
+        let Event::Batch(batch) = event else { return };
+        if batch.changes.iter().any(|change| change.key.kind == GLOBAL_SECRET || JoinedMember::is_revoked_by(change)) {
+            return;
+        }
+    }
+    // The store has stopped, and with it everything else.
+    std::future::pending().await
 }
 
 /// Whether a token is valid, for this zone, and for its control plane.
@@ -114,7 +123,7 @@ mod tests {
     use jiff::SignedDuration;
     use model::{Labels, Spec};
     use server::limits::OpenCalls;
-    use store::{CommitError, Committed, Leadership, MemoryStore, ReadError, Revision, Snapshot, Txn, Watch};
+    use store::{CommitError, Committed, Leadership, MemoryStore, ReadError, Revision, Snapshot, Txn};
     use tonic::Code;
 
     use super::*;

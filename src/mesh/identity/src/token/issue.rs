@@ -36,8 +36,22 @@ pub fn issue<C: Claims>(
     key: &SigningKey,
     now: Timestamp,
 ) -> Result<String, KeyError> {
+    issue_with_id(claims, Uuid::new_v4().to_string(), valid_for, key, now)
+}
+
+/// The same with a given id, for the successor of another token.
+///
+/// # Errors
+/// If signing fails.
+pub fn issue_with_id<C: Claims>(
+    claims: &C,
+    jti: String,
+    valid_for: SignedDuration,
+    key: &SigningKey,
+    now: Timestamp,
+) -> Result<String, KeyError> {
     let issued = now.as_second().saturating_sub(CLOCK_SKEW_S);
     let expiry = now.as_second().saturating_add(valid_for.as_secs());
-    let registered = Registered { claims, exp: expiry, nbf: issued, iat: issued, jti: Uuid::new_v4().to_string() };
+    let registered = Registered { claims, exp: expiry, nbf: issued, iat: issued, jti };
     jwt::sign(&registered, &key.id, &key.key)
 }

@@ -67,9 +67,9 @@ impl<'a> Unverified<'a> {
         claim(&self.claims, name).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// When it expires; `None` if it never does. It was not verified yet.
-    pub(super) fn expiry(&self) -> Option<Timestamp> {
-        let seconds = date(&self.claims, "exp").ok()??;
+    /// The time in a claim that was not verified yet.
+    pub(super) fn time(&self, name: &str) -> Option<Timestamp> {
+        let seconds = date(&self.claims, name).ok()??;
         Timestamp::from_duration(SignedDuration::try_from_secs_f64(seconds).ok()?).ok()
     }
 

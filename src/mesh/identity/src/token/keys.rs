@@ -2,11 +2,13 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use model::kinds::config::Config;
 use model::kinds::secret::Secret;
 use model::registry::{GLOBAL_SECRET, SECRET};
 use model::{Key, Resource};
 use serde_json::{Value, json};
 
+use super::member::JoinedMember;
 use crate::rsa::{KeyError, RsaPrivateKey};
 
 /// The signing keys for a type of token.
@@ -159,8 +161,11 @@ pub fn latest_signing_key<'a>(
     Ok(SigningKey { id: serial.to_string(), key: RsaPrivateKey::parse(&bytes)? })
 }
 
-/// The data of a `Secret` or `GlobalSecret`; `None` if it is invalid.
+/// The data of a `Secret` or `GlobalSecret`, or the record of a [`JoinedMember`]; `None` if it is invalid.
 pub fn secret_data(secret: &Resource) -> Option<Vec<u8>> {
+    if JoinedMember::is_key(&secret.key) {
+        return Some(secret.spec::<Config>()?.config.clone().into_bytes());
+    }
     if let Some(typed) = secret.spec::<Secret>() {
         return typed.data.is_some().then(|| typed.bytes().to_vec());
     }

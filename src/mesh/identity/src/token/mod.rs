@@ -7,14 +7,18 @@ mod dataplane;
 mod issue;
 mod jwt;
 mod keys;
+mod member;
 mod validate;
 
 pub use claims::{Claims, DataplaneClaims, TokenId, UserClaims, ZoneClaims};
 pub use dataplane::{DataplaneRefusal, DataplaneSubject};
-pub use issue::{DEFAULT_VALIDITY_HOURS, issue};
+pub use issue::{DEFAULT_VALIDITY_HOURS, issue, issue_with_id};
 pub use jwt::JwtError;
 pub use keys::{KeyNotFound, KeyRing, SigningKey, SigningKeyError, latest_signing_key, secret_data, secret_spec};
-pub use validate::{PublicKeyEntry, TokenError, Validator, claimed_mesh, expiry, revoked_ids, token_id};
+pub use member::{JoinGrant, JoinedMember, short_hash};
+pub use validate::{
+    PublicKeyEntry, TokenError, Validator, claimed_mesh, claimed_ring, expiry, key_id, revoked_ids, token_id, validity,
+};
 
 #[cfg(test)]
 mod tests;

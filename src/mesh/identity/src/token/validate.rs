@@ -5,6 +5,7 @@ use model::{Key, Timestamp};
 use super::claims::{self, Claims};
 use super::jwt::{JwtError, Unverified};
 use super::keys::{KeyNotFound, KeyRing};
+use super::member::JoinedMember;
 use crate::rsa::{KeyError, RsaPublicKey};
 
 /// A configured public key.
@@ -55,12 +56,34 @@ pub fn claimed_mesh(token: &str) -> Option<String> {
 
 /// When a valid token expires; `None` if it never does.
 pub fn expiry(token: &str) -> Option<Timestamp> {
-    Unverified::parse(token).ok()?.expiry()
+    Unverified::parse(token).ok()?.time("exp")
+}
+
+/// When a valid token was issued (1970 if it does not say), and when it expires; `None` if it never does.
+pub fn validity(token: &str) -> Option<(Timestamp, Timestamp)> {
+    let token = Unverified::parse(token).ok()?;
+    Some((token.time("iat").or_else(|| token.time("nbf")).unwrap_or_default(), token.time("exp")?))
 }
 
 /// The id (`jti`) of a valid token; empty if it has none.
 pub fn token_id(token: &str) -> String {
     Unverified::parse(token).map(|token| token.claimed("jti").to_owned()).unwrap_or_default()
+}
+
+/// The key ring that the claims of a token point to; `None` if it is not a token, or a dataplane token without a mesh.
+pub fn claimed_ring(token: &str) -> Option<KeyRing> {
+    let token = Unverified::parse(token).ok()?;
+    match ["Mesh", "Zone", "Name"].map(|claim| token.claimed(claim)) {
+        ["", "", ""] => None,
+        ["", "", _] => Some(KeyRing::User),
+        ["", _, _] => Some(KeyRing::Zone),
+        [mesh, _, _] => Some(KeyRing::dataplane(mesh)),
+    }
+}
+
+/// The id (`kid`) of the key that has signed a valid token.
+pub fn key_id(token: &str) -> String {
+    Unverified::parse(token).and_then(|token| token.key_id().map(str::to_owned)).unwrap_or_default()
 }
 
 /// The ids in a list of revoked tokens. They are separated by commas or white space.
@@ -138,9 +161,11 @@ impl Validator<'_> {
 }
 
 impl KeyRing {
-    /// Whether the token with this id (`jti`) is in a list of revoked tokens. `secret` returns the data of a stored secret.
+    /// Whether the token with this id (`jti`) is in a list of revoked tokens, or its member is gone. `secret` returns the
+    /// [`super::secret_data`] of a stored resource.
     pub fn has_revoked(&self, id: &str, secret: &dyn Fn(&Key) -> Option<Vec<u8>>) -> bool {
         let mut lists = self.revocations().into_iter().filter_map(|key| secret(&key));
         lists.any(|list| revoked_ids(&list).any(|revoked| revoked == id.as_bytes()))
+            || JoinedMember::is_revoked(id, secret)
     }
 }

@@ -12,6 +12,17 @@ use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 use crate::schema::derive_schema;
 
+/// Name of the GlobalSecret with the CA that issues the server certificates of a Raft group.
+pub const CONTROL_PLANE_CA: &str = "kuma-control-plane-ca";
+
+/// Name of the GlobalSecret with the credentials of a zone that has joined its global control plane.
+pub const ZONE_MEMBERSHIP: &str = "zone-membership";
+
+/// Whether it is a GlobalSecret that only the control plane itself writes. It is not listed, exported or sent to zones.
+pub fn is_internal(key: &crate::Key) -> bool {
+    key.kind == crate::registry::GLOBAL_SECRET && [ZONE_MEMBERSHIP, CONTROL_PLANE_CA].contains(&&*key.name)
+}
+
 /// Spec of a Secret or a GlobalSecret.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

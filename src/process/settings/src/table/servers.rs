@@ -91,6 +91,7 @@ pub(super) const KEYS: &[Entry] = &[
     text("multizone.zone.globalAddress", "MULTIZONE_ZONE_GLOBAL_ADDRESS", ""),
     text("multizone.zone.kds.rootCaFile", "MULTIZONE_ZONE_KDS_ROOT_CA_FILE", ""),
     flag("multizone.zone.kds.tlsSkipVerify", "MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY", false),
+    text("multizone.zone.joinToken", "MULTIZONE_ZONE_JOIN_TOKEN", ""),
     text("multizone.zone.kds.auth.tokenInline", "MULTIZONE_ZONE_KDS_AUTH_TOKEN_INLINE", ""),
     text("multizone.zone.kds.auth.tokenPath", "MULTIZONE_ZONE_KDS_AUTH_TOKEN_PATH", ""),
     number("multizone.zone.kds.maxMsgSize", "MULTIZONE_ZONE_KDS_MAX_MSG_SIZE", 10485760),

@@ -182,7 +182,7 @@ fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
         return true;
     }
     // Old records would make used join tokens and revoked members valid again.
-    if api::joining::is_join_record(&resource.key) || model::kinds::secret::is_internal(&resource.key) {
+    if api::joining::is_of_joining(resource) || model::kinds::secret::is_internal(&resource.key) {
         return true;
     }
     let is_new_zone = resource.key.kind == registry::ZONE && backup.get(&resource.key).is_none();

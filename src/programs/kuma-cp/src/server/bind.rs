@@ -18,6 +18,7 @@ use crate::mads;
 use crate::server::certificates::server_config;
 use crate::server::client_limits::Server;
 use crate::server::context::{BoundServer, ServerContext, bind, serve};
+use crate::server::join_server;
 use crate::settings::{Settings, ZoneServerSettings};
 use crate::zones::global_server;
 
@@ -64,10 +65,10 @@ pub(crate) async fn all(
     let mut servers = api(settings, state, context).await?;
     let store = &state.store;
     if let Some(conf) = &settings.zone_server {
-        servers.push(zones(settings, conf, store, context).await?);
+        servers.push(zones(settings, conf, state, context).await?);
     }
     if let Some(proxies) = proxies {
-        servers.push(dataplanes(settings, store, proxies, context).await?);
+        servers.push(dataplanes(settings, state, proxies, context).await?);
         servers.extend(monitoring(settings, store, proxies, context).await?);
     }
     Ok(servers)
@@ -127,29 +128,33 @@ async fn monitoring(
 async fn zones(
     settings: &Arc<Settings>,
     conf: &ZoneServerSettings,
-    store: &Arc<dyn Store>,
+    api: &Arc<ApiState>,
     context: &mut ServerContext,
 ) -> Result<BoundServer> {
     let versions = HttpVersions::Http1And2(ZONES);
     let mut http = context.http_settings("zone server", Server::Zones, versions, global_server::DRAIN_TIMEOUT);
+    http.connections = context.of_zones.clone();
+    let (store, mut joining) = (&api.store, axum::Router::new());
     if conf.tls_enabled {
-        http.tls = Some(context.tls(conf.tls.as_ref(), settings, "multizone.global.kds")?);
+        let certificate = context.certificate(conf.tls.as_ref(), settings)?;
+        joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate));
+        http.tls = Some(Arc::new(server_config(certificate, None, settings, "multizone.global.kds")?));
     }
     let bound = bind(&conf.listener, http).await?;
     let of_global = settings.of_global(&context.instance_id);
     let (zones, instances, drain) = (context.zones.clone(), Arc::clone(&context.instances), context.drain.clone());
-    let router = global_server::router(Arc::clone(store), of_global, zones, instances, drain)?;
+    let router = global_server::router(Arc::clone(store), of_global, zones, instances, drain)?.merge(joining);
     Ok(context.serve(bound, router))
 }
 
 /// Binds the server for proxies.
 async fn dataplanes(
     settings: &Arc<Settings>,
-    store: &Arc<dyn Store>,
+    api: &Arc<ApiState>,
     proxies: &ControlPlane,
     context: &mut ServerContext,
 ) -> Result<BoundServer> {
-    let conf = &settings.dp_server;
+    let (conf, store) = (&settings.dp_server, &api.store);
     let certificate = context.certificate(conf.tls.as_ref(), settings)?;
     let params = settings.bootstrap_params();
     let names = ServerNames::of_pem(&certificate.pem());
@@ -166,6 +171,7 @@ async fn dataplanes(
         ..context.http_settings("dataplane server", Server::Proxies, versions, conf.graceful_shutdown_timeout)
     };
     let bound = bind(&conf.listener, http).await?;
+    let joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate));
     let bootstrap = BootstrapService {
         store: Arc::clone(store),
         certificate,
@@ -179,6 +185,7 @@ async fn dataplanes(
     }
     let router =
         dp_server::router(Arc::new(bootstrap), dp_server::of_proxies(proxies.clone(), grpc.into_axum_router()));
+    let router = router.merge(joining).merge(dp_server::ca_update::router(Arc::clone(store), proxies.clone()));
     Ok(context.serve(bound, router))
 }
 

@@ -1,4 +1,5 @@
-//! The certificates of the servers: from configured files, or generated once in the work directory.
+//! The certificates of the servers: from configured files, or generated once in the work directory. Replicas of a Raft group
+//! use [`super::group_certificate`] instead of the latter.
 
 use std::fs;
 use std::io::Write;
@@ -83,54 +84,75 @@ pub(crate) fn general(settings: &Settings) -> Result<TlsFiles> {
     if let Some(files) = &settings.general_tls {
         return Ok(files.clone());
     }
-    let dir = &settings.work_dir;
-    let files = TlsFiles { certificate: dir.join("kuma-cp.crt"), key: dir.join("kuma-cp.key") };
-    let is_there = |path: &PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0);
-    if is_there(&files.certificate) && is_there(&files.key) {
-        let checked = private_files::check(&files.certificate).and_then(|()| private_files::check(&files.key));
-        checked.context("the certificate in general.workDir is not used")?;
+    let (dir, files) = (&settings.work_dir, in_work_dir(settings));
+    if has_pair(&files)? {
         return Ok(files);
     }
     let hosts = own_hosts();
     tracing::info!(dir = %dir.display(), ?hosts, "generating a certificate for all servers");
     let server = GeneratedServer { common_name: "kuma-control-plane", hosts: &hosts, algorithm: algorithm(settings) };
     let pair = generate_server(server, Timestamp::now())?;
-    write_pair(dir, &files, &pair).with_context(|| {
-        format!("could not write the generated certificate into {} (general.workDir)", dir.display())
-    })?;
+    write_pair(settings, &pair)?;
     Ok(files)
+}
+
+/// The files of a generated certificate.
+pub(super) fn in_work_dir(settings: &Settings) -> TlsFiles {
+    TlsFiles { certificate: settings.work_dir.join("kuma-cp.crt"), key: settings.work_dir.join("kuma-cp.key") }
+}
+
+/// Whether both files exist. It is an error if another user may have put them there.
+pub(super) fn has_pair(files: &TlsFiles) -> Result<bool> {
+    let is_there = |path: &PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0);
+    if !is_there(&files.certificate) || !is_there(&files.key) {
+        return Ok(false);
+    }
+    let checked = private_files::check(&files.certificate).and_then(|()| private_files::check(&files.key));
+    checked.map(|()| true).context("the certificate in general.workDir is not used")
 }
 
 /// Handshakes are much cheaper with ECDSA keys, which matters when thousands of proxies connect at once.
 /// But the configured cipher suites may allow only RSA.
-fn algorithm(settings: &Settings) -> KeyAlgorithm {
+pub(super) fn algorithm(settings: &Settings) -> KeyAlgorithm {
     let is_limited = SECTIONS.iter().any(|section| !settings.tls_cipher_suites(section).is_empty());
     if is_limited { KeyAlgorithm::Rsa } else { KeyAlgorithm::P256 }
 }
 
-fn write_pair(dir: &Path, files: &TlsFiles, pair: &CertificatePair) -> Result<()> {
-    private_files::create_dir(dir)?;
-    for (path, text) in [(&files.certificate, &pair.certificate_pem), (&files.key, &pair.key_pem)] {
-        let mut file = private_files::create(path, private_files::OWNER_ONLY)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-    }
-    Ok(())
+/// Writes the files of a generated certificate. Clients may be reading the certificate meanwhile.
+pub(super) fn write_pair(settings: &Settings, pair: &CertificatePair) -> Result<()> {
+    let (dir, files) = (&settings.work_dir, in_work_dir(settings));
+    let write = || -> std::io::Result<()> {
+        private_files::create_dir(dir)?;
+        private_files::update(&files.certificate, pair.certificate_pem.as_bytes())?;
+        // An inherited key cannot be made again, so it is never truncated.
+        if fs::read(&files.key).is_ok_and(|key| key == pair.key_pem.as_bytes()) {
+            return Ok(());
+        }
+        let mut file = private_files::create(&files.key, private_files::OWNER_ONLY)?;
+        file.write_all(pair.key_pem.as_bytes())?;
+        file.sync_all()
+    };
+    write()
+        .with_context(|| format!("could not write the generated certificate into {} (general.workDir)", dir.display()))
 }
 
 /// Names and addresses of this machine.
 pub(crate) fn own_hosts() -> Vec<String> {
     let mut hosts = vec![hostname(), "localhost".to_owned()];
-    let addresses = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
-        let address = interface.address?;
-        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
-        v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
-    });
-    hosts.extend(addresses.map(|address| address.to_string()));
+    hosts.extend(own_addresses().map(|(_, address)| address.to_string()));
     hosts.sort();
     hosts.dedup();
     hosts.retain(|host| !host.is_empty());
     hosts
+}
+
+/// The IP addresses of this machine, each with the name of its interface.
+pub(super) fn own_addresses() -> impl Iterator<Item = (String, IpAddr)> {
+    nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
+        let address = interface.address?;
+        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
+        Some((interface.interface_name, v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))?))
+    })
 }
 
 /// The host name of this machine.

@@ -1,8 +1,12 @@
 //! The servers of this process, and what they share: certificates, limits and balancing.
 
 pub(crate) mod bind;
+pub(crate) mod certificate_status;
 pub(crate) mod certificates;
 pub(crate) mod ciphers;
 pub(crate) mod client_limits;
 pub(crate) mod connection_balancer;
 pub(crate) mod context;
+pub(crate) mod group_certificate;
+mod join_server;
+pub(crate) mod quorum;

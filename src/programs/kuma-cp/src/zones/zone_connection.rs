@@ -27,6 +27,7 @@ pub(crate) fn start(
         tasks.spawn(zones::zone::forget_global(Arc::clone(&api.store), stop));
         return;
     };
+    let zone = zone.with_membership(&api.store);
     let answers = Arc::new(ApiAnswers { api: Arc::clone(api), zone: Arc::clone(&zone.name) });
     tasks.spawn(zones::zone::run(Arc::clone(&api.store), Arc::new(zone), answers, status, stop));
 }
@@ -35,7 +36,7 @@ pub(crate) fn start(
 pub(crate) fn unapplied(zone: &str, store: Arc<dyn Store>, status: watch::Receiver<GlobalStatus>) -> UnappliedSource {
     let zone = Key::global(registry::ZONE, zone);
     Arc::new(move || {
-        let GlobalStatus { error, refused, .. } = status.borrow().clone();
+        let GlobalStatus { outage, refused, .. } = status.borrow().clone();
         let by_global = refused.into_iter().map(|refused| ("the global control plane", refused));
         let by_zone = refused_by_zone(&store.snapshot()).into_iter().map(|refused| ("this zone", refused));
         let refused = by_global.chain(by_zone).map(|(by, refused)| {
@@ -48,8 +49,8 @@ pub(crate) fn unapplied(zone: &str, store: Arc<dyn Store>, status: watch::Receiv
             };
             Unapplied::new(&key, UnappliedReason::RefusedByZoneSync, message)
         });
-        let lost = error.map(|_| {
-            let message = "the zone is not connected to the global control plane; the log of its leader says why";
+        let lost = outage.map(|(since, cause)| {
+            let message = format!("not connected to the global control plane since {since:.0}: {cause}");
             Unapplied::new(&zone, UnappliedReason::ZoneDisconnected, message)
         });
         refused.chain(lost).collect()

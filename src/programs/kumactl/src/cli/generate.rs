@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{ArgAction, Args, Subcommand};
 
+use super::joining::JoinTokenFlags;
 use super::values::duration;
 
 /// Flags to sign a token without a control plane.
@@ -21,6 +22,8 @@ pub(crate) struct OfflineFlags {
 /// `generate`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GenerateCommand {
+    /// Print the command with which a new zone, zone proxy or machine joins
+    JoinToken(JoinTokenFlags),
     /// Generate Dataplane Token
     DataplaneToken {
         /// how long the token will be valid (for example "24h")

@@ -25,6 +25,7 @@ use crate::key_values;
 /// If flags contradict each other, a key cannot be read, or the control plane returns an error.
 pub(crate) async fn run(command: GenerateCommand, client: Result<Client>) -> Result<()> {
     let generated = match command {
+        GenerateCommand::JoinToken(flags) => return super::joining::generate(flags, &client?).await,
         GenerateCommand::DataplaneToken { valid_for, name, mesh, tag, proxy_type, workload, offline } => {
             if !matches!(proxy_type.as_str(), "" | "dataplane") {
                 bail!(

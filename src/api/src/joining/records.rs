@@ -1,0 +1,115 @@
+//! The records of join tokens and members. They are Configs, so the API does not serve them and zones do not get them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use identity::token::JoinedMember;
+use jiff::SignedDuration;
+use join::JoinRefusal;
+use model::kinds::config::Config;
+use model::kinds::dataplane::registering_token;
+use model::registry::{CONFIG, DATAPLANE};
+use model::{Key, Labels, Resource, Spec, Timestamp};
+use serde::{Deserialize, Serialize};
+use store::{State, Store, Txn};
+
+const PREFIX: &str = "join-token-";
+
+/// How often the leader deletes expired records.
+const COLLECT_INTERVAL: Duration = Duration::from_hours(1);
+/// How long the record of an expired member is kept. Its open stream lasts up to this long by default.
+const MEMBER_KEPT: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// The record of a join token. Its name contains the hash of the token, which covers the grant.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct JoinTokenRecord {
+    pub(super) uses: u32,
+    pub(super) used: u32,
+    pub(super) expires: Timestamp,
+    /// See [`JoinedMember`].
+    pub(super) lifetime_s: u32,
+    pub(super) follows_replicas: bool,
+}
+
+impl JoinTokenRecord {
+    pub(super) fn key(id: &str) -> Key {
+        Key::global(CONFIG, &format!("{PREFIX}{id}"))
+    }
+
+    pub(super) fn read(resource: &Resource) -> Option<Self> {
+        let config = resource.spec::<Config>().filter(|_| resource.key.name.starts_with(PREFIX))?;
+        serde_json::from_str(&config.config).ok()
+    }
+}
+
+/// Whether it is the record of a join token or a member, or a Dataplane that a member has registered.
+pub fn is_of_joining(resource: &Resource) -> bool {
+    let key = &resource.key;
+    registering_token(resource).and_then(JoinedMember::key_of_token).is_some()
+        || JoinedMember::is_key(key)
+        || key.kind == CONFIG && key.name.starts_with(PREFIX)
+}
+
+/// The member with this name. `mesh` is empty for a zone.
+pub(super) fn member(state: &State, mesh: &str, name: &str) -> Option<JoinedMember> {
+    JoinedMember::read(state.get(&JoinedMember::key(mesh, name))?)
+}
+
+/// Adds the write of a record, which must not have changed since `state`.
+pub(super) fn put(txn: Txn, state: &State, key: Key, record: &impl Serialize) -> Result<Txn, JoinRefusal> {
+    let config = serde_json::to_string(record).map_err(unavailable)?;
+    let spec = Spec::of(Config { config }).map_err(unavailable)?;
+    Ok(txn.require_as_in(state, key.clone()).put(key, Labels::new(), spec))
+}
+
+pub(super) fn unavailable(error: impl std::fmt::Display) -> JoinRefusal {
+    JoinRefusal::Unavailable(error.to_string())
+}
+
+/// Whether a member has registered this Dataplane, and no user has written it since.
+pub(super) fn is_registered_by(dataplane: &Resource, member: &JoinedMember) -> bool {
+    registering_token(dataplane) == Some(&member.token_id)
+}
+
+/// Revokes a member, and deletes the Dataplane that it has registered.
+pub(super) fn removal(state: &State, member: &JoinedMember) -> Txn {
+    let (mesh, name) = (member.grant.mesh(), &member.name);
+    let (record, dataplane) = (JoinedMember::key(mesh, name), Key::new(DATAPLANE, mesh, name));
+    // No guard on a version that the member can change: it could keep its revocation from being committed.
+    let txn = Txn::new().require_present(record.clone()).delete(record);
+    match state.get(&dataplane) {
+        _ if member.grant.zone().is_some() => txn,
+        Some(stored) if !is_registered_by(stored, member) => txn.require_as_in(state, dataplane),
+        Some(_) => txn.delete(dataplane),
+        None => txn.require_absent(dataplane),
+    }
+}
+
+/// Deletes expired records while this replica leads. Never returns.
+pub async fn collect_expired(store: Arc<dyn Store>) {
+    loop {
+        // Not at the start: after a restore, members first show that they have newer tokens than their records say.
+        tokio::time::sleep(COLLECT_INTERVAL).await;
+        if !store.leadership().borrow().leads {
+            continue;
+        }
+        for txn in expired(&store.snapshot(), Timestamp::now()) {
+            if let Err(error) = store.commit(txn).await {
+                tracing::warn!(%error, "could not delete expired records of join tokens and members, will try again");
+                break;
+            }
+        }
+    }
+}
+
+pub(super) fn expired(state: &State, now: Timestamp) -> Vec<Txn> {
+    let deletion = |record: &Arc<Resource>| {
+        let txn = match JoinedMember::read(record) {
+            Some(member) => (now.duration_since(member.expires) > MEMBER_KEPT).then(|| removal(state, &member))?,
+            None => (JoinTokenRecord::read(record)?.expires <= now).then(|| Txn::new().delete(record.key.clone()))?,
+        };
+        Some(txn.require_as_in(state, record.key.clone()))
+    };
+    state.of_kind(CONFIG).filter_map(deletion).collect()
+}

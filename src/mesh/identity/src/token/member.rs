@@ -1,0 +1,145 @@
+//! The records of members: machines and zones that have joined with a join token.
+//!
+//! All tokens of a member have the same id (`jti`), and are valid only while its record exists. So one deletion revokes all of
+//! them, and no list grows when machines come and go. A record is a Config, and contains nothing secret.
+
+use std::fmt;
+use std::sync::Arc;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use model::kinds::config::Config;
+use model::registry::CONFIG;
+use model::{Change, Key, Resource, Timestamp};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+const PREFIX: &str = "joined-";
+const HASH_BYTES: usize = 16;
+
+/// The first 128 bits of the SHA-256 hash, in hexadecimal.
+pub fn short_hash(bytes: impl AsRef<[u8]>) -> String {
+    let hash = digest(&SHA256, bytes.as_ref());
+    hash.as_ref().iter().take(HASH_BYTES).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// What the holder of a join token may become.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum JoinGrant {
+    /// The control plane of a zone.
+    Zone { zone: String },
+    /// An instance of a workload.
+    Workload { mesh: String, workload: String },
+    /// A zone ingress. With `replica`, it runs a replica of its control plane.
+    ZoneIngress { mesh: String, replica: bool },
+    /// A zone egress.
+    ZoneEgress { mesh: String },
+}
+
+impl JoinGrant {
+    /// The mesh of the proxy; empty for a zone.
+    pub fn mesh(&self) -> &str {
+        match self {
+            Self::Zone { .. } => "",
+            Self::Workload { mesh, .. } | Self::ZoneIngress { mesh, .. } | Self::ZoneEgress { mesh } => mesh,
+        }
+    }
+
+    /// The label `kuma.io/workload` of the proxy; empty for a zone.
+    pub fn workload(&self) -> &str {
+        match self {
+            Self::Zone { .. } => "",
+            Self::Workload { workload, .. } => workload,
+            Self::ZoneIngress { .. } => "zone-ingress",
+            Self::ZoneEgress { .. } => "zone-egress",
+        }
+    }
+
+    /// The program whose command `join` takes such a token.
+    pub fn program(&self) -> &'static str {
+        if self.zone().is_some() { "kuma-cp" } else { "kuma-dp" }
+    }
+
+    /// The name of the zone; `None` for a proxy.
+    pub fn zone(&self) -> Option<&str> {
+        if let Self::Zone { zone } = self { Some(zone) } else { None }
+    }
+}
+
+impl fmt::Display for JoinGrant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Zone { zone } => write!(f, "zone {zone:?}"),
+            Self::Workload { mesh, workload } => write!(f, "workload {workload:?} of mesh {mesh:?}"),
+            Self::ZoneIngress { mesh, .. } => write!(f, "a zone ingress of mesh {mesh:?}"),
+            Self::ZoneEgress { mesh } => write!(f, "a zone egress of mesh {mesh:?}"),
+        }
+    }
+}
+
+/// The record of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct JoinedMember {
+    /// The name of its Dataplane or zone.
+    pub name: String,
+    pub grant: JoinGrant,
+    /// The `jti` of all its tokens: the name of the record, a dot, and a random part.
+    pub token_id: String,
+    /// The id of the join token that it used.
+    pub join_token_id: String,
+    /// The hash of the secret that it chose.
+    pub secret_hash: String,
+    /// How long each of its tokens is valid, in seconds.
+    pub lifetime_s: u32,
+    /// The expiry of the newest token that it is known to have.
+    pub expires: Timestamp,
+    /// Whether it learns the addresses of new replicas. It does not if the operator has chosen its addresses.
+    pub follows_replicas: bool,
+}
+
+impl JoinedMember {
+    /// The key of a record. `mesh` is empty for a zone.
+    pub fn key(mesh: &str, name: &str) -> Key {
+        Key::global(CONFIG, &format!("{PREFIX}{}", short_hash(format!("{mesh}/{name}"))))
+    }
+
+    /// Whether the key is that of a record.
+    pub fn is_key(key: &Key) -> bool {
+        key.kind == CONFIG && key.name.strip_prefix(PREFIX).is_some_and(|hash| hash.len() == 2 * HASH_BYTES)
+    }
+
+    /// An id for the tokens of a new member with this key.
+    pub fn new_token_id(key: &Key) -> String {
+        format!("{}.{}", key.name, Uuid::new_v4().simple())
+    }
+
+    /// The record on which tokens with this id depend; `None` if they were not issued to a member.
+    pub fn key_of_token(id: &str) -> Option<Key> {
+        Some(Key::global(CONFIG, id.split_once('.')?.0)).filter(Self::is_key)
+    }
+
+    /// The member whose tokens have this id, unless it was revoked.
+    pub fn of_token<'a>(id: &str, get: impl FnOnce(&Key) -> Option<&'a Arc<Resource>>) -> Option<Self> {
+        Self::read(get(&Self::key_of_token(id)?)?).filter(|member| member.token_id == id)
+    }
+
+    /// The record in a resource; `None` if it is another resource.
+    pub fn read(resource: &Resource) -> Option<Self> {
+        let config = resource.spec::<Config>().filter(|_| Self::is_key(&resource.key))?;
+        serde_json::from_str(&config.config).ok()
+    }
+
+    /// Whether a change of the store revokes the tokens of a member.
+    pub fn is_revoked_by(change: &Change) -> bool {
+        let id = |record: &Option<Arc<Resource>>| Some(Self::read(record.as_ref()?)?.token_id);
+        id(&change.before).is_some_and(|before| Some(before) != id(&change.after))
+    }
+
+    /// Whether tokens with this id were issued to a member that no longer exists.
+    pub(super) fn is_revoked(id: &str, data: &dyn Fn(&Key) -> Option<Vec<u8>>) -> bool {
+        let Some(key) = Self::key_of_token(id) else { return false };
+        let member = data(&key).and_then(|json| serde_json::from_slice::<Self>(&json).ok());
+        member.is_none_or(|member| member.token_id != id)
+    }
+}

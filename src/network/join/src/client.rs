@@ -1,0 +1,202 @@
+//! The requests of a machine or zone.
+
+use std::fmt;
+use std::time::Duration;
+
+use failover::{AddressList, ConnectError, Connector};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use identity::client_tls::{Trust, client_config};
+use identity::token::JoinGrant;
+use jiff::{SignedDuration, Timestamp};
+use reqwest::{Method, StatusCode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{JoinError, JoinRefusal};
+use crate::messages::{
+    CA_PATH, LEAVE_PATH, MemberCredential, MemberProof, REDEEM_PATH, RENEW_PATH, RedeemRequest, ServerIntroduction,
+};
+use crate::token::{JoinToken, MemberSecret};
+
+/// Longer than a control plane waits for a leader, so that its answer arrives.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// A server that is not verified yet must not fill the memory. A longer response is an error.
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+/// A machine whose clock differs by more cannot join: it would reject new certificates for that long.
+const CLOCK_SKEW_MAX: SignedDuration = SignedDuration::from_secs(60);
+
+/// All that a member must store. It is secret.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Membership {
+    /// The name of its Dataplane or zone.
+    pub name: String,
+    pub zone: String,
+    pub grant: JoinGrant,
+    /// The replicas of the control plane, as `host:port`.
+    pub addresses: Vec<String>,
+    /// The CAs of the control plane.
+    pub ca_pem: String,
+    /// Its dataplane token or zone token.
+    pub token: String,
+    pub secret: MemberSecret,
+    /// See [`JoinToken::id`].
+    pub join_token_id: String,
+}
+
+impl Membership {
+    /// The membership as it is now, and when to call this again.
+    ///
+    /// # Errors
+    /// If the control plane is unreachable, or the token was revoked or has expired.
+    pub async fn renew(&self) -> Result<(Self, Duration), JoinError> {
+        let (credential, server): (MemberCredential, _) = self.post(RENEW_PATH).await?;
+        let MemberCredential { token, zone, ca_pem, mut addresses, renew_after_s } = credential;
+        if addresses.is_empty() {
+            addresses.clone_from(&self.addresses);
+        } else if !addresses.contains(&server) {
+            // The replicas may know each other by addresses that this member cannot reach.
+            addresses.push(server);
+        }
+        Ok((Self { token, zone, ca_pem, addresses, ..self.clone() }, Duration::from_secs(renew_after_s.into())))
+    }
+
+    /// Revokes all tokens of the member, and deletes its Dataplane. It also succeeds if that was done before.
+    ///
+    /// # Errors
+    /// If the control plane is unreachable.
+    pub async fn leave(&self) -> Result<(), JoinError> {
+        self.post(LEAVE_PATH).await.map(|((), _)| ())
+    }
+
+    /// The addresses as URLs with this scheme, separated by commas.
+    pub fn urls(&self, scheme: &str) -> String {
+        urls(scheme, &self.addresses)
+    }
+
+    async fn post<A: DeserializeOwned>(&self, path: &str) -> Result<(A, String), JoinError> {
+        let proof = MemberProof { token: self.token.clone(), secret: self.secret.clone() };
+        post(&self.addresses, &Trust::Pem(self.ca_pem.clone()), path, &proof).await
+    }
+}
+
+impl fmt::Debug for Membership {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Membership").field("name", &self.name).field("grant", &self.grant).finish_non_exhaustive()
+    }
+}
+
+/// Joins as the Dataplane `name`. A repeated call with the same arguments does not count as another use of the token.
+///
+/// # Errors
+/// See [`JoinError`].
+pub async fn join_machine(token: &JoinToken, name: &str, secret: &MemberSecret) -> Result<Membership, JoinError> {
+    if token.grant.zone().is_some() {
+        return Err(JoinError::WrongKind(token.grant.clone()));
+    }
+    let (token, secret) = (token.clone(), secret.clone());
+    redeem(RedeemRequest { token, name: name.to_owned(), secret, meshes: Vec::new() }).await
+}
+
+/// The same for a zone. It is refused unless the global control plane has all of its `meshes`.
+///
+/// # Errors
+/// See [`JoinError`].
+pub async fn join_zone(token: &JoinToken, meshes: Vec<String>, secret: &MemberSecret) -> Result<Membership, JoinError> {
+    let name = token.grant.zone().ok_or_else(|| JoinError::WrongKind(token.grant.clone()))?.to_owned();
+    redeem(RedeemRequest { token: token.clone(), name, secret: secret.clone(), meshes }).await
+}
+
+async fn redeem(request: RedeemRequest) -> Result<Membership, JoinError> {
+    let trust = Trust::Pem(fetch_pinned_ca(&request.token).await?);
+    let (credential, _) = post(&request.token.addresses, &trust, REDEEM_PATH, &request).await?;
+    let MemberCredential { token, zone, ca_pem, .. } = credential;
+    let join_token_id = request.token.id();
+    let RedeemRequest { token: JoinToken { addresses, grant, .. }, name, secret, .. } = request;
+    Ok(Membership { name, zone, grant, addresses, ca_pem, token, secret, join_token_id })
+}
+
+/// Asks each address by itself, because one of them may lead to another control plane by now.
+async fn fetch_pinned_ca(token: &JoinToken) -> Result<String, JoinError> {
+    let mut answers = FuturesUnordered::new();
+    for address in token.addresses.chunks(1) {
+        answers.push(post::<ServerIntroduction>(address, &Trust::InsecureSkipVerify, CA_PATH, &()));
+    }
+    let (mut unreachable, mut failure) = (Vec::new(), None);
+    while let Some(answer) = answers.next().await {
+        match answer.and_then(|(introduction, server)| verify(token, &introduction, server, Timestamp::now())) {
+            Ok(ca_pem) => return Ok(ca_pem),
+            Err(JoinError::Unreachable(why)) => unreachable.push(why),
+            Err(error) => failure = Some(error),
+        }
+    }
+    Err(failure.unwrap_or_else(|| JoinError::Unreachable(unreachable.join("; "))))
+}
+
+fn verify(token: &JoinToken, told: &ServerIntroduction, server: String, now: Timestamp) -> Result<String, JoinError> {
+    let ca_pem = token.pinned(&told.ca_pem).ok_or(JoinError::WrongPin(server))?;
+    let ahead = SignedDuration::from_secs(now.duration_since(told.now).as_secs());
+    if ahead.abs() > CLOCK_SKEW_MAX { Err(JoinError::WrongClock(ahead)) } else { Ok(ca_pem) }
+}
+
+fn urls(scheme: &str, addresses: &[String]) -> String {
+    addresses.iter().map(|address| format!("{scheme}://{address}")).collect::<Vec<_>>().join(",")
+}
+
+/// Returns the response, and the address that gave it.
+async fn post<A: DeserializeOwned>(
+    addresses: &[String],
+    trust: &Trust,
+    path: &str,
+    body: &(impl Serialize + Sync),
+) -> Result<(A, String), JoinError> {
+    let list = urls("https", addresses).parse::<AddressList>().map_err(|e| JoinError::Unusable(e.to_string()))?;
+    let tls = client_config(trust, None).map_err(|e| JoinError::Unusable(e.to_string()))?;
+    let connector = Connector::new(list, tls).without_redirects();
+    let sent =
+        Box::pin(connector.send(Method::POST, path, |request| request.json(body).timeout(REQUEST_TIMEOUT))).await;
+    let mut response = sent.map_err(|error| match error.cause() {
+        // It has shown the pinned CA, which is public, but has no certificate from it.
+        ConnectError::UnknownCa if path == REDEEM_PATH => JoinError::WrongPin(addresses.join(", ")),
+        _ => JoinError::Unreachable(error.to_string()),
+    })?;
+    let (status, url, mut json) = (response.status(), response.url(), Vec::new());
+    let server = format!("{}:{}", url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
+    while let Some(chunk) = response.chunk().await.map_err(|e| JoinError::Unreachable(format!("{server}: {e}")))? {
+        json.extend_from_slice(&chunk);
+        if json.len() > RESPONSE_BYTES_MAX {
+            return Err(JoinError::Unsupported(server));
+        }
+    }
+    if status.is_success() {
+        let answer = serde_json::from_slice(&json).map_err(|_| JoinError::Unsupported(server.clone()))?;
+        return Ok((answer, server));
+    }
+    Err(match serde_json::from_slice::<JoinRefusal>(&json) {
+        // The text of a server that is not verified is never shown.
+        Ok(refusal) if path != CA_PATH => refusal.into(),
+        _ if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
+            JoinRefusal::Unavailable(format!("{server} answered {status}")).into()
+        }
+        _ => JoinError::Unsupported(server),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TrustAnchors;
+
+    #[test]
+    fn a_wrong_clock_is_reported_with_its_direction() {
+        let (ca_pem, now) = (pem::encode(&pem::Pem::new("CERTIFICATE", "ca")), Timestamp::UNIX_EPOCH);
+        let grant = JoinGrant::ZoneEgress { mesh: "default".to_owned() };
+        let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::of(&ca_pem), now);
+        let told = ServerIntroduction { ca_pem, now };
+        let at = |seconds| verify(&token, &told, String::new(), now + SignedDuration::from_secs(seconds));
+        assert!(at(60).is_ok() && at(-60).is_ok());
+        assert!(at(7200).unwrap_err().to_string().contains("is 2h ahead of that"));
+        assert!(at(-90).unwrap_err().to_string().contains("is 1m 30s behind that"));
+    }
+}

@@ -1,0 +1,98 @@
+//! Why joining, renewing or leaving fails. Each message is complete, and says what to do.
+
+use identity::token::JoinGrant;
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+const NEW_TOKEN: &str = "create a new one with `kumactl generate join-token`";
+const JOIN_AGAIN: &str = "join again with a new token from `kumactl generate join-token`";
+
+/// The answer of a control plane that refuses a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "camelCase")]
+pub enum JoinRefusal {
+    #[error(
+        "the control plane does not know this join token, which was revoked or belongs to another control plane: {NEW_TOKEN}"
+    )]
+    UnknownToken,
+    #[error("the join token expired at {0:.0}: {NEW_TOKEN}")]
+    Expired(Timestamp),
+    /// With the number of uses that it had.
+    #[error("the join token has already been used ({0} of {0} uses): {NEW_TOKEN}")]
+    Used(u32),
+    #[error(
+        "another machine has joined as {name:?}: choose another --name or, if that machine is gone, run \
+         `kumactl revoke machine {name} --mesh {mesh}`"
+    )]
+    NameTaken { mesh: String, name: String },
+    #[error(
+        "Dataplane {name:?} already exists: choose another --name, or stop its proxy and run \
+         `kumactl delete dataplane {name} --mesh {mesh}`"
+    )]
+    DataplaneExists { mesh: String, name: String },
+    #[error(
+        "another control plane has joined as zone {0:?}: add replicas to it with `kumactl raft add` or, if it is gone, \
+         run `kumactl revoke zone {0}` on the global control plane"
+    )]
+    ZoneTaken(String),
+    #[error("zone {0:?} is already connected: stop its control plane first, or use a join token for another zone name")]
+    ZoneOnline(String),
+    #[error(
+        "joining would delete these meshes of this zone, because the global control plane does not have them: {}. \
+         Apply the output of `kumactl export` there first",
+        .0.join(", ")
+    )]
+    MeshesMissing(Vec<String>),
+    #[error("the token was revoked: {JOIN_AGAIN}")]
+    Revoked,
+    /// It has expired, its key was deleted, or it was not issued to this member.
+    #[error("the token cannot be renewed ({0}): {JOIN_AGAIN}")]
+    NotRenewable(String),
+    #[error("{0}")]
+    Invalid(String),
+    /// The request can be repeated.
+    #[error("the control plane is unavailable, try again later: {0}")]
+    Unavailable(String),
+}
+
+/// An error of the client.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    #[error(
+        "this is not a join token, which starts with \"kumajoin1.\": create one with `kumactl generate join-token`"
+    )]
+    NotAJoinToken,
+    #[error("the join token is incomplete or damaged: copy the whole line again")]
+    Damaged,
+    #[error("this join token is for {0}: use it with `{program} join`", program = .0.program())]
+    WrongKind(JoinGrant),
+    /// With the addresses of the server.
+    #[error(
+        "the server at {0} does not have the CA that the join token pins, so the token was not sent. Either it is \
+         another control plane, or its CA was replaced: {NEW_TOKEN}"
+    )]
+    WrongPin(String),
+    /// With the time by which this machine is ahead.
+    #[error(
+        "the clock of this machine is {:#} {} that of the control plane: synchronize both clocks and try again",
+        .0.abs(),
+        if .0.is_positive() { "ahead of" } else { "behind" }
+    )]
+    WrongClock(SignedDuration),
+    /// No complete answer has arrived.
+    #[error("could not reach the control plane: {0}")]
+    Unreachable(String),
+    #[error("the server at {0} does not support joining: check the address and the version of the control plane")]
+    Unsupported(String),
+    #[error("the addresses or the CA of the control plane are invalid ({0}): {JOIN_AGAIN}")]
+    Unusable(String),
+    #[error(transparent)]
+    Refused(#[from] JoinRefusal),
+}
+
+impl JoinError {
+    /// Whether the same request may succeed later, without any action of the user.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unreachable(_) | Self::Refused(JoinRefusal::Unavailable(_)))
+    }
+}

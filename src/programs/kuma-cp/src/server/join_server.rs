@@ -1,0 +1,93 @@
+//! Serves joining on the port for proxies or zones.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use api::ApiState;
+use api::control_plane::JoinServer;
+use axum::Router;
+use axum::middleware::{from_fn, from_fn_with_state};
+use server::limits::BlockingPool;
+use server::tls_files::ServedCertificate;
+
+use crate::dp_server::{ServerNames, read_limited};
+use crate::settings::{Listener, Mode, Settings};
+
+/// Interfaces of local containers and virtual machines. Other machines have the same addresses on theirs.
+const LOCAL_BRIDGES: [&str; 6] = ["docker", "br-", "virbr", "cni", "podman", "lxcbr"];
+
+/// Tells the API about this server, and returns the routes to add to it.
+pub(super) fn router(
+    settings: &Arc<Settings>,
+    api: &Arc<ApiState>,
+    listener: &Listener,
+    certificate: Arc<ServedCertificate>,
+) -> Router {
+    let (settings, interface, port) = (Arc::clone(settings), listener.interface, listener.port);
+    api.join_server.get_or_init(|| Box::new(MemberPort { settings, interface, port, certificate }));
+    api::joining::router(api)
+        .route_layer(from_fn_with_state(BlockingPool::new("join"), server::http::run_in_pool))
+        .route_layer(from_fn(read_limited))
+}
+
+struct MemberPort {
+    settings: Arc<Settings>,
+    interface: IpAddr,
+    port: u16,
+    certificate: Arc<ServedCertificate>,
+}
+
+impl JoinServer for MemberPort {
+    fn certificates_pem(&self) -> String {
+        self.certificate.pem().to_string()
+    }
+
+    fn port(&self) -> u16 {
+        self.port
+    }
+
+    fn own_hosts(&self) -> Vec<String> {
+        // A Pod changes its address, and the names of its Service mean nothing outside the cluster.
+        if self.settings.kubernetes || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+            return Vec::new();
+        }
+        let names = ServerNames::of_pem(&self.certificate.pem());
+        let mut ips = if self.interface.is_unspecified() { interface_addresses() } else { vec![self.interface] };
+        ips.retain(|ip| (ip.is_ipv4() || self.interface.is_ipv6()) && names.hold_for(&ip.to_string()));
+        let mut hosts: Vec<_> = ips.iter().map(IpAddr::to_string).collect();
+        if ips.iter().all(IpAddr::is_loopback) {
+            // The host name of a machine that others cannot reach would hide that.
+            let is_reachable = !self.interface.is_loopback() && !interface_addresses().iter().all(IpAddr::is_loopback);
+            let is_usable = |name: &String| name == "localhost" || is_reachable && !name.starts_with('*');
+            hosts.extend(names.names.into_iter().filter(is_usable));
+        }
+        hosts
+    }
+
+    fn is_valid_for(&self, host: &str) -> bool {
+        ServerNames::of_pem(&self.certificate.pem()).hold_for(host)
+    }
+
+    fn missing_setting(&self) -> Option<String> {
+        let section = match self.settings.mode {
+            Mode::Global => "multizone.global.kds.auth.zoneToken",
+            Mode::Zone { .. } if self.settings.dp_server.authentication == "dpToken" => {
+                "dpServer.authn.dpProxy.dpToken"
+            }
+            Mode::Zone { .. } => return Some("dpServer.authn.dpProxy.type: dpToken".to_owned()),
+        };
+        let mut needed = ["enableIssuer", "validator.useSecrets"].into_iter().map(|key| format!("{section}.{key}"));
+        needed.find(|path| !self.settings.tree.flag(path)).map(|path| format!("{path}: true"))
+    }
+}
+
+/// The addresses of this machine that are not link-local, and not those of local bridges.
+fn interface_addresses() -> Vec<IpAddr> {
+    let is_link_local = |ip: &IpAddr| match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    };
+    let is_bridge = |interface: &str| LOCAL_BRIDGES.iter().any(|bridge| interface.starts_with(bridge));
+    let all = super::certificates::own_addresses();
+    all.filter(|(interface, ip)| !is_bridge(interface) && !is_link_local(ip)).map(|(_, ip)| ip).collect()
+}

@@ -1,0 +1,72 @@
+//! The arguments of `generate join-token` and `revoke`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, Subcommand};
+
+use super::values::duration;
+
+/// `generate join-token`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("grant")))]
+pub(crate) struct JoinTokenFlags {
+    /// for the control plane of this zone; ask the global control plane
+    #[arg(long, group = "grant", conflicts_with = "mesh")]
+    pub(crate) zone: Option<String>,
+    /// for a machine that runs this workload; ask the control plane of its zone
+    #[arg(long, group = "grant")]
+    pub(crate) workload: Option<String>,
+    /// for a zone ingress
+    #[arg(long, group = "grant")]
+    pub(crate) zone_ingress: bool,
+    /// for a zone egress
+    #[arg(long, group = "grant")]
+    pub(crate) zone_egress: bool,
+    /// run the zone ingress with a replica, so that it can restart while its control plane is down
+    #[arg(long, conflicts_with_all = ["zone", "workload", "zone_egress"])]
+    pub(crate) replica: bool,
+    /// mesh of the proxy
+    #[arg(short = 'm', long, default_value = "default")]
+    pub(crate) mesh: String,
+    /// how many machines may join with the token
+    #[arg(long, default_value_t = 1)]
+    pub(crate) uses: u32,
+    /// how long the join token will be valid
+    #[arg(long, default_value = "1h", value_parser = duration)]
+    pub(crate) valid_for: Duration,
+    /// lifetime of the token that a machine or zone gets and renews; it can be offline for nearly this long
+    #[arg(long, default_value = "720h", value_parser = duration)]
+    pub(crate) credential_valid_for: Duration,
+    /// HOST[:PORT] at which the control plane is reached, can be repeated; default: all its replicas
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) address: Vec<String>,
+}
+
+/// `revoke`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum RevokeCommand {
+    /// Disconnect a zone that has joined, and revoke all its tokens; ask the global control plane
+    Zone {
+        /// name of the zone
+        name: String,
+    },
+    /// Disconnect a machine that has joined, revoke all its tokens and delete its Dataplane; ask its zone
+    Machine {
+        /// name of its Dataplane
+        name: String,
+        /// mesh of its Dataplane
+        #[arg(short = 'm', long, default_value = "default")]
+        mesh: String,
+    },
+    /// Revoke a join token; machines that have joined with it stay
+    JoinToken {
+        /// the join token, or its id
+        token: String,
+    },
+    /// Revoke a dataplane, zone or user token
+    Token {
+        /// path to the file with the token
+        file: PathBuf,
+    },
+}

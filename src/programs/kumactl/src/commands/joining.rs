@@ -1,0 +1,85 @@
+//! `kumactl generate join-token` and `kumactl revoke`.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use join::messages::{JoinTokenRequest, JoinTokenResponse, RevokeRequest, RevokeResponse};
+use join::{JoinGrant, JoinToken};
+use reqwest::{Method, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::cli::{JoinTokenFlags, RevokeCommand};
+use crate::client::{ApiError, Client};
+
+/// Prints the command that joins. All other output goes to standard error.
+///
+/// # Errors
+/// If the flags name no grant, or the control plane returns an error.
+pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<()> {
+    let JoinTokenFlags { mesh, replica, uses, .. } = flags;
+    let grant = match (flags.zone, flags.workload) {
+        (Some(zone), _) => JoinGrant::Zone { zone },
+        (_, Some(workload)) => JoinGrant::Workload { mesh, workload },
+        _ if flags.zone_ingress => JoinGrant::ZoneIngress { mesh, replica },
+        _ if flags.zone_egress => JoinGrant::ZoneEgress { mesh },
+        _ => bail!("one of --zone NAME, --workload NAME, --zone-ingress and --zone-egress is required"),
+    };
+    let seconds = |duration: Duration| u32::try_from(duration.as_secs());
+    let request = JoinTokenRequest {
+        grant,
+        uses,
+        valid_for_seconds: seconds(flags.valid_for).context("--valid-for is too long")?,
+        credential_valid_for_seconds: seconds(flags.credential_valid_for)
+            .context("--credential-valid-for is too long")?,
+        addresses: flags.address,
+    };
+    let JoinTokenResponse { token, warnings } = post(client, "/tokens/join", &request).await?;
+    let token: JoinToken = token.parse()?;
+    warn(&warnings);
+    let JoinToken { grant, expires, addresses, .. } = &token;
+    let times = if uses == 1 { "once".to_owned() } else { format!("{uses} times") };
+    eprintln!("Join token {} for {grant} can be used {times} until {expires}.", token.id());
+    let is_workload = matches!(grant, JoinGrant::Workload { .. });
+    let hint = if is_workload { " Add --service-port PORT if the workload is called." } else { "" };
+    eprintln!("Run this command on the new machine, which must reach {}.{hint}", addresses.join(" or "));
+    println!("{} join {token}", grant.program());
+    Ok(())
+}
+
+/// Revokes a member or a token.
+///
+/// # Errors
+/// If the token cannot be read, or the control plane returns an error.
+pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()> {
+    let request = match command {
+        RevokeCommand::Zone { name } => RevokeRequest::Zone(name),
+        RevokeCommand::Machine { name, mesh } => RevokeRequest::Machine { mesh, name },
+        RevokeCommand::JoinToken { token } if token.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+            RevokeRequest::JoinToken(token)
+        }
+        RevokeCommand::JoinToken { token } => RevokeRequest::JoinToken(token.parse::<JoinToken>()?.id()),
+        RevokeCommand::Token { file } => {
+            // The argument is not quoted, because it may be the token itself.
+            RevokeRequest::Token(std::fs::read_to_string(file).context("could not read the file with the token")?)
+        }
+    };
+    let RevokeResponse { revoked, warnings } = post(client, "/tokens/revoke", &request).await?;
+    println!("revoked {revoked}");
+    warn(&warnings);
+    Ok(())
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        eprintln!("Warning: {warning}");
+    }
+}
+
+async fn post<A: DeserializeOwned>(client: &Client, path: &str, request: &impl Serialize) -> Result<A> {
+    let answer = client.send(Method::POST, path, Some(serde_json::to_string(request)?)).await?;
+    if answer.status == StatusCode::NOT_FOUND && !answer.error().is::<ApiError>() {
+        bail!("the control plane does not support this command: it is Kuma's, or an older version");
+    }
+    serde_json::from_str(&answer.success()?).context("could not read the response of the control plane")
+}

@@ -1,0 +1,40 @@
+//! Follows a rotation of the CA of the global control plane.
+//!
+//! The update arrives as a resource, so every replica of the zone has it, also if its CA file is read-only.
+
+use identity::x509::CaUpdate;
+use model::Key;
+use model::kinds::config::{CA_UPDATE_FOR_ZONES, Config};
+use model::registry::CONFIG;
+use store::{KindFilter, State, Store};
+
+use super::settings::GlobalTrust;
+
+/// The CAs to trust instead of the configured ones. An update of a former global control plane has no effect.
+pub(super) fn updated(state: &State, configured: String) -> String {
+    stored(state).map(|update| update.applied_to(&configured)).unwrap_or(configured)
+}
+
+/// Keeps the CA file current too, for a start with an empty store. Never returns.
+pub(super) async fn update_file(store: &dyn Store, trust: &GlobalTrust) {
+    if let GlobalTrust::File(file) = trust {
+        let mut events = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![CONFIG]));
+        let mut last = None;
+        loop {
+            if let Some(update) = stored(&store.snapshot()).filter(|update| last.as_ref() != Some(update)) {
+                if let Err(error) = file.apply(&update) {
+                    tracing::warn!("the new CA of the global control plane is used, but {error}");
+                }
+                last = Some(update);
+            }
+            if events.next().await.is_none() {
+                break;
+            }
+        }
+    }
+    std::future::pending().await
+}
+
+fn stored(state: &State) -> Option<CaUpdate> {
+    serde_json::from_str(&state.spec::<Config>(&Key::global(CONFIG, CA_UPDATE_FOR_ZONES))?.config).ok()
+}

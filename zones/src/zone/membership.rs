@@ -1,0 +1,87 @@
+//! What a zone has received by joining its global control plane. It is kept in the store, so all replicas have it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use join::{MemberSecret, Membership};
+use model::kinds::secret::{Secret, ZONE_MEMBERSHIP};
+use model::registry::GLOBAL_SECRET;
+use model::{Key, Labels, Spec};
+use serde::{Deserialize, Serialize};
+use store::{State, Store, Txn};
+
+/// The content of the GlobalSecret `zone-membership`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ZoneMembership {
+    /// Stored before the first attempt. With it, all attempts of all replicas count as one use of a join token.
+    pub secret: MemberSecret,
+    /// The ids of the join tokens that were used. Replicas may still be started with any of them.
+    pub used_join_tokens: BTreeSet<String>,
+    /// The value of `multizone.zone.globalAddress` that joining has set. While it is in effect, the zone follows the replicas of
+    /// the global control plane.
+    pub global_address: String,
+    /// `None` until the zone has joined.
+    pub membership: Option<Membership>,
+}
+
+impl ZoneMembership {
+    /// That of a zone that is about to join.
+    pub fn generate() -> Self {
+        let secret = MemberSecret::generate();
+        Self { secret, used_join_tokens: BTreeSet::new(), global_address: String::new(), membership: None }
+    }
+
+    /// The stored one.
+    pub fn read(state: &State) -> Option<Self> {
+        serde_json::from_slice(state.spec::<Secret>(&key())?.bytes()).ok()
+    }
+
+    /// Adds its write to a transaction, which fails if it has changed since `state`.
+    ///
+    /// # Errors
+    /// If it cannot be encoded.
+    pub fn put(&self, txn: Txn, state: &State) -> Result<Txn, serde_json::Error> {
+        let spec = Spec::of(Secret::new(serde_json::to_vec(self)?))?;
+        Ok(txn.require_as_in(state, key()).put(key(), Labels::new(), spec))
+    }
+}
+
+fn key() -> Key {
+    Key::global(GLOBAL_SECRET, ZONE_MEMBERSHIP)
+}
+
+/// The source of the token and the CAs of a zone that has joined.
+#[derive(Clone)]
+pub struct JoinedZone(pub Arc<dyn Store>);
+
+impl JoinedZone {
+    /// The current membership; `None` if the zone has not joined.
+    pub fn membership(&self) -> Option<Membership> {
+        let state = self.0.snapshot();
+        let stored = ZoneMembership::read(&state)?.membership?;
+        Some(Membership { ca_pem: super::global_ca::updated(&state, stored.ca_pem), ..stored })
+    }
+
+    /// The current addresses of the global control plane, unless an operator has chosen others.
+    pub(super) fn global_address(&self, configured: &str) -> Option<String> {
+        let stored = ZoneMembership::read(&self.0.snapshot()).filter(|stored| stored.global_address == configured)?;
+        Some(stored.membership?.urls("grpcs"))
+    }
+
+    /// Stores a renewed membership, unless the zone has joined again meanwhile.
+    pub(super) async fn save(&self, renewed: Membership) -> Result<(), String> {
+        let state = self.0.snapshot();
+        let is_current = |former: &Membership| former.join_token_id == renewed.join_token_id;
+        let stored = ZoneMembership::read(&state).filter(|stored| stored.membership.as_ref().is_some_and(is_current));
+        let stored = stored.ok_or("the zone has joined again")?;
+        let txn = ZoneMembership { membership: Some(renewed), ..stored }.put(Txn::new(), &state);
+        self.0.commit(txn.map_err(|error| error.to_string())?).await.map(drop).map_err(|error| error.to_string())
+    }
+}
+
+impl std::fmt::Debug for JoinedZone {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("JoinedZone").finish_non_exhaustive()
+    }
+}
