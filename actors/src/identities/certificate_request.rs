@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use controllers::identities::mesh_ca::{self, has_provider};
+use controllers::identities::zone_trust::authorities;
 use identity::CertificatePair;
-use identity::x509::{LeafKey, validity};
+use identity::x509::{LeafKey, authority_key, validity};
 use jiff::SignedDuration;
-use model::kinds::conditions::ConditionStatus;
-use model::kinds::mesh_identity::{self, Bundled, MeshIdentity, MeshIdentityStatus, ProviderType};
+use model::kinds::mesh_identity::{self, Bundled, MeshIdentity, ProviderType};
 use model::kinds::mesh_tls::MeshTls;
+use model::kinds::mesh_trust::MeshTrust;
 use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
-use model::registry::{MESH_IDENTITY, MESH_TLS};
+use model::registry::{MESH_IDENTITY, MESH_TLS, MESH_TRUST};
 use model::spiffe::SpiffeId;
 use model::{Kri, Resource};
 use store::State;
@@ -37,6 +38,8 @@ pub(crate) struct CertificateRequest {
     pub(crate) authority: CertificatePair,
     /// Hash of `authority`.
     pub(crate) authority_hash: ContentHash,
+    /// While some proxies may not trust `authority`: the other trusted CAs, by [`key_hash`]. A certificate from one of them is kept.
+    pub(crate) former_issuers: Vec<ContentHash>,
 }
 
 /// The identity that a proxy needs.
@@ -59,7 +62,7 @@ impl IdentityNeed {
         let Some(identity) = mesh_identity::best_match(identities, &dataplane.meta.labels) else {
             return Self::Nothing;
         };
-        if !is_ready(identity) {
+        if !mesh_identity::has_condition(identity, "Ready") {
             let why = || format!("{} is not ready", identity.key);
             return if has_provider(identity) { Self::Unavailable(why()) } else { Self::Nothing };
         }
@@ -85,11 +88,6 @@ impl IdentityNeed {
 /// Dataplane, for example. A configuration of that view without an identity would open the inbounds to everybody.
 pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
     view.dataplane(proxy).and_then(|entry| view.identity_of(entry)).is_some_and(|identity| has_provider(identity))
-}
-
-fn is_ready(identity: &Resource) -> bool {
-    let ready = identity.status::<MeshIdentityStatus>().and_then(|status| status.condition("Ready"));
-    ready.is_some_and(|condition| condition.status == ConditionStatus::True)
 }
 
 /// The identity of a proxy that uses SPIRE; `None` for other providers.
@@ -121,7 +119,20 @@ fn wanted(
     let need = [&*kri.to_string(), spiffe_id.as_str(), &validity.as_secs().to_string(), &format!("{leaf_key:?}")]
         .iter()
         .fold(authority_hash, |hash, part| hash.mix(ContentHash::of(part.as_bytes())));
-    Ok(CertificateRequest { need, kri, spiffe_id, leaf_key, validity, authority: pair, authority_hash })
+    let mut former_issuers = Vec::new();
+    if mesh_ca::is_unacknowledged(state, identity, &pair.certificate_pem) {
+        let is_for_domain =
+            |trust: &Resource| trust.spec::<MeshTrust>().is_some_and(|it| it.trust_domain == spiffe_id.trust_domain());
+        let trusts = state.in_mesh(MESH_TRUST, &identity.key.mesh).filter(|trust| is_for_domain(trust));
+        let (issuers, own) = (trusts.flat_map(|trust| authorities(trust)), key_hash(&pair));
+        former_issuers.extend(issuers.map(|(_, key)| ContentHash::of(&key)).filter(|issuer| *issuer != own));
+    }
+    Ok(CertificateRequest { need, kri, spiffe_id, leaf_key, validity, authority: pair, authority_hash, former_issuers })
+}
+
+/// The hash of the public key of a CA.
+pub(super) fn key_hash(authority: &CertificatePair) -> ContentHash {
+    ContentHash::of(&authority_key(&authority.certificate_pem).unwrap_or_default())
 }
 
 /// The key type of a workload's certificate. Configured TLS ciphers may only work with the key type of the CA. A namespace

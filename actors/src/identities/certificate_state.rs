@@ -128,8 +128,7 @@ impl CertificateState {
             }
             IdentityNeed::Certificate(wanted) => {
                 self.forget_expired(now);
-                let fits = |issued: &Arc<IssuedCertificate>| issued.need == wanted.need && issued.renew_at > now;
-                self.complete = self.current.as_ref().is_some_and(fits);
+                self.complete = self.current.as_ref().is_some_and(|issued| issued.satisfies(&wanted, now));
                 if self.complete {
                     CertificateAction::Ready
                 } else if std::mem::replace(&mut self.issuing, true) {

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use xds::generators::admin::AdminCerts;
 use xds::{ContentHash, IdentitySource, WorkloadIdentity};
 
-use super::certificate_request::CertificateRequest;
+use super::certificate_request::{CertificateRequest, key_hash};
 use crate::admission::TokenHash;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
@@ -31,6 +31,8 @@ type WithToken<T> = (TokenHash, Arc<T>);
 pub(crate) struct IssuedCertificate {
     /// The `need` of the request; a different one requires a new certificate.
     pub(crate) need: ContentHash,
+    /// The CA that signed it, by [`key_hash`].
+    issuer: ContentHash,
     /// The identity, with certificate and key.
     pub(crate) workload: Arc<WorkloadIdentity>,
     pub(crate) issued_at: Timestamp,
@@ -38,6 +40,15 @@ pub(crate) struct IssuedCertificate {
     pub(crate) expires_at: Timestamp,
     /// How many certificates this process has issued for the proxy.
     pub(crate) count: u32,
+}
+
+impl IssuedCertificate {
+    /// Whether the proxy can keep it instead of getting the requested one.
+    pub(crate) fn satisfies(&self, wanted: &CertificateRequest, now: Timestamp) -> bool {
+        let is_safer =
+            wanted.former_issuers.contains(&self.issuer) && self.workload.spiffe_id == wanted.spiffe_id.as_str();
+        (self.need == wanted.need || is_safer) && self.renew_at > now
+    }
 }
 
 /// Why no certificate was issued.
@@ -91,8 +102,7 @@ impl CertificateIssuer {
         let former = lock(&self.kept).get(id).cloned();
         if let Some((former_token, former)) = &former
             && *former_token == token
-            && former.need == wanted.need
-            && former.renew_at > Timestamp::now()
+            && former.satisfies(&wanted, Timestamp::now())
         {
             return Some(Arc::clone(former));
         }
@@ -181,6 +191,7 @@ fn make_now(
     let spiffe_id = wanted.spiffe_id.to_string();
     let issued = Arc::new(IssuedCertificate {
         need: wanted.need,
+        issuer: key_hash(&wanted.authority),
         workload: Arc::new(WorkloadIdentity { mesh_identity: wanted.kri, spiffe_id, source }),
         issued_at: certificate.issued_at,
         renew_at: certificate.renew_at(),

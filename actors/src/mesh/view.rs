@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use controllers::identities::mesh_ca;
+use model::kinds::mesh_trust::rollout::TrustStage;
 use model::kinds::references::authority_secrets;
 use model::registry::{GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_TLS, MESH_TRUST, SECRET};
 use model::{Change, Key, Kind, Resource};
@@ -49,7 +50,11 @@ pub(crate) fn fold(view: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     let mut secrets = changes.iter().filter(|change| change.key.kind == SECRET);
     let is_of_authority = secrets.any(|change| view.identities().any(|identity| keeps(identity, &change.key)));
     let is_of_admin = changes.iter().any(|change| is_admin_authority(&change.key));
-    let touched = if is_of_authority || is_of_admin { Touched::All } else { touched };
+    let ends_distribution = changes.iter().filter(|change| change.key.kind == MESH_TRUST).any(|change| {
+        let stage = |trust: &Option<Arc<Resource>>| TrustStage::of(trust.as_ref().filter(|trust| trust.is_local())?);
+        stage(&change.before) == Some(TrustStage::Distributing) && stage(&change.after) != stage(&change.before)
+    });
+    let touched = if is_of_authority || ends_distribution || is_of_admin { Touched::All } else { touched };
     (view, touched)
 }
 

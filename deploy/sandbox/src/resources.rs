@@ -47,3 +47,8 @@ pub fn multi_zone_service(name: &str, port: u16) -> Value {
         },
     })
 }
+
+/// The mesh `default`, whose zones trust each other.
+pub fn mesh_with_trust() -> Value {
+    json!({"type": "Mesh", "name": "default", "labels": {"trust.kuma.io/zones": "enabled"}})
+}

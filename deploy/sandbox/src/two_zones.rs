@@ -1,14 +1,11 @@
 //! Two zones with the same service in both, another one in west alone, and a client in each.
 
-use std::time::Duration;
-
-use anyhow::{Context, Result};
-use serde_json::{Value, json};
+use anyhow::Result;
 
 use crate::Sandbox;
 use crate::control_plane::ControlPlaneProcess;
 use crate::proxy::{Proxy, ProxySettings, Upstream};
-use crate::resources::{identity, multi_zone_service};
+use crate::resources::{identity, mesh_with_trust, multi_zone_service};
 use crate::workload::RunningWorkload;
 use crate::zone::SandboxZone;
 
@@ -18,9 +15,6 @@ const MESH: &str = "default";
 const BACKEND_PORT: u16 = 80;
 /// The port of the external service.
 const BANK_PORT: u16 = 443;
-
-/// How long a change may take to be seen.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The running zones.
 #[derive(Debug)]
@@ -64,7 +58,7 @@ impl TwoZones {
             SandboxZone::start(sandbox, MESH, "west", global, port),
         )?;
         global.apply(&identity(expiry)).await?;
-        exchange_trust(global, [&east, &west]).await?;
+        global.apply(&mesh_with_trust()).await?;
         step("a MeshIdentity on the global one: each zone has a certificate authority, and trusts that of the other");
 
         step("joining the service backend in both zones, orders in west alone, and a client in each");
@@ -136,18 +130,4 @@ fn client(name: &str, orders_port: u16) -> ProxySettings {
         to("MeshExternalService", "bank", None, BANK_PORT),
     ];
     ProxySettings::client(MESH, name, "client", outbounds)
-}
-
-/// Writes the authority of each zone to the global control plane, which gives it to all zones.
-async fn exchange_trust(global: &ControlPlaneProcess, zones: [&SandboxZone; 2]) -> Result<()> {
-    for SandboxZone { name, .. } in zones {
-        let is_of_zone = |trust: &&Value| trust["labels"]["kuma.io/zone"] == *name;
-        let of_zone = |trusts: &Value| trusts["items"].as_array()?.iter().find(is_of_zone).cloned();
-        let path = format!("/meshes/{MESH}/meshtrusts");
-        let trusts = global.until(&path, TIMEOUT, |trusts| of_zone(trusts).is_some()).await?;
-        let spec = of_zone(&trusts).map(|mut trust| trust["spec"].take()).context("no trust")?;
-        let trust = json!({"type": "MeshTrust", "mesh": MESH, "name": format!("zone-{name}"), "spec": spec});
-        global.apply(&trust).await?;
-    }
-    Ok(())
 }

@@ -3,8 +3,9 @@
 use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
-use model::kinds::dataplane::{Dataplane, InboundState, Registration};
+use model::kinds::dataplane::{Dataplane, InboundState, Presence, Registration};
 use model::kinds::mesh_identity;
+use model::kinds::mesh_trust::rollout::{TRUST_ZONES, trusts_zones};
 use model::kinds::references::{authority_secrets, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
@@ -54,7 +55,7 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
     sources::check(call, key, &labels, &spec, &state)?;
     sources::restrict_authority(call, &mut labels, &spec, stored);
     let namesakes = sources::namesakes(key, &labels, &spec);
-    let status = status(stored).map_err(|e| Problem::internal(title, e))?;
+    let status = status(stored, &spec, site).map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(key), times: None };
     let txn = transaction(call, put, stored);
     let txn = namesakes.into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key));
@@ -100,6 +101,11 @@ fn check(
     }
     if let Some(stored) = stored {
         faults.append(mesh_identity::check_update(&stored.spec, &body.spec));
+        // An older file of the Mesh would otherwise cut all calls between zones.
+        if key.kind == registry::MESH && trusts_zones(stored) && !labels.contains_key(TRUST_ZONES) {
+            let remedy = "must be kept: set it to enabled, or to disabled to end all calls between zones";
+            faults.add(format!("labels[{TRUST_ZONES:?}]"), remedy);
+        }
     }
     faults.into_result().map_err(|faults| Problem::invalid(admission::TITLE, faults))?;
     match rules::workload_fault(key.kind, labels, call.settings()) {
@@ -131,8 +137,14 @@ fn prepare(key: &Key, spec: Spec, creates: bool) -> Result<Spec, serde_json::Err
     Spec::of(dataplane)
 }
 
-/// A Dataplane that a user has written is not deleted any more when the token that registered it is revoked.
-fn status(stored: Option<&Resource>) -> Result<StatusChange, serde_json::Error> {
+/// A Dataplane that a user has written is not deleted any more when the token that registered it is revoked. A new one waits for
+/// its proxy.
+fn status(stored: Option<&Resource>, spec: &Spec, site: &Site) -> Result<StatusChange, serde_json::Error> {
+    let is_universal = matches!(site, Site::Zone { kubernetes: false, .. });
+    if is_universal && stored.is_none() && spec.get().is_some_and(Dataplane::is_callable) {
+        return Spec::of(Registration { presence: Presence::Pending, ..Registration::default() })
+            .map(StatusChange::Set);
+    }
     let Some(registration) = stored.and_then(Resource::status::<Registration>) else { return Ok(StatusChange::Keep) };
     Spec::of(Registration { token_id: String::new(), agent_id: String::new(), ..registration.clone() })
         .map(StatusChange::Set)

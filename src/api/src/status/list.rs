@@ -1,5 +1,6 @@
 //! Collects what is not in effect from the components of this replica.
 
+use controllers::identities::zone_trust;
 use model::{Key, Scope, Unapplied, UnappliedReason, registry};
 use serde::{Deserialize, Serialize};
 use store::State;
@@ -31,6 +32,11 @@ impl UnappliedList {
         resources.extend(without_mesh(&api.store.snapshot()));
         resources.extend(api.unapplied_sources.iter().flat_map(|source| source()));
         resources.extend(api.running.iter().flat_map(|running| running.unapplied()));
+        resources.extend(expiring(api));
+        if api.store.leadership().borrow().leads {
+            resources.extend(api.trust_waits.borrow().iter().cloned());
+        }
+        resources.extend(api.zones.iter().flat_map(|_| zone_trust::missing(&api.store.snapshot())));
         let of_proxies = api.running.iter().flat_map(|running| reports::unapplied(&running.proxies()));
         let of_zones = api.zones.iter().flat_map(|zones| zones.vitals()).flat_map(refused_copies);
         let all = resources.iter().map(UnappliedStatus::from).chain(of_proxies).chain(of_zones);
@@ -60,6 +66,21 @@ impl UnappliedList {
     pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut UnappliedStatus> {
         self.items.iter_mut().chain(&mut self.warnings)
     }
+}
+
+/// The credentials that have expired or expire soon.
+fn expiring(api: &ApiState) -> Vec<Unapplied> {
+    /// A whole fleet can share one token. Those that expire first are listed, and the others counted.
+    const LISTED_MAX: usize = 100;
+    let now = model::Timestamp::now();
+    let mut all: Vec<_> = api.expiry_sources.iter().flat_map(|source| source()).collect();
+    all.sort_by_key(|expiry| expiry.expires);
+    let mut items = all.iter().filter_map(|expiry| expiry.report(now));
+    let mut listed: Vec<_> = items.by_ref().take(LISTED_MAX).collect();
+    if let (Some(first), more @ 1..) = (listed.first_mut(), items.count()) {
+        first.message += &format!(" ({more} more credentials are not listed)");
+    }
+    listed
 }
 
 /// Policies and services of meshes that do not exist. Kubernetes stores them while the webhooks are not installed.

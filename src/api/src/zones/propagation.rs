@@ -47,7 +47,7 @@ pub(crate) async fn of_all_zones(api: &ApiState, awaited: &Awaited, wait: Durati
     total
 }
 
-fn zones(state: &State) -> Vec<String> {
+pub(crate) fn zones(state: &State) -> Vec<String> {
     state.of_kind(registry::ZONE).map(|zone| zone.key.name.to_string()).collect()
 }
 
@@ -73,7 +73,7 @@ async fn until_settled(api: &ApiState, revision: Option<Revision>, deadline: Ins
 }
 
 /// The answer of one zone, or why there is none.
-async fn of_zone(
+pub(crate) async fn of_zone(
     api: &ApiState,
     zone: &str,
     revision: Option<Revision>,

@@ -56,7 +56,7 @@ pub(crate) fn signed_with_issuer(
 }
 
 /// Encodes one element.
-fn element(tag: u8, contents: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn element(tag: u8, contents: &[u8]) -> Option<Vec<u8>> {
     let mut encoded = vec![tag];
     let octets: Vec<u8> = contents.len().to_be_bytes().into_iter().skip_while(|octet| *octet == 0).collect();
     if contents.len() >= 0x80 {
@@ -70,12 +70,12 @@ fn element(tag: u8, contents: &[u8]) -> Option<Vec<u8>> {
 /// The field `parameters` of an elliptic key.
 const CURVE: u8 = 0xa0;
 /// The field `version` of a certificate.
-const VERSION: u8 = 0xa0;
-const BIT_STRING: u8 = 0x03;
-const OBJECT_IDENTIFIER: u8 = 0x06;
-const INTEGER: u8 = 0x02;
-const OCTET_STRING: u8 = 0x04;
-const SEQUENCE: u8 = 0x30;
+pub(crate) const VERSION: u8 = 0xa0;
+pub(crate) const BIT_STRING: u8 = 0x03;
+pub(crate) const OBJECT_IDENTIFIER: u8 = 0x06;
+pub(crate) const INTEGER: u8 = 0x02;
+pub(crate) const OCTET_STRING: u8 = 0x04;
+pub(crate) const SEQUENCE: u8 = 0x30;
 
 /// The public half of an RSA key, both in PKCS#1. Modulus and exponent are the first fields of the private key.
 pub(crate) fn public_of_pkcs1(private: &[u8]) -> Option<Vec<u8>> {

@@ -1,17 +1,25 @@
 //! Certificates: CAs, certificates of workloads and of servers.
 
+mod anchor;
 mod authority;
 mod bundle;
+mod ca_update;
+mod inspect;
 mod renewal;
 mod server;
+mod server_ca;
 mod workload;
 
+pub use anchor::{authority_key, constrained_anchor};
 pub use authority::{Authority, CertificateSubject, generate_authority};
 pub use bundle::{append_to_bundle, first_certificate};
+pub use ca_update::CaUpdate;
+pub use inspect::{leading_chain, validity_period};
 pub use renewal::RenewableCertificate;
 pub use server::{
     GeneratedServer, KeyAlgorithm, Purpose, generate_for_hosts, generate_server, issue_for_hosts, proxy_host,
 };
+pub use server_ca::{CaStage, CaStep, ServerCa, ServingReplica};
 pub use workload::{LeafKey, WorkloadCertificate, issue_workload, validity};
 
 use model::Timestamp;
@@ -21,7 +29,7 @@ use time::OffsetDateTime;
 use crate::der;
 
 /// A certificate chain and its private key, in PEM.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct CertificatePair {
     /// The first certificate belongs to the key.
     pub certificate_pem: String,

@@ -1,10 +1,15 @@
-//! Certificates that are renewed while requests flow.
+//! Certificates and CAs that are replaced while requests flow.
 
 use std::time::Duration;
 
 use anyhow::Result;
+use serde_json::{Value, json};
 
+use crate::kumactl::Kumactl;
+use crate::status::{expect, resource};
 use crate::world::World;
+
+pub(crate) const ROTATE: &[&str] = &["rotate", "mesh-ca", "--timeout", "90s"];
 
 #[tokio::test]
 async fn certificates_are_renewed_before_they_expire_without_a_failed_request() -> Result<()> {
@@ -24,4 +29,28 @@ async fn certificates_are_renewed_before_they_expire_without_a_failed_request() 
         anyhow::ensure!(tokio::time::Instant::now() < deadline, "renewed {renewed} times only");
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn the_ca_of_a_standalone_zone_is_rotated_without_a_failed_request() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let kumactl = Kumactl::of(&world.sandbox, &world.control_plane).await?;
+    let trust = async || world.control_plane.get("/meshes/default/meshtrusts/identity").await;
+    let (old_trust, old_certificate) = (trust().await?, world.client.certificate().await?);
+    let calls = async {
+        loop {
+            let (status, body) = world.client.call("/").await?;
+            anyhow::ensure!(status == 200, "a request failed with {status}: {body}");
+        }
+    };
+    tokio::select! {
+        result = calls => return result,
+        result = expect(&kumactl, ROTATE, &Value::Null, 0, "is replaced") => result?,
+    }
+    assert_ne!(trust().await?["spec"]["caBundles"][0], old_trust["spec"]["caBundles"][0]);
+    assert_ne!(world.client.certificate().await?, old_certificate);
+
+    let spire = resource("MeshIdentity", "spire", json!({"provider": {"type": "Spire", "spire": {}}}));
+    world.control_plane.apply(&spire).await?;
+    expect(&kumactl, ROTATE, &Value::Null, 1, "rotate the CA there").await
 }

@@ -1,13 +1,17 @@
 //! The certificate authority (CA) of a MeshIdentity.
 
-use identity::x509::CertificatePair;
+use std::sync::Arc;
+
+use identity::x509::{CertificatePair, first_certificate};
 use model::kinds::data_source::DataSourceType;
-use model::kinds::mesh_identity::{Bundled, MeshIdentity, ProviderType};
-use model::kinds::mesh_trust::MeshTrustStatus;
+use model::kinds::mesh_identity::{Bundled, MeshIdentity, MeshTrustCreation, ProviderType};
+use model::kinds::mesh_trust::rollout::{ROTATING, TrustStage};
+use model::kinds::mesh_trust::{MeshTrust, MeshTrustStatus};
 use model::kinds::references::{
     Material, SourceField, authority_secrets, is_own_secret, source_fields, takes_stored_authority,
 };
 use model::kinds::secret::Secret;
+use model::kri::display_name;
 use model::labels::GENERATED_AUTHORITY_ONLY;
 use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Key, Kri, Resource};
@@ -59,9 +63,42 @@ pub fn has_provider(identity: &Resource) -> bool {
 /// Whether an identity has been ready: its MeshTrust is published. Its traffic must not use plaintext
 /// while it is not ready, for example while its CA is replaced.
 pub fn was_ready(state: &State, identity: &Resource) -> bool {
-    let trust = state.get(&Key::new(MESH_TRUST, &identity.key.mesh, &identity.key.name));
+    let trust = trust_of(state, identity);
     let origin = trust.and_then(|trust| trust.status::<MeshTrustStatus>()?.origin.as_ref()?.kri.as_deref());
     bundled(identity).is_some() && origin == Some(&*Kri::of(identity).to_string())
+}
+
+/// The MeshTrust with the CAs of an identity.
+pub(super) fn trust_of<'a>(state: &'a State, identity: &Resource) -> Option<&'a Arc<Resource>> {
+    state.get(&Key::new(MESH_TRUST, &identity.key.mesh, &identity.key.name))
+}
+
+/// Whether some proxies may not trust this CA of an identity yet.
+pub fn is_unacknowledged(state: &State, identity: &Resource, certificate_pem: &str) -> bool {
+    let publishes = bundled(identity).is_some_and(|it| it.mesh_trust_creation != Some(MeshTrustCreation::Disabled));
+    let Some(trust) = trust_of(state, identity).filter(|_| publishes) else { return false };
+    let mut known: Vec<_> = trust.spec::<MeshTrust>().into_iter().flat_map(MeshTrust::pems).collect();
+    if TrustStage::pending(trust) == Some(TrustStage::Distributing) {
+        known.pop();
+    }
+    !known.into_iter().any(|pem| pem == certificate_pem || first_certificate(pem) == first_certificate(certificate_pem))
+}
+
+/// Whether a MeshTrust is in the first stage of a rotation.
+pub(super) fn distributes_next(trust: &Resource) -> bool {
+    trust.label(ROTATING).is_some() && TrustStage::of(trust) == Some(TrustStage::Distributing)
+}
+
+/// The Secret with the certificate and key of the new CA during that stage.
+pub(super) fn next_secret(identity: &Resource) -> Key {
+    Key::new(SECRET, &identity.key.mesh, &format!("{}-next-ca", display_name(identity)))
+}
+
+/// The CA in that Secret.
+pub(super) fn next_authority(state: &State, identity: &Resource) -> Option<CertificatePair> {
+    let secret = state.get(&next_secret(identity)).filter(|secret| secret.is_owned_by(&identity.key))?;
+    let take = |material| Some(secret.spec::<Secret>()?.material(material)?.to_owned());
+    Some(CertificatePair { certificate_pem: take(Material::Certificates)?, key_pem: take(Material::PrivateKey)? })
 }
 
 /// The CA of an identity with the bundled provider: certificates and a key, and nothing else that
@@ -89,6 +126,12 @@ pub fn load(
 
 /// The authority that was made for an identity.
 fn generated(state: &State, identity: &Resource) -> Result<CertificatePair, MeshCaError> {
+    // Kubernetes replaces the two Secrets one after the other, so they may not belong together at this point.
+    if trust_of(state, identity).is_some_and(|trust| distributes_next(trust) && TrustStage::pending(trust).is_none())
+        && let Some(next) = next_authority(state, identity)
+    {
+        return Ok(next);
+    }
     let [certificate, key] = authority_secrets(identity);
     let take = |secret: &Resource, takes: Material| {
         if !takes_stored_authority(identity) && !secret.is_owned_by(&identity.key) {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 pub use grants::{accepted_id, granted_id};
 
-use super::conditions::Condition;
+use super::conditions::{Condition, ConditionStatus};
 use super::data_source::SecureDataSource;
 use super::duration::GoDuration;
 use super::registered::{SpecType, with_status};
@@ -19,7 +19,7 @@ use super::rules::{MUST_BE_DEFINED, not_negative, one_of};
 use super::selector::LabelSelector;
 use super::text_enum::text_enum;
 use crate::codec::Codec;
-use crate::labels::NAMESPACE;
+use crate::labels::{NAMESPACE, ZONE};
 use crate::meta::Labels;
 use crate::resource::{Resource, Spec};
 use crate::schema::derive_schema;
@@ -49,10 +49,28 @@ impl MeshIdentity {
         let selector = self.selector.as_ref()?.dataplane.as_ref()?;
         selector.matches(labels).then(|| selector.len())
     }
+
+    /// The only zone whose dataplanes it selects, if its selector names one.
+    pub fn selected_zone(&self) -> Option<&str> {
+        self.selector.as_ref()?.dataplane.as_ref()?.match_labels.as_ref()?.get(ZONE).map(String::as_str)
+    }
+}
+
+/// The type of the condition that a new MeshIdentity has until all proxies trust its CA.
+pub const WAITING_FOR_TRUST: &str = "WaitingForTrust";
+/// The type of the condition of a MeshIdentity that keeps its CA although a rotation was requested.
+pub const ROTATION_FAILED: &str = "RotationFailed";
+
+/// Whether a MeshIdentity has a condition of this type that holds.
+pub fn has_condition(identity: &Resource, kind: &str) -> bool {
+    let condition = identity.status::<MeshIdentityStatus>().and_then(|status| status.condition(kind));
+    condition.is_some_and(|condition| condition.status == ConditionStatus::True)
 }
 
 /// The MeshIdentity that a Dataplane with these labels belongs to. Most labels win, then the smallest
 /// name. Readiness plays no role. Those without a provider come last: they only announce SPIFFE IDs, and would switch off mTLS.
+///
+/// While the winner is [`WAITING_FOR_TRUST`], the best one that can issue certificates takes its place.
 pub fn best_match<'a>(
     identities: impl IntoIterator<Item = &'a Arc<Resource>>,
     dataplane: &Labels,
@@ -61,7 +79,14 @@ pub fn best_match<'a>(
         let spec = resource.spec::<MeshIdentity>()?;
         Some(((spec.provider.is_some(), spec.specificity(dataplane)?, Reverse(&resource.key.name)), resource))
     });
-    matching.max_by_key(|(rank, _)| *rank).map(|(_, resource)| resource)
+    let mut matching: Vec<_> = matching.collect();
+    matching.sort_by_key(|(rank, _)| Reverse(*rank));
+    let mut ranked = matching.into_iter().map(|(_, resource)| resource);
+    let best = ranked.next()?;
+    if !has_condition(best, WAITING_FOR_TRUST) {
+        return Some(best);
+    }
+    ranked.find(|other| has_condition(other, "Ready") && !has_condition(other, WAITING_FOR_TRUST)).or(Some(best))
 }
 
 /// Refuses a change of the SPIFFE ID templates: peers would reject the new certificates. Other kinds always pass.
@@ -80,21 +105,30 @@ pub fn check_update(stored: &Spec, new: &Spec) -> Violations {
     violations
 }
 
-/// The trust domain of a MeshIdentity. A template is rendered once, so renaming the zone does not change it.
+/// The trust domain of a MeshIdentity. A template is rendered once, and the result is kept in the status.
 ///
 /// # Errors
 /// When its template is invalid.
 pub fn trust_domain(identity: &Resource, local_zone: &str) -> Result<String, SpiffeTemplateError> {
-    let template = identity
-        .spec::<MeshIdentity>()
-        .and_then(|spec| spec.spiffe_id.as_ref())
-        .and_then(|id| id.trust_domain.as_deref());
+    let template = domain_template(identity);
     let recorded = identity.status::<MeshIdentityStatus>().and_then(|status| status.trust_domain.as_ref());
     // A zone sees an update, and keeps the status, if the identity was replaced while the zone was disconnected.
     if let Some(recorded) = recorded.filter(|_| template.is_none_or(|template| template.contains("{{"))) {
         return Ok(recorded.clone());
     }
-    spiffe::trust_domain(template, &identity.key.mesh, &identity.meta.labels, local_zone)
+    rendered_trust_domain(identity, local_zone)
+}
+
+/// The trust domain that a new MeshIdentity with this spec and these labels would get in a zone.
+///
+/// # Errors
+/// When its template is invalid.
+pub fn rendered_trust_domain(identity: &Resource, zone: &str) -> Result<String, SpiffeTemplateError> {
+    spiffe::trust_domain(domain_template(identity), &identity.key.mesh, &identity.meta.labels, zone)
+}
+
+fn domain_template(identity: &Resource) -> Option<&str> {
+    identity.spec::<MeshIdentity>()?.spiffe_id.as_ref()?.trust_domain.as_deref()
 }
 
 /// The SPIFFE ID of a dataplane with these labels.

@@ -1,5 +1,7 @@
 //! MeshTrust: the certificate authorities of a trust domain.
 
+pub mod rollout;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +27,13 @@ pub struct MeshTrust {
     /// The trust domain.
     #[schemars(length(max = 253))]
     pub trust_domain: String,
+}
+
+impl MeshTrust {
+    /// The texts of its bundles, oldest first.
+    pub fn pems(&self) -> impl Iterator<Item = &str> {
+        self.ca_bundles.iter().filter_map(|bundle| Some(bundle.pem.as_ref()?.value.as_str()))
+    }
 }
 
 text_enum! {

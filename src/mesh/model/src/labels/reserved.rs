@@ -5,6 +5,7 @@ use super::{
     IS_HEADLESS_SERVICE, KDS_SYNC, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, MANAGED_BY, MESH, NAMESPACE, ORIGIN,
     POLICY_ROLE, PROPAGATED_KEY_PREFIX, SERVICE_ACCOUNT, SERVICE_NAME, WORKLOAD, ZONE, field, is_reserved,
 };
+use crate::kinds::mesh_trust::rollout::TRUST_ZONES;
 use crate::meta::Labels;
 use crate::violation::Violations;
 
@@ -13,8 +14,13 @@ pub const COMPUTED: [&str; 9] =
     [ORIGIN, ZONE, ENV, MESH, DISPLAY_NAME, POLICY_ROLE, NAMESPACE, LISTENER_ZONE_INGRESS, LISTENER_ZONE_EGRESS];
 
 /// Labels that users set, with their allowed values. An empty list allows any.
-const SET_BY_USERS: &[(&str, &[&str])] =
-    &[(EFFECT, &["shadow"]), (GENERATED_AUTHORITY_ONLY, &[]), (KDS_SYNC, &[ENABLED, "disabled"]), (WORKLOAD, &[])];
+const SET_BY_USERS: &[(&str, &[&str])] = &[
+    (EFFECT, &["shadow"]),
+    (GENERATED_AUTHORITY_ONLY, &[]),
+    (KDS_SYNC, &[ENABLED, "disabled"]),
+    (WORKLOAD, &[]),
+    (TRUST_ZONES, &[ENABLED, "disabled"]),
+];
 
 /// Whether only controllers set this label, on the resources that they generate.
 pub fn is_set_by_controller(key: &str) -> bool {
@@ -26,7 +32,7 @@ pub fn is_set_by_controller(key: &str) -> bool {
 pub fn check_known(given: &Labels) -> Violations {
     let mut violations = Violations::new();
     let is_owned = |key: &str| COMPUTED.contains(&key) || is_set_by_controller(key);
-    for (key, value) in given.iter().filter(|(key, _)| is_reserved(key) && !is_owned(key)) {
+    for (key, value) in given.iter().filter(|(key, _)| is_reserved(key) && !is_owned(key) || *key == TRUST_ZONES) {
         match SET_BY_USERS.iter().find(|(known, _)| known == key) {
             Some((_, values)) if values.is_empty() || values.contains(&value.as_str()) => {}
             Some((_, values)) => violations.add(field(key), format!("must be {}, got {value:?}", values.join(" or "))),

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use model::UnappliedReason::{IdentityNotReady, InvalidResource, NoMatch, NotGenerated, UnresolvedReference};
+use model::UnappliedReason::{
+    IdentityNotReady, InvalidResource, NoMatch, NotGenerated, UnresolvedReference, WaitingForTrust,
+};
 use model::kinds::conditions::ConditionStatus;
-use model::kinds::mesh_identity::MeshIdentityStatus;
+use model::kinds::mesh_identity::{MeshIdentityStatus, ROTATION_FAILED, WAITING_FOR_TRUST};
 use model::labels::{NAMESPACE, WORKLOAD};
 use model::{Key, Resource, Unapplied, names, registry, shortened};
 use policy::backend::Unresolved;
@@ -18,6 +20,7 @@ impl MeshView {
     pub fn unapplied(&self) -> Vec<Unapplied> {
         let mut found: Vec<_> = self.invalid().map(|(key, why)| Unapplied::new(key, InvalidResource, why)).collect();
         found.extend(self.identities().filter_map(|identity| failed_identity(identity)));
+        found.extend(self.identities().filter_map(|identity| waiting_identity(identity)));
         let peers = self.dataplanes().flat_map(|entry| entry.direct_access_names()).chain(["*"]).collect();
         for entry in self.dataplanes() {
             found.extend(unmatched_direct_access(entry, &peers));
@@ -38,6 +41,12 @@ fn failed_identity(identity: &Resource) -> Option<Unapplied> {
     let conditions = &identity.status::<MeshIdentityStatus>()?.conditions;
     let failed = conditions.iter().find(|it| it.status == ConditionStatus::False && it.kind != "Ready")?;
     Some(Unapplied::new(&identity.key, IdentityNotReady, format!("it issues no certificates: {}", failed.message)))
+}
+
+fn waiting_identity(identity: &Resource) -> Option<Unapplied> {
+    let status = identity.status::<MeshIdentityStatus>()?;
+    let condition = status.condition(ROTATION_FAILED).or(status.condition(WAITING_FOR_TRUST))?;
+    Some(Unapplied::new(&identity.key, WaitingForTrust, &condition.message))
 }
 
 fn unresolved_outbounds<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> impl Iterator<Item = Unapplied> + 'a {

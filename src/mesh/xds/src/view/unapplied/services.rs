@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 
 use model::UnappliedReason::{
-    HostnameSkipped, InvalidResource, MissingSecret, NoHostname, NoMatch, NoVirtualAddress, NoZoneEgress,
-    ZoneUnreachable,
+    HostnameSkipped, InvalidResource, MissingSecret, MissingTrust, NoHostname, NoMatch, NoVirtualAddress, NoZoneEgress,
+    OfflineEndpoints, ZoneUnreachable,
 };
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::destination::HostnameGeneratorStatus;
 use model::kinds::mesh_external_service::MeshExternalServiceStatus;
+use model::kinds::mesh_identity::{MeshIdentity, ProviderType};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
 use model::kinds::mesh_service::MeshServiceStatus;
+use model::kinds::mesh_trust::rollout::TRUST_ZONES;
+use model::spiffe::SpiffeId;
 use model::{Resource, Unapplied, sni};
 
 use crate::view::endpoints::secrets_of;
@@ -18,9 +21,11 @@ use crate::view::vips::is_headless;
 use crate::view::{Destination, Details, MeshView};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
-    let mut zones = BTreeSet::new();
+    let (mut zones, mut untrusted) = (BTreeSet::new(), BTreeSet::new());
     for service in view.destinations() {
         found.extend(missing_hostname(view, service));
+        found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
+        found.extend(offline_endpoints(view, service));
         let mut report = |reason, message: &str| found.push(Unapplied::new(&service.key, reason, message));
         // A headless service has the address of its Pod, while that runs.
         if service.vips.is_empty() && !is_headless(service) {
@@ -55,6 +60,41 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
             Details::MultiZone(_) | Details::Service { .. } => {}
         }
     }
+}
+
+fn offline_endpoints(view: &MeshView, service: &Destination) -> Option<Unapplied> {
+    let Details::Service { selector, .. } = &service.details else { return None };
+    let ports = service.ports.iter().filter(|_| service.is_local);
+    let called = ports.flat_map(|port| view.called_instances(selector, port)).map(|(entry, _)| entry);
+    let offline: BTreeSet<_> =
+        called.filter(|it| it.presence().offline_since().is_some()).map(|it| it.name()).collect();
+    let (count, first) = (offline.len(), offline.first()?);
+    let message = format!(
+        "offline instances may still get calls ({count}, such as {first:?}), because too few others are online; \
+         reconnect them, or delete their Dataplanes if the machines are gone"
+    );
+    Some(Unapplied::new(&service.key, OfflineEndpoints, message))
+}
+
+/// Reports a service behind the ingress of another zone if none of its trust domains is trusted here.
+fn missing_trust(view: &MeshView, service: &Destination) -> Option<Unapplied> {
+    let (Details::Service { spiffe_ids, .. }, zone) = (&service.details, &service.kri.zone) else { return None };
+    // Proxies that use SPIRE get their CAs from it.
+    let mut providers = view.identities().filter_map(|identity| identity.spec::<MeshIdentity>()?.provider.as_ref());
+    if service.is_local
+        || !view.zone_addresses.contains_key(zone)
+        || !providers.any(|it| it.kind == ProviderType::Bundled)
+    {
+        return None;
+    }
+    let ids = || spiffe_ids.iter().filter_map(|id| SpiffeId::parse(id).ok());
+    let id = ids().next().filter(|_| !ids().any(|id| view.trusted_cas.contains_key(id.trust_domain())))?;
+    let message = format!(
+        "calls to zone {zone} fail, because no MeshTrust has the trust domain {}: on the global control plane, give the Mesh the \
+         label `{TRUST_ZONES}: enabled`, and run kumactl check",
+        id.trust_domain()
+    );
+    Some(Unapplied::new(&service.key, MissingTrust, message))
 }
 
 fn missing_hostname(view: &MeshView, service: &Destination) -> Option<Unapplied> {

@@ -1,0 +1,89 @@
+//! Labels that declare trust between zones, and record the progress of a new CA.
+//!
+//! They are labels without a reserved prefix, because Kuma's control planes and CRDs accept no additional fields.
+
+use serde::{Deserialize, Serialize};
+
+use super::MeshTrustStatus;
+use crate::labels::ENABLED;
+use crate::meta::Labels;
+use crate::resource::Resource;
+
+/// On a Mesh, set by users: `enabled` makes its zones trust each other.
+pub const TRUST_ZONES: &str = "trust.kuma.io/zones";
+/// On a Mesh: the last requested rotation. On a MeshTrust: the last completed one. A rotation is named by its Unix time.
+pub const ROTATION: &str = "trust.kuma.io/rotation";
+/// On a Mesh: until this Unix time, stages do not wait for zones and proxies that cannot answer.
+pub const SKIP_UNTIL: &str = "trust.kuma.io/skip-until";
+/// On a MeshTrust: the rotation in progress.
+pub const ROTATING: &str = "trust.kuma.io/rotating";
+/// On a MeshTrust: its [`TrustStage`].
+pub const STAGE: &str = "trust.kuma.io/stage";
+/// On a MeshTrust: all proxies have acknowledged its stage.
+pub const ACKNOWLEDGED: &str = "trust.kuma.io/acknowledged";
+/// On a MeshTrust that the global control plane maintains: the zone whose CAs it has.
+pub const TRUSTED_ZONE: &str = "trust.kuma.io/zone";
+
+/// A change of a MeshTrust that proxies have to acknowledge. Only a rotation has more than the first stage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TrustStage {
+    /// The last CA of the MeshTrust is new, and does not issue certificates yet.
+    Distributing,
+    /// Proxies get certificates from the new CA.
+    Issuing,
+    /// The old CAs were removed.
+    Removing,
+}
+
+impl TrustStage {
+    /// The stage of a MeshTrust; `None` if nothing is in progress.
+    pub fn of(trust: &Resource) -> Option<Self> {
+        let name = trust.label(STAGE)?;
+        [Self::Distributing, Self::Issuing, Self::Removing].into_iter().find(|stage| stage.name() == name)
+    }
+
+    /// The same, unless the stage is acknowledged.
+    pub fn pending(trust: &Resource) -> Option<Self> {
+        Self::of(trust).filter(|_| trust.label(ACKNOWLEDGED).is_none())
+    }
+
+    /// Starts this stage in the labels of a MeshTrust.
+    pub fn start(self, labels: &mut Labels) {
+        labels.insert(STAGE.to_owned(), self.name().to_owned());
+        labels.remove(ACKNOWLEDGED);
+    }
+
+    /// Removes what is in progress from the labels of a MeshTrust.
+    pub fn clear(labels: &mut Labels) {
+        labels.retain(|key, _| ![STAGE, ACKNOWLEDGED, ROTATING].contains(&key.as_str()));
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Distributing => "distributing",
+            Self::Issuing => "issuing",
+            Self::Removing => "removing",
+        }
+    }
+}
+
+/// Whether the zones of a Mesh trust each other.
+pub fn trusts_zones(mesh: &Resource) -> bool {
+    mesh.label(TRUST_ZONES) == Some(ENABLED)
+}
+
+/// The Unix time in a label; 0 if there is none.
+pub fn time_label(resource: &Resource, label: &str) -> i64 {
+    resource.label(label).and_then(|value| value.parse().ok()).unwrap_or(0)
+}
+
+/// Whether the control plane of a zone created a MeshTrust for a MeshIdentity.
+pub fn is_published(trust: &Resource) -> bool {
+    trust.is_local() && trust.status::<MeshTrustStatus>().is_some_and(|status| status.origin.is_some())
+}
+
+/// Whether the global control plane maintains a MeshTrust.
+pub fn is_managed_copy(trust: &Resource) -> bool {
+    !trust.is_local() && trust.label(TRUSTED_ZONE).is_some()
+}

@@ -1,0 +1,8 @@
+//! `kumactl rotate`: replaces a CA in stages.
+
+mod control_plane_ca;
+mod mesh_ca;
+mod progress;
+mod run;
+
+pub(crate) use run::run;
