@@ -43,11 +43,11 @@ pub struct ActorSettings {
     pub trust_inline_dataplanes: bool,
     /// How long a stream may go on after its token has expired; `None` means without end.
     pub expired_token_grace_period: Option<Duration>,
-    /// How long an inline Dataplane is kept after its proxy has disconnected.
+    /// How long an inline Dataplane is kept after its proxy has stopped.
     pub deregistration_delay: Duration,
     /// How long changes of an insight are collected before they are written.
     pub status_flush_interval: Duration,
-    /// A heartbeat is written to insights every half of this time.
+    /// A heartbeat is written to insights three times in this time.
     pub idle_timeout: Duration,
     /// Back-off after the first failure to issue an identity; it doubles up to `backoff_max`.
     pub backoff_base: Duration,

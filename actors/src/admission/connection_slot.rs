@@ -9,6 +9,7 @@ use super::grants::Grants;
 use super::presented_token::PresentedToken;
 use super::register::deregister_later;
 use crate::context::SharedContext;
+use crate::health::Departure;
 use crate::mesh::publisher::{MeshPublisher, ViewReceiver};
 use crate::proxy_id::ProxyId;
 
@@ -24,6 +25,8 @@ pub(crate) struct ConnectionSlot {
     pub(crate) stream: u64,
     /// New views that affect the proxy.
     pub(crate) offers: ViewReceiver,
+    /// How the stream ended.
+    pub(crate) departure: Departure,
     publisher: Arc<MeshPublisher>,
     shared: Arc<SharedContext>,
     /// The grants with which it has registered its Dataplane, and its token.
@@ -45,14 +48,22 @@ impl ConnectionSlot {
             }
         };
         let offers = tokio::time::timeout(HANDOVER_TIMEOUT, joined).await.ok()?;
-        Some(Self { id, stream, offers, publisher, shared: Arc::clone(shared), registered: None })
+        Some(Self {
+            id,
+            stream,
+            offers,
+            departure: Departure::default(),
+            publisher,
+            shared: Arc::clone(shared),
+            registered: None,
+        })
     }
 
     pub(crate) fn publisher(&self) -> &Arc<MeshPublisher> {
         &self.publisher
     }
 
-    /// Deletes the Dataplane some time after the stream ended.
+    /// Deletes the Dataplane some time after the stream ended, if the proxy has stopped.
     pub(crate) fn deregisters(&mut self, grants: Grants, token: Arc<PresentedToken>) {
         self.registered = Some((grants, token));
     }
@@ -63,7 +74,13 @@ impl Drop for ConnectionSlot {
         self.publisher.leave(&self.id.name, self.stream);
         self.shared.insights.disconnected(self.stream, Timestamp::now());
         if let Some((grants, token)) = self.registered.take() {
-            self.shared.spawn(deregister_later(Arc::clone(&self.shared), self.id.clone(), grants, token));
+            self.shared.spawn(deregister_later(
+                Arc::clone(&self.shared),
+                self.id.clone(),
+                grants,
+                token,
+                self.departure,
+            ));
         }
     }
 }

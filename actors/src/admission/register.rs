@@ -1,9 +1,9 @@
-//! Stores the inline Dataplane of a proxy, and deletes it after the proxy has disconnected.
+//! Stores the inline Dataplane of a proxy, and deletes it after the proxy has stopped.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::kinds::dataplane::{Registration, registering_token};
+use model::kinds::dataplane::{Dataplane, Presence, Registration, registering_token};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::NAMESPACE;
 use model::names::DISPLAY_NAME_LEN_MAX;
@@ -19,6 +19,7 @@ use super::inline_dataplane::InlineDataplane;
 use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health};
 use super::presented_token::PresentedToken;
 use crate::context::SharedContext;
+use crate::health::Departure;
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.
@@ -55,7 +56,9 @@ pub(crate) async fn register(
         let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
-        let registration = Registration { claimed_labels, token_id: credential.id(), agent_id: agent_id.to_owned() };
+        let presence = if settings.kubernetes { Presence::Serving } else { presence(state.get(&key), &spec, agent_id) };
+        let registration =
+            Registration { presence, claimed_labels, token_id: credential.id(), agent_id: agent_id.to_owned() };
         let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
         let has_no_status = replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
@@ -125,7 +128,18 @@ fn check_replacement(
 
 /// Whether a user has stored the Dataplane with this spec, and no proxy has written it since.
 fn is_as_user_stored(stored: &Resource, spec: &Spec) -> bool {
-    stored.meta.owner.is_none() && stored.status.is_none() && stored.spec == *spec
+    let is_unregistered = Presence::default().in_status_of(stored) == Registration::default();
+    stored.meta.owner.is_none() && is_unregistered && stored.spec == *spec
+}
+
+/// A new process, or one with other ports, gets calls once it has its configuration. One that reconnects changes nothing.
+fn presence(stored: Option<&Arc<Resource>>, spec: &Spec, agent_id: &str) -> Presence {
+    let is_same_agent = |stored: &Resource| stored.status::<Registration>().map_or("", |it| &it.agent_id) == agent_id;
+    match stored {
+        Some(stored) if stored.spec == *spec && is_same_agent(stored) => Presence::of(stored),
+        _ if spec.get().is_some_and(Dataplane::is_callable) => Presence::Pending,
+        _ => Presence::Serving,
+    }
 }
 
 fn status_change(stored: Option<&Resource>, registration: Registration) -> Result<StatusChange, RegistrationError> {
@@ -150,11 +164,13 @@ pub(crate) fn precheck(
 }
 
 /// Deletes the Dataplane after a delay, unless its proxy has reconnected to any replica, or it has become that of another proxy.
+/// That of a proxy that may still answer calls is left to the leader, unless its token was revoked.
 pub(crate) async fn deregister_later(
     shared: Arc<SharedContext>,
     id: ProxyId,
     grants: Grants,
     token: Arc<PresentedToken>,
+    departure: Departure,
 ) {
     tokio::select! {
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
@@ -167,6 +183,11 @@ pub(crate) async fn deregister_later(
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
         let Some(txn) = deregistration(&shared, &state, &id, &grants, &token) else { return };
+        let is_final = shared.settings.kubernetes || token.fault(&shared.settings, &state, &id.mesh).is_some();
+        let Some(dataplane) = state.get(&id.dataplane()).and_then(|stored| stored.spec::<Dataplane>()) else { return };
+        if !is_final && !departure.has_stopped(dataplane).await {
+            return;
+        }
         match shared.store.commit(txn).await {
             Ok(committed) => return info!(proxy = %id, revision = %committed.revision, "deregistered"),
             Err(CommitError::Guard(_)) => {}

@@ -17,7 +17,7 @@ use crate::context::SharedContext;
 use crate::dataplane::{DataplaneActor, Delivery};
 use crate::ingress_replica::{EnvoyStream, EnvoyStreams, ReplicaFeed};
 use crate::proxy_id::ProxyId;
-use crate::token_status::record_refusal;
+use crate::token_status::{record_refusal, record_unread_refusal};
 
 /// Maximum size of a request in bytes: enough for the initial versions of 50,000 resources.
 const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
@@ -88,7 +88,10 @@ where
     let (requests, first) = match shared.draining.run_until_cancelled(read).await {
         Some(Ok(Some(read))) => read,
         Some(Ok(None)) | None => return,
-        Some(Err(status)) => return end(&out, status).await,
+        Some(Err(status)) => {
+            record_unread_refusal(&shared, &presented);
+            return end(&out, status).await;
+        }
     };
     let admitted = match peer {
         Peer::Proxy | Peer::Replica => admit(&shared, Arc::clone(&presented), &first, &token, out.closed()).await,

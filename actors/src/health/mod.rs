@@ -1,12 +1,14 @@
 //! Health discovery (HDS): proxies report the health of their workloads, and the Dataplanes are updated. A proxy that
 //! is about to stop says so, and gets no new requests.
 
+mod departure;
 mod message;
 mod service;
 mod stop_notice;
 mod update;
 mod watchers;
 
+pub(crate) use departure::{Departure, is_end_of_file};
 pub use service::HealthService;
 pub(crate) use stop_notice::take_from_service;
 pub(crate) use watchers::{Watchers, follow};

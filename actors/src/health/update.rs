@@ -36,8 +36,7 @@ impl<'a> Reporter<'a> {
 
     /// Whether another process has registered the Dataplane: this one was rejected, replaced, or has not connected yet.
     fn is_of_other_agent(&self, stored: &Resource) -> bool {
-        let registration =
-            stored.status::<Registration>().filter(|it| !it.agent_id.is_empty() || !it.token_id.is_empty());
+        let registration = stored.status::<Registration>().filter(|it| it.is_by_proxy());
         !self.agent_id.is_empty() && registration.is_some_and(|it| it.agent_id != self.agent_id)
     }
 

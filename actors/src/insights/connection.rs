@@ -33,10 +33,16 @@ pub(crate) struct StreamInsight {
     pub(super) mtls: Option<DataplaneMtls>,
     pub(super) generation: u32,
     pub(super) disconnect_time: Option<Timestamp>,
+    /// The id of its `kuma-dp` process; may be empty.
+    pub(super) agent_id: Arc<str>,
+    /// Whether the proxy came with the configuration of an earlier stream.
+    pub(super) is_resumed: bool,
+    /// Whether it has acknowledged what it needs to answer calls.
+    pub(super) is_configured: bool,
 }
 
 impl StreamInsight {
-    pub(crate) fn open(settings: &ActorSettings, admitted: &Admitted, now: Timestamp) -> Self {
+    pub(crate) fn open(settings: &ActorSettings, admitted: &Admitted, is_resumed: bool, now: Timestamp) -> Self {
         let opened = DiscoverySubscription {
             id: uuid::Uuid::new_v4().to_string(),
             control_plane_instance_id: settings.instance_id.to_string(),
@@ -53,6 +59,9 @@ impl StreamInsight {
             mtls: None,
             generation: 0,
             disconnect_time: None,
+            agent_id: admitted.metadata.agent_id().into(),
+            is_resumed,
+            is_configured: false,
         }
     }
 
@@ -64,8 +73,13 @@ impl StreamInsight {
             generation: self.generation,
             ..(*self.opened).clone()
         };
+        let is_newer =
+            |other: &DiscoverySubscription| other.connect_time.map(|at| at.0) > self.opened.connect_time.map(|at| at.0);
+        let is_outdated = self.disconnect_time.is_some() && insight.subscriptions.iter().any(is_newer);
         match insight.subscriptions.iter_mut().find(|known| known.id == subscription.id) {
             Some(known) => *known = subscription,
+            // A replica that was cut off must not close the subscription that the proxy has opened elsewhere since.
+            None if is_outdated => return,
             None => {
                 for older in insight.subscriptions.iter_mut().filter(|older| older.disconnect_time.is_none()) {
                     older.disconnect_time = subscription.connect_time;
@@ -131,6 +145,9 @@ pub(super) mod tests {
             mtls: None,
             generation: 0,
             disconnect_time: None,
+            agent_id: Arc::default(),
+            is_resumed: false,
+            is_configured: false,
         }
     }
 

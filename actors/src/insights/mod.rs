@@ -5,6 +5,7 @@
 //! cost little.
 
 mod connection;
+mod presence;
 mod queue;
 mod recorder;
 mod transaction;

@@ -17,7 +17,7 @@ pub(super) enum Urgency {
 
 /// Number of streams that carry the heartbeat of this control plane. One is enough, but its Dataplane may
 /// be deleted.
-const GROWING_MAX: usize = 16;
+const GROWING_MAX: usize = 4;
 
 /// All streams of this process with their current state.
 #[derive(Debug, Default)]

@@ -42,6 +42,14 @@ impl InsightRecorder {
         });
     }
 
+    /// Records whether the proxy can answer calls. `is_stored` says that its Dataplane is marked as serving already.
+    pub(crate) fn configured(&self, stream: u64, is_configured: bool, is_stored: bool) {
+        self.note(stream, |connection| {
+            connection.is_configured = is_configured;
+            if is_stored { Urgency::No } else { Urgency::Soon }
+        });
+    }
+
     pub(crate) fn disconnected(&self, stream: u64, now: Timestamp) {
         self.note(
             stream,

@@ -8,19 +8,26 @@ use model::{Key, Spec};
 use store::{State, Txn};
 use tracing::debug;
 
-use super::StreamInsight;
+use super::{StreamInsight, presence};
+use crate::settings::ActorSettings;
 
-/// Writes a batch of streams into their insights. Deleted Dataplanes get none.
-pub(super) fn transaction(state: &State, batch: &[StreamInsight]) -> Txn {
+/// Writes a batch of streams into their insights, and the presence of their Dataplanes. Deleted Dataplanes get none.
+pub(super) fn transaction(settings: &ActorSettings, state: &State, batch: &[StreamInsight]) -> Txn {
     let mut insights: BTreeMap<Key, (DataplaneInsight, &StreamInsight)> = BTreeMap::new();
     for connection in batch.iter().filter(|connection| state.get(&connection.id.dataplane()).is_some()) {
         let key = connection.id.insight();
         let stored = || state.get(&key).and_then(|stored| stored.spec::<DataplaneInsight>()).cloned();
-        let (insight, _) = insights.entry(key.clone()).or_insert_with(|| (stored().unwrap_or_default(), connection));
+        let (insight, newest) =
+            insights.entry(key.clone()).or_insert_with(|| (stored().unwrap_or_default(), connection));
         connection.merge_into(insight);
+        *newest = connection;
     }
     let mut txn = Txn::new();
     for (key, (insight, connection)) in insights {
+        if let Some(op) = presence::change(settings, state, connection, &insight) {
+            txn = txn.require_as_in(state, connection.id.dataplane());
+            txn.ops.push(op);
+        }
         let spec = match Spec::of(insight) {
             Ok(spec) => spec,
             Err(error) => {

@@ -38,7 +38,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Writes insights until shutdown, then writes the remaining ones.
 pub(crate) async fn write(shared: Arc<SharedContext>) {
     let settings = &shared.settings;
-    let growth = settings.idle_timeout / 2;
+    let growth = settings.idle_timeout / 3;
     let soon = SOON.min(settings.status_flush_interval);
     let mut grow_at = Instant::now() + growth;
     let (mut soon_at, mut later_at): (Option<Instant>, Option<Instant>) = (None, None);
@@ -154,7 +154,7 @@ async fn commit(
     written: &mut Written,
 ) -> Result<(), Vec<StreamInsight>> {
     let state = shared.store.snapshot();
-    let txn = transaction(&state, batch);
+    let txn = transaction(&shared.settings, &state, batch);
     let count = txn.ops.len();
     written.bytes +=
         txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 }).sum::<usize>();

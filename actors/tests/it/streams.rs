@@ -203,3 +203,25 @@ async fn drain_ends_streams_and_writes_their_end() {
     let insight = state.get(&model::Key::new(INSIGHT, "default", "web")).unwrap();
     assert!(!insight.spec::<DataplaneInsight>().unwrap().is_online());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_is_serving_from_its_first_configuration_and_while_it_is_connected() {
+    use model::kinds::dataplane::{Presence, Registration};
+
+    let world = World::new().await;
+    let key = model::Key::new(model::registry::DATAPLANE, "default", "web");
+    let until = async |expected| world.until_stored(|state| Presence::of(state.get(&key).unwrap()) == expected).await;
+    world.dataplane("web").await;
+    for _restart in 0..2 {
+        let mut proxy = world.proxy("web").await;
+        proxy.begin().await;
+        proxy.next_clusters().await;
+        until(Presence::Pending).await;
+        let _accepting = proxy.accept_all();
+        until(Presence::Serving).await;
+        // The leader has missed the heartbeats of this replica.
+        let status = Registration { presence: Presence::Offline(model::Timestamp::now()), ..Registration::default() };
+        world.store.commit(store::Txn::new().put_status(key.clone(), model::Spec::of(status).unwrap())).await.unwrap();
+        until(Presence::Serving).await;
+    }
+}

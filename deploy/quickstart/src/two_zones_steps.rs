@@ -54,6 +54,13 @@ pub(crate) async fn service_fails_over(shown: &mut Federation, sandbox: &Sandbox
     let mut first_calls = calls(&shown.zones.clients[0], TwoZones::BACKEND)?;
     first_calls.until(CHANGE_LIMIT, |made| made.iter().any(|call| call.is_from("backend in east"))).await?;
     drop(first_calls);
+    // The backend in west may pass its first health check later, and cannot take over before that.
+    let is_available = |service: &Value| service["spec"]["state"] == "Available";
+    let all_available = |list: &Value| {
+        let services = list["items"].as_array().into_iter().flatten();
+        services.filter(|it| it["labels"]["kuma.io/display-name"] == "backend" && is_available(it)).count() == 2
+    };
+    shown.zones.east.control_plane.until("/meshes/default/meshservices", CHANGE_LIMIT, all_available).await?;
     let mut calls = calls(&shown.zones.clients[0], TwoZones::BACKEND)?;
     calls.more(50, CHANGE_LIMIT).await?;
     let stopped = Instant::now();
@@ -68,6 +75,9 @@ pub(crate) async fn service_fails_over(shown: &mut Federation, sandbox: &Sandbox
     let first = made.iter().find(|call| call.is_from("backend in west")).context("nobody in west answered")?;
     let failed = made.iter().filter(|call| call.answer.is_err()).count();
     steps.say(format!("east answers again; {failed} of {} requests failed", made.len()));
+    if let Some(error) = made.iter().find_map(|call| call.answer.as_ref().err()) {
+        steps.say(format!("the first failure: {error}"));
+    }
     steps.say(format!("from the order to stop until the first answer of west: {}", ms(first.at - stopped)));
     Ok(())
 }

@@ -1,5 +1,5 @@
 //! Services without a ready instance, and meshes that have lost all proxies. Offline Dataplanes do not show these: a Dataplane
-//! that its proxy has registered is deleted soon after the proxy dies.
+//! that its proxy has registered is deleted soon after the proxy stops.
 
 use std::collections::BTreeSet;
 

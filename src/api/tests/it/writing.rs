@@ -229,6 +229,7 @@ async fn the_registration_of_a_dataplane_is_not_shown_and_loses_its_token_when_a
         claimed_labels: ["app".to_owned()].into(),
         token_id: token.to_owned(),
         agent_id: token.to_owned(),
+        ..Registration::default()
     };
     server.store.commit(Txn::new().put_status(key.clone(), Spec::of(registration("4711")).unwrap())).await.unwrap();
     assert!(!server.local("GET /meshes/default/dataplanes/web", None).await.text.contains("tokenId"));

@@ -10,6 +10,7 @@ use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use model::{Key, Resource, Spec, Timestamp};
 
 use super::pass::Pass;
+use super::services::offline_instances::wake_after;
 use super::settings::ControllerSettings;
 
 /// Heartbeats of control plane instances, seen in the subscriptions that they hold.
@@ -23,11 +24,14 @@ pub struct Heartbeats {
 
 impl Heartbeats {
     /// Records the generation of an open subscription.
-    fn look(&mut self, insight: &Key, open: &DiscoverySubscription, now: Timestamp) {
-        let place = (insight.clone(), open.id.clone());
-        if self.generations.insert(place, open.generation) != Some(open.generation) {
-            self.seen.insert(open.control_plane_instance_id.clone(), now);
-        }
+    fn look(&mut self, insight: &Resource, open: &DiscoverySubscription, now: Timestamp) {
+        let place = (insight.key.clone(), open.id.clone());
+        let at = match self.generations.insert(place, open.generation) {
+            Some(known) if known == open.generation => return,
+            Some(_) => insight.meta.modification_time.min(now),
+            None => now,
+        };
+        self.seen.insert(open.control_plane_instance_id.clone(), at.max(self.last(open)));
     }
 
     /// Last heartbeat of the control plane that holds the subscription.
@@ -37,30 +41,29 @@ impl Heartbeats {
 }
 
 /// Closes the subscriptions of control planes without a heartbeat during the idle timeout. A running
-/// control plane updates some subscriptions twice in that time, and closes ended ones itself.
+/// control plane updates some subscriptions three times in that time, and closes ended ones itself.
 pub fn close_dead(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &mut Heartbeats) {
     let insights: Vec<_> = pass.state().of_kind(DATAPLANE_INSIGHT).cloned().collect();
     for resource in &insights {
         let open = resource.spec::<DataplaneInsight>().map_or(&[][..], |insight| &insight.subscriptions);
-        open.iter().filter(|s| s.is_online()).for_each(|open| heartbeats.look(&resource.key, open, pass.now()));
+        open.iter().filter(|s| s.is_online()).for_each(|open| heartbeats.look(resource, open, pass.now()));
     }
     let former = std::mem::take(&mut heartbeats.generations);
     for resource in &insights {
         let Some(insight) = resource.spec::<DataplaneInsight>() else { continue };
-        let mut closed = insight.clone();
-        let mut changed = false;
-        for subscription in closed.subscriptions.iter_mut().filter(|s| s.is_online()) {
+        let mut closed = None;
+        for (index, subscription) in insight.subscriptions.iter().enumerate().filter(|(_, s)| s.is_online()) {
             let end = after(heartbeats.last(subscription), settings.dataplane_idle_timeout);
             if end <= pass.now() {
-                subscription.disconnect_time = Some(pass.now().into());
-                changed = true;
+                closed.get_or_insert_with(|| insight.clone()).subscriptions[index].disconnect_time =
+                    Some(pass.now().into());
             } else {
                 pass.wake_at(end);
                 let place = (resource.key.clone(), subscription.id.clone());
                 heartbeats.generations.extend(former.get(&place).map(|generation| (place, *generation)));
             }
         }
-        if changed {
+        if let Some(closed) = closed {
             write(pass, resource, closed);
         }
     }
@@ -72,12 +75,15 @@ pub fn watch(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &mut He
         let Some(resource) = pass.state().get(&key).cloned() else { continue };
         let subscriptions = resource.spec::<DataplaneInsight>().map_or(&[][..], |insight| &insight.subscriptions);
         for open in subscriptions.iter().filter(|s| s.is_online()) {
-            heartbeats.look(&key, open, pass.now());
+            heartbeats.look(&resource, open, pass.now());
             pass.wake_at(after(pass.now(), settings.dataplane_idle_timeout));
         }
     }
     if let Some(left) = pass.work_set().left {
         pass.wake_at(after(left, settings.dataplane_cleanup_age));
+        if !settings.kubernetes {
+            wake_after(pass, after(pass.now(), settings.deregistration_delay));
+        }
     }
 }
 

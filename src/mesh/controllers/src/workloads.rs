@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use imbl::OrdSet;
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, Presence};
 use model::kinds::workload::{Workload, WorkloadProxies, WorkloadStatus};
 use model::names::dns_1035_label;
 use model::registry::{DATAPLANE, MESH, WORKLOAD};
@@ -66,7 +66,7 @@ pub fn reconcile_status(pass: &mut Pass) {
             let ready = dataplane.spec::<Dataplane>().is_some_and(|d| d.inbounds().iter().any(|i| i.is_ready()));
             counts.total += 1;
             counts.connected += u32::from(is_online(pass.state(), dataplane));
-            counts.healthy += u32::from(ready);
+            counts.healthy += u32::from(ready && Presence::of(dataplane) == Presence::Serving);
         }
         pass.put_status(&workload.key, WorkloadStatus { dataplane_proxies: counts });
     }

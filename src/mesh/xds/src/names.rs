@@ -58,6 +58,11 @@ pub fn controls_access(name: &str) -> bool {
     name.starts_with("self_") || name == TRUST_BUNDLE
 }
 
+/// Whether other proxies call this listener.
+pub fn takes_calls(listener: &str) -> bool {
+    has_permissions(listener) || listener.starts_with(ZONE_INGRESS)
+}
+
 /// Whether permissions decide who may use this listener.
 pub fn has_permissions(listener: &str) -> bool {
     listener.starts_with(INBOUND) || listener.starts_with(ZONE_EGRESS)

@@ -252,9 +252,19 @@ impl Session {
         self.type_states.iter().map(TypeState::answered).min().filter(|revision| *revision > 0)
     }
 
+    /// The revision of the last offer.
+    pub fn offered_revision(&self) -> Option<u64> {
+        self.offer.as_ref().map(|offer| offer.revision)
+    }
+
     /// Whether the proxy still has to get new versions, or to answer a response.
     pub fn is_busy(&self) -> bool {
         self.type_states.iter().any(TypeState::is_busy)
+    }
+
+    /// Whether the proxy has asked for secrets that it has not acknowledged yet.
+    pub fn waits_for_secrets(&self) -> bool {
+        self.type_states[Secret as usize].is_busy()
     }
 
     /// Resources that the proxy rejected and still needs, ordered by type and name.

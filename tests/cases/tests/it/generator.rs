@@ -149,7 +149,14 @@ fn kri(kind: model::Kind, zone: &str, name: &str, section: &str) -> Kri {
 
 fn endpoint(address: &str, port: u16) -> Endpoint {
     let tags = BTreeMap::from([("kuma.io/service".to_owned(), "backend".to_owned())]);
-    Endpoint { address: address.to_owned(), port, weight: 1, tags: std::sync::Arc::new(tags), locality: None }
+    Endpoint {
+        address: address.to_owned(),
+        port,
+        weight: 1,
+        is_last_resort: false,
+        tags: std::sync::Arc::new(tags),
+        locality: None,
+    }
 }
 
 fn ingress_case(case: &str, golden: &Path) -> Result<(), String> {

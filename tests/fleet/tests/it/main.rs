@@ -3,6 +3,7 @@
 mod addresses;
 mod control_plane_ca;
 mod endpoints;
+mod failover;
 mod group_settings;
 mod ingress_replica;
 mod lockouts;

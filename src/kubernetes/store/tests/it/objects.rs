@@ -182,6 +182,7 @@ async fn a_dataplane_keeps_its_registration_and_loses_removed_labels() {
         claimed_labels: ["app".into()].into(),
         token_id: token.into(),
         agent_id: token.into(),
+        ..Registration::default()
     };
     let register = |txn: Txn, token: &str| txn.put_status(key.clone(), Spec::of(registration(token)).unwrap());
     let read_by_another = async || fixture.open("other").await.snapshot().get(&key).unwrap().clone();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 use model::kinds::conditions::ConditionStatus;
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, Presence};
 use model::kinds::mesh_identity::{self, MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
 use model::kinds::mesh_service::{
     DataplaneProxies, MeshService, MeshServiceStatus, MeshServiceTls, ServiceIdentity, ServiceIdentityType,
@@ -33,7 +33,8 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         for dataplane in &selected {
             proxies.total += 1;
             proxies.connected += u32::from(is_online(pass.state(), dataplane));
-            proxies.healthy += u32::from(dataplane.spec::<Dataplane>().is_some_and(|d| serves_all_ports(spec, d)));
+            let is_ready = dataplane.spec::<Dataplane>().is_some_and(|d| serves_all_ports(spec, d));
+            proxies.healthy += u32::from(is_ready && Presence::of(dataplane) == Presence::Serving);
         }
         let state = if proxies.healthy > 0 { ServiceState::Available } else { ServiceState::Unavailable };
         let identities = mesh_identities.identities_of(&selected);
@@ -61,7 +62,7 @@ struct MeshIdentities<'a> {
 }
 
 /// The dataplanes of a service, by name.
-fn selected(pass: &Pass, mesh: &Arc<str>, service: &MeshService) -> Vec<Arc<Resource>> {
+pub(super) fn selected(pass: &Pass, mesh: &Arc<str>, service: &MeshService) -> Vec<Arc<Resource>> {
     let selector = &service.selector;
     let names = match (&selector.dataplane_ref, &selector.dataplane_labels) {
         (Some(reference), _) => OrdSet::unit(reference.name.as_str().into()),

@@ -11,12 +11,14 @@ use crate::codec::{Codec, restore};
 
 mod inbound;
 mod listener;
+mod presence;
 mod registration;
 mod rules;
 mod transparent_proxying;
 
 pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
 pub use listener::{Listener, ListenerState, ListenerType};
+pub use presence::{Presence, select_endpoints};
 pub use registration::{Registration, registering_token};
 pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
@@ -53,6 +55,11 @@ impl Dataplane {
     /// Whether it has a listener of this type.
     pub fn has_listener(&self, kind: ListenerType) -> bool {
         self.listeners().iter().any(|listener| listener.kind == kind)
+    }
+
+    /// Whether it has inbounds or zone proxy listeners.
+    pub fn is_callable(&self) -> bool {
+        !self.inbounds().is_empty() || self.is_zone_proxy()
     }
 
     /// Whether it is a zone ingress or a zone egress.

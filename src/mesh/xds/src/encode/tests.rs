@@ -15,6 +15,7 @@ fn encoded() -> String {
         address: format!("10.0.0.{n}"),
         port: 80,
         weight: 1,
+        is_last_resort: false,
         tags: std::sync::Arc::new((0..8).map(|i| (format!("tag-{i}"), format!("value-{n}"))).collect()),
         locality: None,
     };

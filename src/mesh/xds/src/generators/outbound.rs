@@ -5,7 +5,7 @@ mod labels;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::registry::MESH_EXTERNAL_SERVICE;
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::sni::{self, SniError};
 
 pub(crate) use self::labels::EndpointLabels;
@@ -46,6 +46,12 @@ impl DestinationPort {
     }
 }
 
+/// Whether a destination can have endpoints outside `zone`.
+pub(crate) fn spans_zones(destination: &Kri, zone: &str) -> bool {
+    let is_remote = destination.kind == MESH_SERVICE && !destination.zone.is_empty() && *destination.zone != *zone;
+    is_remote || destination.kind == MESH_MULTI_ZONE_SERVICE
+}
+
 /// The priority of the ingresses of other zones. Endpoints of this zone have 0.
 pub(crate) const OTHER_ZONE_PRIORITY: u32 = 1;
 
@@ -70,6 +76,8 @@ pub struct Endpoint {
     pub tags: Arc<BTreeMap<String, String>>,
     /// Its location, if known.
     pub locality: Option<Locality>,
+    /// Whether only a caller that has no other endpoint gets it.
+    pub is_last_resort: bool,
 }
 
 /// The address of an outbound listener and its destination.

@@ -188,6 +188,7 @@ fn endpoint(address: &str, zone: Option<(&str, u32)>) -> Endpoint {
         address: address.to_owned(),
         port: 8080,
         weight: 1,
+        is_last_resort: false,
         tags: labels(&[("app", "a"), ("kuma.io/service", "a")]).into(),
         locality: zone.map(|(zone, priority)| Locality { zone: zone.to_owned(), sub_zone: String::new(), priority }),
     }

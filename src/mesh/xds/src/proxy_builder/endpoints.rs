@@ -192,15 +192,23 @@ impl ProxyContext<'_> {
             if rules.is_some() {
                 read.add_for_load_balancing(near.keys().map(String::as_str).chain([model::labels::ZONE]));
             }
-            let usable = (0..).zip(all).filter(|(index, _)| unusable.binary_search(index).is_err());
-            let endpoints = Arc::new(load_assignment_with(name, usable.map(|(_, endpoint)| endpoint), &read));
-            let mut set = ResourceSet::new();
-            set.add_endpoints(EndpointsResource { origin, destination: Some(destination.clone()), endpoints });
-            // An invalid policy is already reported with the cluster.
-            let traits = ProxyTraits { labels: &near, ..self.traits() };
-            policies::apply(Part::Endpoints, &self.rules, &traits, &mut set, &mut UnappliedPolicies::default());
-            guards::duplicate_endpoints::remove(traits.zone, &mut set);
-            let mut message = set.endpoints.into_values().next().map(|resource| resource.endpoints).unwrap_or_default();
+            let generate = |with_last_resort: bool| {
+                let usable = (0..).zip(all).filter(|(index, _)| unusable.binary_search(index).is_err());
+                let usable = usable.map(|(_, endpoint)| endpoint).filter(|it| with_last_resort || !it.is_last_resort);
+                let endpoints = Arc::new(load_assignment_with(name, usable, &read));
+                let mut set = ResourceSet::new();
+                set.add_endpoints(EndpointsResource { origin, destination: Some(destination.clone()), endpoints });
+                // An invalid policy is already reported with the cluster.
+                let traits = ProxyTraits { labels: &near, ..self.traits() };
+                policies::apply(Part::Endpoints, &self.rules, &traits, &mut set, &mut UnappliedPolicies::default());
+                guards::duplicate_endpoints::remove(traits.zone, &mut set);
+                set.endpoints.into_values().next().map(|resource| resource.endpoints).unwrap_or_default()
+            };
+            let mut message = generate(false);
+            // Policies may have left out all other endpoints.
+            if message.endpoints.iter().all(|group| group.lb_endpoints.is_empty()) {
+                message = generate(true);
+            }
             sent.remove_others(Arc::make_mut(&mut message));
             encode(ResourceType::Endpoint, name, &*message)
         })

@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::Kri;
 use model::kinds::dataplane::ListenerType;
 use model::registry::MESH_EXTERNAL_SERVICE;
-use policy::Policy;
+use model::{Kind, Kri};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::target_ref::service_kind;
+use policy::{Policy, PolicyTargets};
 
 use super::{MeshView, Touched};
+use crate::policies::{POLICIES, Part, Reads};
 
 /// The callers of so many items of policies are searched. Beyond that, all proxies that a policy selects are affected.
 const SEARCHES_MAX: usize = 256;
@@ -23,6 +24,24 @@ pub(super) fn touch(view: &MeshView, destinations: &BTreeSet<Kri>, policies: &[A
     for policy in policies {
         search.touch_applying(policy, Search::touch_users, touched);
     }
+}
+
+/// Marks the proxies that read rules for these changed targets without calling them.
+pub(super) fn touch_non_callers(view: &MeshView, changed: &PolicyTargets, touched: &mut Touched) {
+    for policy in kinds_beyond_callers().filter_map(|kind| view.policies.of_kind(kind)).flat_map(|set| set.policies()) {
+        let mut targets = policy.spec.to.iter().filter_map(|item| targets_of(policy, &item.target_ref, changed));
+        if targets.any(|found| !found.is_empty()) {
+            view.dataplanes.touch_selected(policy, touched);
+        }
+    }
+}
+
+/// The kinds whose rules for a destination also edit parts that a proxy has without calling it, such as clusters of collectors.
+fn kinds_beyond_callers() -> impl Iterator<Item = Kind> {
+    let is_beyond = |(part, reads): &(Part, &[Reads])| {
+        !matches!(part, Part::Outbound | Part::Endpoints) && reads.contains(&Reads::DestinationRules)
+    };
+    POLICIES.iter().filter(move |plugin| plugin.edits.iter().any(is_beyond)).map(|plugin| plugin.kind)
 }
 
 struct Search<'a> {
@@ -88,6 +107,9 @@ impl Search<'_> {
         let spec = &policy.spec;
         self.searches += spec.to.len();
         if self.searches > SEARCHES_MAX || !spec.rules.is_empty() || spec.default.is_some() || policy.shadow {
+            return None;
+        }
+        if kinds_beyond_callers().any(|kind| kind == policy.resource.key.kind) {
             return None;
         }
         let mut found = BTreeSet::new();

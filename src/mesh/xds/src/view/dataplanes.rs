@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
-use model::kinds::dataplane::{Dataplane, ListenerType};
+use model::kinds::dataplane::{Dataplane, ListenerType, Presence};
 use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
 use model::{Labels, Resource};
@@ -75,12 +75,18 @@ impl DataplaneEntry {
         &self.resource.key.name
     }
 
+    /// Whether its proxy is known to run.
+    pub fn presence(&self) -> Presence {
+        Presence::of(&self.resource)
+    }
+
     /// Whether both are equal for all proxies. Times and versions are ignored.
     pub(super) fn same(&self, other: &Self) -> bool {
         let (own, others) = (&self.resource, &other.resource);
         // The status decides which SPIFFE ID of a zone egress is accepted.
         self.labels == other.labels
             && own.spec == others.spec
+            && self.presence() == other.presence()
             && (own.status == others.status || !self.spec.is_zone_proxy())
     }
 

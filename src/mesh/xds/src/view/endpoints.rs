@@ -8,16 +8,18 @@ use std::sync::Arc;
 use model::Labels;
 use model::address::is_ipv6;
 use model::kinds::data_source::{DataSourceType, SecureDataSource};
-use model::kinds::dataplane::Inbound;
+use model::kinds::dataplane::{Inbound, Presence, select_endpoints};
 use model::kinds::mesh_external_service::MeshExternalService;
 use model::kinds::mesh_service::MeshServiceSelector;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kinds::references::Material;
+use model::labels::MANAGED_BY;
 
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
 use super::{MeshView, ViewSettings};
 use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY};
+use crate::protocol::Protocol;
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// Label with the zone of a dataplane or zone address.
@@ -65,20 +67,25 @@ fn endpoint_of(entry: &DataplaneEntry, inbound: &Inbound) -> Option<HashedEndpoi
     }
     let zone = entry.labels.get(ZONE).filter(|zone| !zone.is_empty());
     let locality = zone.map(|zone| Locality { zone: zone.clone(), ..Locality::default() });
-    let endpoint = Endpoint { address: address.to_owned(), port, weight: 1, tags: Arc::new(tags), locality };
+    let endpoint = Endpoint {
+        address: address.to_owned(),
+        port,
+        weight: 1,
+        is_last_resort: false,
+        tags: Arc::new(tags),
+        locality,
+    };
     let hash = digest(&endpoint);
     Some((endpoint, hash))
-}
-
-fn client_hash(port: &DestinationPort) -> InputsHash {
-    digest((&port.kri, port.protocol, &port.spiffe_ids))
 }
 
 /// A port of a destination with its endpoints.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PortEndpoints {
     pub port: DestinationPort,
-    /// A hash of `port`.
+    /// Whether HTTP connections to it certainly end at a proxy. A TCP inbound would pass them on to its workload.
+    pub proxies_serve_http: bool,
+    /// A hash of the fields above.
     pub client_hash: InputsHash,
     pub endpoints: Arc<EndpointSet>,
     /// Endpoints in this zone. A zone ingress forwards to them.
@@ -123,9 +130,16 @@ impl MeshView {
                     (ids, EndpointSet::new(self.egress_endpoints(destination, spec), &self.settings), Arc::clone(&none))
                 }
                 Details::MultiZone(_) => {
-                    let ports: Vec<_> = members.iter().filter_map(|member| member.port(&port.section)).collect();
-                    let endpoints = ports.iter().flat_map(|port| &port.endpoints.endpoints).cloned().collect();
-                    let local = ports.iter().flat_map(|port| &port.local.endpoints).cloned().collect();
+                    let (mut endpoints, mut local) = (Vec::new(), Vec::new());
+                    for (member, is_available) in &members {
+                        let Some(port) = member.port(&port.section) else { continue };
+                        let ranked = |it: &Endpoint| Endpoint {
+                            is_last_resort: it.is_last_resort || !is_available,
+                            ..it.clone()
+                        };
+                        endpoints.extend(port.endpoints.endpoints.iter().map(ranked));
+                        local.extend(port.local.endpoints.iter().map(ranked));
+                    }
                     (
                         Some(Arc::clone(&member_ids)),
                         EndpointSet::new(endpoints, &self.settings),
@@ -133,22 +147,57 @@ impl MeshView {
                     )
                 }
             };
+            let proxies_serve_http = self.proxies_serve_http(destination, port);
             let port = DestinationPort { kri, protocol: port.protocol, spiffe_ids };
-            Arc::new(PortEndpoints { client_hash: client_hash(&port), port, endpoints, local })
+            let client_hash = digest((&port.kri, port.protocol, &port.spiffe_ids, proxies_serve_http));
+            Arc::new(PortEndpoints { port, proxies_serve_http, client_hash, endpoints, local })
         });
         DestinationEndpoints { ports: ports.collect() }
     }
 
-    /// Ready inbounds of the dataplanes that a service selects.
+    fn proxies_serve_http(&self, destination: &Destination, port: &Port) -> bool {
+        if !matches!(port.protocol, Protocol::Http2 | Protocol::Grpc) {
+            // Only a proxy converts the HTTP/2 of callers for a workload with HTTP/1.1.
+            return port.protocol.is_http();
+        }
+        match &destination.details {
+            // A generated service has the protocol of its inbounds.
+            Details::Service { .. } => destination.labels.contains_key(MANAGED_BY),
+            Details::External(_) => true,
+            Details::MultiZone(members) => members
+                .iter()
+                .filter_map(|kri| self.endpoints_of(&self.destinations.by_kri(kri)?.key)?.port(&port.section))
+                .all(|port| port.proxies_serve_http),
+        }
+    }
+
+    /// The endpoints of a service of this zone. If none of them is known to run, other zones are preferred.
     fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port) -> Arc<EndpointSet> {
-        let Some(target) = &port.target else { return EndpointSet::new(Vec::new(), &self.settings) };
+        let called = self.called_instances(selector, port);
+        if called.iter().all(|(entry, _)| entry.presence() != Presence::Serving) {
+            let all =
+                called.into_iter().map(|(_, (endpoint, _))| Endpoint { is_last_resort: true, ..endpoint.clone() });
+            return EndpointSet::new(all.collect(), &self.settings);
+        }
+        let (endpoints, hashes) = called.into_iter().map(|(_, endpoint)| endpoint.clone()).unzip();
+        EndpointSet::hashed(endpoints, hashes, &self.settings)
+    }
+
+    /// The ready inbounds that get the calls to a port of a service, with their dataplanes.
+    pub(super) fn called_instances(
+        &self,
+        selector: &MeshServiceSelector,
+        port: &Port,
+    ) -> Vec<(&DataplaneEntry, &HashedEndpoint)> {
+        let Some(target) = &port.target else { return Vec::new() };
         let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
             let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints);
             let ready = inbounds.filter(|(inbound, _)| inbound.is_ready() && inbound.is_target_port(target));
-            ready.filter_map(|(inbound, known)| known.get_or_init(|| endpoint_of(entry, inbound)).as_ref()).cloned()
+            ready.filter_map(move |(inbound, known)| {
+                Some((&**entry, known.get_or_init(|| endpoint_of(entry, inbound)).as_ref()?))
+            })
         });
-        let (endpoints, hashes): (Vec<_>, Vec<_>) = found.unzip();
-        EndpointSet::hashed(endpoints, hashes, &self.settings)
+        select_endpoints(found.collect(), |(entry, _)| entry.presence())
     }
 
     pub(super) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {
@@ -169,22 +218,14 @@ impl MeshView {
         let service = destination.labels.get(SERVICE).map_or(&*destination.key.name, String::as_str);
         let tags = BTreeMap::from([(SERVICE.to_owned(), service.to_owned()), (ZONE.to_owned(), zone.to_string())]);
         let tags = Arc::new(tags);
-        let addresses: BTreeSet<(&str, u16)> = self
-            .zone_addresses
-            .get(zone)
-            .into_iter()
-            .flat_map(|addresses| {
-                addresses.values().filter_map(|resource| {
-                    let spec = resource.spec::<MeshZoneAddress>()?;
-                    spec.address.parse::<IpAddr>().ok()?;
-                    Some((spec.address.as_str(), u16::try_from(spec.port).ok()?))
-                })
-            })
-            .collect();
-        let endpoint = |(address, port): (&str, u16)| Endpoint {
-            address: address.to_owned(),
+        let resources = self.zone_addresses.get(zone).into_iter().flat_map(|addresses| addresses.values());
+        let specs = resources.filter_map(|resource| resource.spec::<MeshZoneAddress>());
+        let addresses: BTreeSet<_> = specs.flat_map(MeshZoneAddress::endpoints).collect();
+        let endpoint = |(address, port): (IpAddr, u16)| Endpoint {
+            address: address.to_string(),
             port,
             weight: 1,
+            is_last_resort: false,
             tags: Arc::clone(&tags),
             locality: Some(Locality { zone: zone.to_string(), priority: OTHER_ZONE_PRIORITY, ..Locality::default() }),
         };
@@ -202,6 +243,7 @@ impl MeshView {
             address: egress.address.clone(),
             port: egress.port,
             weight: 1,
+            is_last_resort: false,
             tags: self.resources.get(&destination.key).map(|r| Arc::new(r.meta.labels.clone())).unwrap_or_default(),
             locality: None,
         };
@@ -213,14 +255,18 @@ impl MeshView {
         secrets_of(spec).all(|(name, takes)| self.secret_material(name, takes).is_some())
     }
 
-    /// For a MeshMultiZoneService: the members that are in this zone or available in theirs, and the SPIFFE IDs of all members.
-    fn members(&self, destination: &Destination) -> (Vec<&DestinationEndpoints>, Arc<BTreeSet<String>>) {
+    /// For a MeshMultiZoneService: the members that may answer, whether each is available, and the SPIFFE IDs of all members.
+    fn members(&self, destination: &Destination) -> (Vec<(&DestinationEndpoints, bool)>, Arc<BTreeSet<String>>) {
         let Details::MultiZone(selected) = &destination.details else { return Default::default() };
         let (mut called, mut ids) = (Vec::new(), BTreeSet::new());
         for member in selected.iter().filter_map(|kri| self.destinations.by_kri(kri)) {
             let Details::Service { available, spiffe_ids, .. } = &member.details else { continue };
             ids.extend(spiffe_ids.iter().cloned());
-            called.extend(self.endpoints_of(&member.key).filter(|_| *available));
+            // An unavailable member that has identities has instances, which may only have lost their control plane.
+            let endpoints = self.endpoints_of(&member.key).filter(|_| *available || !spiffe_ids.is_empty());
+            // Callers would reject a new instance until the leader has written its identity.
+            let lacks_identity = member.is_local && spiffe_ids.is_empty() && !self.identities.is_empty();
+            called.extend(endpoints.map(|endpoints| (endpoints, *available && !lacks_identity)));
         }
         (called, Arc::new(ids))
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use model::kinds::config::Config;
+use model::kinds::config::{Config, VIRTUAL_RANGES};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::references::authority_secrets;
 use model::{Change, Key, Kind, Kri, Resource, registry};
@@ -32,7 +32,7 @@ pub(super) fn fold(before: &MeshView, changes: &[Change]) -> (MeshView, Touched)
 
 /// The same view with the virtual ranges that the changes record; `None` if it has these already.
 fn with_reserved_ranges(view: &MeshView, changes: &[Change]) -> Option<MeshView> {
-    let is_record = |key: &Key| key.kind == registry::CONFIG && MeshView::holds(&view.mesh, key);
+    let is_record = |key: &Key| key.kind == registry::CONFIG && *key.name == *VIRTUAL_RANGES;
     let record = changes.iter().rfind(|change| is_record(&change.key))?.after.as_ref();
     let text = record.and_then(|record| record.spec::<Config>()).map_or("", |record| &record.config);
     let ranges = text.split_whitespace().filter_map(|range| range.parse().ok());
@@ -94,8 +94,8 @@ impl<'a> Fold<'a> {
             kind if kind == registry::MESH_ZONE_ADDRESS => self.zone_address(key, after, stored.as_ref()),
             kind if kind == registry::SECRET => self.secret(key),
             kind if kind == registry::MESH => self.mesh(after, stored.as_ref()),
-            kind if kind == registry::CONFIG => {}
-            // An OpenTelemetry backend. Any policy may refer to it.
+            kind if kind == registry::CONFIG && *key.name == *VIRTUAL_RANGES => {}
+            // An OpenTelemetry backend, to which any policy may refer, or the version of the control plane's CA.
             _ => self.touched = Touched::All,
         }
     }
@@ -188,6 +188,7 @@ impl<'a> Fold<'a> {
         let changed = [self.before, &self.view]
             .map(|view| PolicyTargets::new(self.targets.iter().filter_map(|key| view.resource(key))));
         self.view.policies = Arc::new(self.view.policies.with_destinations(all, &changed));
+        changed.iter().for_each(|targets| affected::touch_non_callers(&self.view, targets, &mut self.touched));
     }
 
     fn policy(&mut self, key: &Key, after: Option<&Arc<Resource>>, stored: Option<&Arc<Resource>>) {

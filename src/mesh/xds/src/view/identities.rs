@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use model::kinds::dataplane::{ListenerState, ListenerType};
+use model::kinds::dataplane::{ListenerState, ListenerType, select_endpoints};
 use model::kinds::mesh_identity::{accepted_id, best_match};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::{Labels, Resource};
@@ -83,7 +83,7 @@ fn certificates(bundle: &CaBundle) -> Option<String> {
     blocks.iter().any(|block| block.tag().ends_with(CERTIFICATE)).then(|| blocks.iter().map(encoded).collect())?
 }
 
-/// The ready zone egresses, ordered by dataplane name.
+/// The zone egresses that get calls, ordered by dataplane name.
 pub(super) fn zone_egresses<'a>(
     dataplanes: impl IntoIterator<Item = &'a Arc<DataplaneEntry>>,
     identities: &Identities,
@@ -97,13 +97,14 @@ pub(super) fn zone_egresses<'a>(
             identity.and_then(|identity| accepted_id(identity, &entry.resource, &entry.labels, &settings.zone));
         for listener in &networking.listeners {
             if listener.kind == ListenerType::ZoneEgress && listener.state == ListenerState::Ready {
-                egresses.push(ZoneEgress {
+                let egress = ZoneEgress {
                     address: networking.listener_address(listener).to_owned(),
                     port: u16::try_from(listener.port).unwrap_or(0),
                     spiffe_id: spiffe_id.clone(),
-                });
+                };
+                egresses.push((egress, entry.presence()));
             }
         }
     }
-    egresses
+    select_endpoints(egresses, |(_, presence)| *presence).into_iter().map(|(egress, _)| egress).collect()
 }

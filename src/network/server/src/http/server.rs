@@ -21,6 +21,10 @@ use crate::limits::{LimitedListener, ReceiveBuffers};
 const KEEPALIVE: Duration = Duration::from_secs(15);
 /// Time between keepalive probes. After nine without an answer the connection is closed.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
+/// An HTTP/2 connection is closed when its client has acknowledged neither data nor keepalive probes for this long. The kernel sends
+/// no probes while data is unacknowledged, and would retransmit that to a dead machine for 15 minutes.
+#[cfg(target_os = "linux")]
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(24);
 
 /// A server whose port is bound. It does not serve yet.
 #[derive(Debug)]
@@ -41,6 +45,12 @@ impl HttpServer {
         // Accepted connections inherit this option.
         let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
         if let Err(error) = SockRef::from(&listener).set_tcp_keepalive(&keepalive) {
+            tracing::warn!(server = settings.name, %error, "dead connections are noticed late");
+        }
+        #[cfg(target_os = "linux")]
+        if matches!(settings.versions, HttpVersions::Http1And2(_))
+            && let Err(error) = SockRef::from(&listener).set_tcp_user_timeout(Some(SILENCE_TIMEOUT))
+        {
             tracing::warn!(server = settings.name, %error, "dead connections are noticed late");
         }
         let buffers = match settings.versions {

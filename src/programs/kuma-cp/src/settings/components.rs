@@ -21,6 +21,14 @@ use super::typed::{Mode, Settings, StoreSettings};
 use crate::version::VERSION;
 
 impl Settings {
+    /// After how long without a heartbeat the proxies of a replica count as disconnected.
+    fn dataplane_idle_timeout(&self) -> std::time::Duration {
+        /// On Universal, dead machines of a lost replica stay endpoints for this long. So a longer setting has no effect there.
+        const UNIVERSAL_MAX: std::time::Duration = std::time::Duration::from_secs(30);
+        let timeout = self.tree.time("metrics.dataplane.idleTimeout").to_std();
+        if self.kubernetes { timeout } else { timeout.min(UNIVERSAL_MAX) }
+    }
+
     /// Port of the admin API of Dataplanes that do not set one.
     pub(crate) fn admin_port(&self) -> u16 {
         u16::try_from(self.bootstrap_params().admin_port).unwrap_or_default()
@@ -116,7 +124,7 @@ impl Settings {
             local_sources: self.local_sources(),
             deregistration_delay: time("xdsServer.dataplaneDeregistrationDelay"),
             status_flush_interval: time("xdsServer.dataplaneStatusFlushInterval"),
-            idle_timeout: time("metrics.dataplane.idleTimeout"),
+            idle_timeout: self.dataplane_idle_timeout(),
             backoff_base: time("general.certGenerationBaseBackoff"),
             backoff_max: time("general.certGenerationMaxBackoff"),
             health: tree.flag("dpServer.hds.enabled").then(|| self.health()),
@@ -310,7 +318,7 @@ impl Settings {
                 .then(|| LabelPropagation { allowed_keys: tree.list("meshService.labelPropagation.allowedLabelKeys") }),
             dataplane_cleanup_age: tree.time("runtime.universal.dataplaneCleanupAge").to_std(),
             deregistration_delay: tree.time("xdsServer.dataplaneDeregistrationDelay").to_std(),
-            dataplane_idle_timeout: tree.time("metrics.dataplane.idleTimeout").to_std(),
+            dataplane_idle_timeout: self.dataplane_idle_timeout(),
             local_sources: self.local_sources(),
         })
     }

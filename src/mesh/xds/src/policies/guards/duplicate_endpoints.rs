@@ -57,6 +57,7 @@ mod tests {
                 address: address.to_owned(),
                 port: 80,
                 weight: 1,
+                is_last_resort: false,
                 tags: Default::default(),
                 locality: Some(Locality { zone: zone.to_owned(), priority, ..Locality::default() }),
             };

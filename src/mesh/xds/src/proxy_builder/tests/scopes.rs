@@ -211,3 +211,27 @@ fn a_missing_scope_and_a_reference_to_nothing_are_reported() {
     world.put(&scope(json!({"mode": "Matched", "refs": [named("db"), named("typo")]})));
     assert_eq!(reported(&world), ["scope"]);
 }
+
+#[test]
+fn the_collector_of_an_access_log_also_affects_proxies_that_do_not_call_its_service() {
+    let labels = json!({"kuma.io/display-name": "collector"});
+    let collector = json!({"type": "MeshOpenTelemetryBackend", "name": "collector", "labels": labels,
+        "spec": {"endpoint": {"address": "10.9.9.9", "port": 4317}}});
+    let reference = json!({"kind": "MeshOpenTelemetryBackend", "labels": labels});
+    let backends = json!([{"type": "OpenTelemetry", "openTelemetry": {"backendRef": reference}}]);
+    let to = json!([{"targetRef": named("db"), "default": {"backends": backends}}]);
+    let log = json!({"type": "MeshAccessLog", "name": "log", "spec": {"to": to}});
+    let db = service("db", "db", "241.0.0.2");
+    let mut world =
+        World::new(&[mesh(), vec![collector, scope(json!({"mode": "Matched", "refs": [named("backend")]}))]].concat());
+    let mut without_redirection = dataplane("web", "10.0.0.1");
+    without_redirection["spec"]["networking"] = json!({"address": "10.0.0.1", "inbound": [{"port": 8080}]});
+    world.put(&without_redirection);
+    let seen = [(&log, true), (&db, false), (&db, true), (&log, false)].map(|(resource, exists)| {
+        let before = world.config("web");
+        let touched = if exists { world.put(resource) } else { world.delete(resource) };
+        assert!(world.config("web") == world.config_anew("web"));
+        (world.config("web") != before, touched.contains("web"))
+    });
+    assert_eq!(seen, [(true, true); 4]);
+}

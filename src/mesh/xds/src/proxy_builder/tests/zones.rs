@@ -47,3 +47,38 @@ fn a_zone_ingress_passes_on_only_the_tls_of_the_mesh() {
     let cluster = Cluster::decode(&*body(ResourceType::Cluster, "kri_msvc_m_east__web_http")).unwrap();
     assert!(cluster.circuit_breakers.unwrap().thresholds[0].max_connections.unwrap().value > 100_000);
 }
+
+#[test]
+fn a_zone_without_a_serving_instance_is_the_last_resort_of_a_caller() {
+    let offline = json!({"Offline": "2020-01-01T00:00:00Z"});
+    let (here, there) = ("10.0.1.1", "10.9.0.1");
+    for (presence, state_there, stays_in_zone, expected) in [
+        (&json!("Serving"), "Available", false, vec![here, there]),
+        (&json!("Serving"), "Unavailable", false, vec![here]),
+        (&json!("Pending"), "Available", false, vec![there]),
+        (&offline, "Available", false, vec![there]),
+        (&offline, "Available", true, vec![here]),
+        (&offline, "Unavailable", false, vec![here, there]),
+    ] {
+        let (mut instance, mut remote) = (dataplane("db", here), service_of("west", "db"));
+        remote["spec"]["state"] = json!(state_there);
+        let members = ["east", "west"].map(|zone| json!({"name": "db", "mesh": "m", "zone": zone}));
+        let all = json!({"type": "MeshMultiZoneService", "name": "all",
+            "spec": {"selector": {"meshService": {}}, "ports": [{"port": 80, "name": "http", "appProtocol": "http"}]},
+            "status": {"vips": [{"ip": "242.0.0.1"}], "meshServices": members}});
+        let address = json!({"type": "MeshZoneAddress", "name": "west", "labels": remote["labels"],
+            "spec": {"address": there, "port": 10001}});
+        let (web, local) = (dataplane("web", "10.0.0.1"), service("db", "db", "241.0.0.1"));
+        let mut world = World::new(&[web, instance.clone(), local, remote, all, address, identity(), trust("ca")]);
+        if stays_in_zone {
+            let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"localityAwareness": {"localZone": {}}}}]);
+            world.put(&json!({"type": "MeshLoadBalancingStrategy", "name": "local", "spec": {"to": to}}));
+        }
+        instance["status"] = json!({"presence": presence});
+        world.put(&instance);
+        let config = crate::inspect::to_json(&world.config("web").unwrap()).unwrap();
+        let sent = config[ResourceType::Endpoint.type_url()]["kri_mzsvc_m___all_http"].to_string();
+        let sent: Vec<_> = [here, there].into_iter().filter(|address| sent.contains(address)).collect();
+        assert_eq!(sent, expected, "{presence} {state_there} {stays_in_zone}");
+    }
+}

@@ -1,0 +1,165 @@
+//! Marks Dataplanes as offline when their proxies stay disconnected, and retires those that no caller needs any more.
+//!
+//! All times are read from the store, so a new leader continues where the last one stopped. The replica to which a proxy
+//! reconnects marks it as serving again.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::kinds::dataplane::{Dataplane, ListenerState, ListenerType, Presence, Registration, select_endpoints};
+use model::kinds::mesh_service::MeshService;
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
+use model::{Key, Resource, Timestamp};
+
+use super::service_status::selected;
+use crate::pass::Pass;
+use crate::selectors::is_online;
+use crate::settings::ControllerSettings;
+use crate::stale_insights::after;
+
+/// Additional time for proxies that disconnected before the leader's term: there may have been no control plane, and Envoy waits up
+/// to this long between attempts. Slower proxies are offline until they reconnect.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long an offline instance without calls can become an endpoint again, if it turns out that most others were lost with it.
+/// After that it has to reconnect.
+const RETIREMENT_DELAY: Duration = Duration::from_secs(120);
+
+/// Updates the presence of all Dataplanes whose proxies are disconnected. `term_start` is the time of the leader's first pass.
+pub(crate) fn reconcile(pass: &mut Pass, settings: &ControllerSettings, term_start: Timestamp) {
+    let state = pass.state();
+    let disconnected: Vec<_> = state.of_kind(DATAPLANE).filter(|it| !is_online(state, it)).cloned().collect();
+    let mut expired = Vec::new();
+    for dataplane in disconnected {
+        let insight = pass.state().get(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() });
+        let left = insight.map_or(dataplane.meta.creation_time, |insight| insight.meta.modification_time);
+        let left = if left < term_start { after(term_start, RECONNECT_TIMEOUT) } else { left };
+        let presence = Presence::of(&dataplane);
+        let due = match presence {
+            Presence::Serving => after(left, settings.deregistration_delay),
+            Presence::Pending if !is_registered(&dataplane) => continue,
+            Presence::Pending | Presence::Offline(_) => {
+                after(left.max(dataplane.meta.modification_time), RETIREMENT_DELAY)
+            }
+        };
+        if due > pass.now() {
+            wake_after(pass, due);
+        } else if presence == Presence::Serving {
+            tracing::info!(dataplane = %dataplane.key, "the proxy is offline");
+            pass.put_status(&dataplane.key, Presence::Offline(pass.now()).in_status_of(&dataplane));
+            wake_after(pass, after(pass.now(), RETIREMENT_DELAY));
+        } else {
+            expired.push(dataplane);
+        }
+    }
+    let called = called_dataplanes(pass, &expired);
+    for dataplane in expired {
+        if called.contains(&dataplane.key) {
+            wake_after(pass, after(pass.now(), RETIREMENT_DELAY));
+        } else if is_registered(&dataplane) {
+            tracing::info!(dataplane = %dataplane.key, "deleting the Dataplane of an offline proxy");
+            pass.delete(&dataplane.key);
+        } else {
+            pass.put_status(&dataplane.key, Presence::Pending.in_status_of(&dataplane));
+        }
+    }
+}
+
+/// Requests a pass at the next full second, so that many proxies share one.
+pub(crate) fn wake_after(pass: &mut Pass, due: Timestamp) {
+    pass.wake_at(Timestamp::from_second(due.as_second() + 1).unwrap_or(due));
+}
+
+fn is_registered(dataplane: &Resource) -> bool {
+    dataplane.status().is_some_and(Registration::is_by_proxy)
+}
+
+/// The Dataplanes that get calls, in the services and among the zone proxies that `dataplanes` belong to.
+fn called_dataplanes(pass: &Pass, dataplanes: &[Arc<Resource>]) -> BTreeSet<Key> {
+    let mut called = BTreeSet::new();
+    let mut add = |instances: &[Arc<Resource>], is_ready: &dyn Fn(&Dataplane) -> bool| {
+        let ready: Vec<_> = instances.iter().filter(|it| it.spec().is_some_and(is_ready)).collect();
+        called.extend(select_endpoints(ready, |it| Presence::of(it)).into_iter().map(|it| it.key.clone()));
+    };
+    for key in pass.index().services_of(dataplanes) {
+        let local = pass.state().get(&key).filter(|service| service.is_local());
+        let Some(service) = local.and_then(|service| service.spec::<MeshService>()) else { continue };
+        let instances = selected(pass, &key.mesh, service);
+        for target in service.ports.iter().filter_map(|port| port.target_port.as_ref()) {
+            add(&instances, &|spec| spec.inbounds().iter().any(|it| it.is_ready() && it.is_target_port(target)));
+        }
+    }
+    let zone_proxies = dataplanes.iter().filter(|it| it.spec().is_some_and(Dataplane::is_zone_proxy));
+    for mesh in zone_proxies.map(|it| &it.key.mesh).collect::<BTreeSet<_>>() {
+        let all = pass.in_mesh(DATAPLANE, mesh);
+        for kind in [ListenerType::ZoneIngress, ListenerType::ZoneEgress] {
+            add(&all, &|spec| spec.listeners().iter().any(|it| it.kind == kind && it.state == ListenerState::Ready));
+        }
+    }
+    called
+}
+
+#[cfg(test)]
+mod tests {
+    use model::kinds::mesh_service::ServiceState;
+    use model::registry::{MESH, MESH_SERVICE};
+    use model::{Labels, Spec};
+    use serde_json::json;
+    use store::{State, Txn};
+
+    use super::*;
+    use crate::{Index, ReconcileState, WorkSet, reconcile_all};
+
+    const NAMES: [&str; 4] = ["web-inline", "web-applied", "db-inline", "ingress-inline"];
+
+    /// Two connected instances of `web`, and the disconnected proxies in `NAMES`.
+    fn zone() -> State {
+        let mut txn = Txn::new().put(Key::global(MESH, "m"), Labels::new(), MESH.codec.admit(json!({})).unwrap());
+        for name in NAMES.into_iter().chain(["web-1", "web-2"]) {
+            let (key, (workload, how)) = (Key::new(DATAPLANE, "m", name), name.split_once('-').unwrap());
+            let networking = match workload {
+                "ingress" => json!({"address": "10.0.0.1", "listeners": [{"type": "ZoneIngress", "port": 80}]}),
+                _ => json!({"address": "10.0.0.1", "inbound": [{"port": 80}]}),
+            };
+            let labels = Labels::from([(model::labels::WORKLOAD.to_owned(), workload.to_owned())]);
+            txn = txn.put(key.clone(), labels, DATAPLANE.codec.admit(json!({"networking": networking})).unwrap());
+            if how == "inline" {
+                let status = Registration { token_id: "id".to_owned(), ..Registration::default() };
+                txn = txn.put_status(key, Spec::of(status).unwrap());
+            } else if how != "applied" {
+                let insight = json!({"subscriptions": [{"id": "s", "connectTime": "1970-01-01T00:00:00Z"}]});
+                let insight = DATAPLANE_INSIGHT.codec.admit(insight).unwrap();
+                txn = txn.put(Key { kind: DATAPLANE_INSIGHT, ..key }, Labels::new(), insight);
+            }
+        }
+        let mut state = State::new();
+        state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+        state
+    }
+
+    #[test]
+    fn a_new_leader_waits_for_proxies_and_retires_only_those_that_others_replace() {
+        let (mut state, settings, mut leader) = (zone(), ControllerSettings::default(), ReconcileState::default());
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let (serving, offline) = (Some(Presence::Serving), Some(Presence::Offline(at(1041))));
+        for (second, expected, db_state, next) in [
+            (1000, [serving; 4], ServiceState::Available, 1041),
+            (1041, [offline; 4], ServiceState::Unavailable, 1162),
+            (1162, [None, Some(Presence::Pending), offline, offline], ServiceState::Unavailable, 1283),
+        ] {
+            let mut work_set = WorkSet::default();
+            let index = Index::of(&state, &settings, &mut work_set);
+            let mut pass = Pass::new(Arc::new(state), index, work_set, at(second));
+            reconcile_all(&mut pass, true, &settings, &mut leader);
+            state = pass.state().clone();
+            assert_eq!(
+                NAMES.map(|name| state.get(&Key::new(DATAPLANE, "m", name)).map(|it| Presence::of(it))),
+                expected
+            );
+            let db = state.get(&Key::new(MESH_SERVICE, "m", "db")).unwrap();
+            assert_eq!(db.spec::<MeshService>().unwrap().state, db_state);
+            assert_eq!(pass.finish(1).1, Some(at(next)));
+        }
+    }
+}
