@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
+use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
 use store::{KindFilter, Revision, Store};
 use tokio_util::sync::CancellationToken;
@@ -20,6 +21,7 @@ use crate::propagation::commit_latency::PropagationLatency;
 use crate::propagation::{ConnectedProxy, Propagation, RevisionQuery};
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
+use crate::token_status::{self, TokenCheck};
 
 /// Interval at which shutdown checks whether all streams have ended.
 const DRAIN_STEP: Duration = Duration::from_millis(20);
@@ -74,6 +76,33 @@ impl ControlPlane {
     /// When the token does not belong to the proxy, or another process than `agent_id` has registered it.
     pub async fn stops(&self, headers: &HeaderMap, id: &ProxyId, agent_id: &str) -> Result<(), AdmissionError> {
         health::take_from_service(&self.shared, headers, id, agent_id).await
+    }
+
+    /// Checks that the token in `headers` is that of a proxy with a stored Dataplane.
+    ///
+    /// # Errors
+    /// When it is not.
+    pub fn authenticate(&self, headers: &HeaderMap, id: &ProxyId) -> Result<(), AdmissionError> {
+        let token = crate::admission::PresentedToken::of(headers, model::Timestamp::now())?;
+        crate::admission::admit_reporter(&self.shared, token, id).map(drop)
+    }
+
+    /// Checks the token in `headers`, with which a proxy will connect next.
+    pub fn check_token(&self, headers: &HeaderMap, id: &ProxyId) -> TokenCheck {
+        token_status::check_token(&self.shared, headers, id)
+    }
+
+    /// When the tokens of the proxies of this process expire.
+    pub fn token_expiries(&self) -> Vec<model::Expiry> {
+        self.shared.token_lifetimes.list()
+    }
+
+    /// The proxies that this process refuses.
+    pub fn lockouts(&self) -> Vec<model::Unapplied> {
+        let state = self.shared.store.snapshot();
+        self.shared
+            .lockouts
+            .report(|key| state.spec(&ProxyId::of(key).insight()).is_some_and(DataplaneInsight::is_online))
     }
 
     /// The newest view of a mesh, and the last revision at which it is known to be current; `None` before the first view.

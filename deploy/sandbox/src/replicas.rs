@@ -84,8 +84,6 @@ impl Replicas {
                 let known: Vec<_> = self.all.values().map(|replica| replica.address.as_str()).collect();
                 variables.push(("KUMA_STORE_RAFT_JOIN", known.join(",")));
                 variables.push(("KUMA_STORE_RAFT_JOIN_TOKEN_FILE", file("data/join-token")));
-                variables.push(("KUMA_GENERAL_TLS_CERT_FILE", file("kuma-cp.crt")));
-                variables.push(("KUMA_GENERAL_TLS_KEY_FILE", file("kuma-cp.key")));
             }
         }
         variables.extend(settings.variables);

@@ -1,18 +1,22 @@
 //! What belongs to one control plane alone.
 
+use model::kinds::config::CA_UPDATE_FOR_ZONES;
+use model::kinds::secret::is_internal;
 use model::{Key, registry};
 
 /// Global secrets that are a control plane's own.
 const OWN_SECRETS: [&str; 3] = ["envoy-admin-ca", "admin-user-token", "inter-cp-ca"];
 /// Beginning of the names of secrets that decide which user tokens are valid; each control plane has its own.
 const USER_TOKENS: &str = "user-token-";
-/// The one `Config` that zones share with the global control plane.
-const SHARED_CONFIG: &str = "kuma-cluster-id";
+/// The Configs that zones get from the global control plane.
+const SHARED_CONFIGS: [&str; 2] = ["kuma-cluster-id", CA_UPDATE_FOR_ZONES];
 
 /// Whether the resource never leaves its control plane, although its kind flows.
 pub fn stays(key: &Key) -> bool {
     if key.kind == registry::CONFIG {
-        return *key.name != *SHARED_CONFIG;
+        return !SHARED_CONFIGS.contains(&&*key.name);
     }
-    key.kind == registry::GLOBAL_SECRET && (OWN_SECRETS.contains(&&*key.name) || key.name.starts_with(USER_TOKENS))
+    is_internal(key)
+        || key.kind == registry::GLOBAL_SECRET
+            && (OWN_SECRETS.contains(&&*key.name) || key.name.starts_with(USER_TOKENS))
 }

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::registry::{MESH_PASSTHROUGH, SECRET};
+use model::kinds::config::CA_UPDATE_FOR_ZONES;
+use model::registry::{CONFIG, MESH_PASSTHROUGH, SECRET};
 use model::{Key, Kind, Resource};
 use store::{Snapshot, State};
 
@@ -59,9 +60,11 @@ impl View {
         self.state.of_kind(kind).filter_map(|resource| Some((&**resource, self.copy(resource)?)))
     }
 
-    /// The default MeshPassthrough is not sent. Kuma would merge it with the policies of users, and open what they close.
+    /// The default MeshPassthrough is not sent. Kuma would merge it with the policies of users, and open what they close. Nor is the
+    /// update of the CA, which Kuma does not know.
     fn copy(&self, resource: &Resource) -> Option<ResourceCopy> {
-        let is_withheld = resource.key.kind == MESH_PASSTHROUGH && model::defaults::is_default_policy(resource);
+        let is_withheld = resource.key.kind == MESH_PASSTHROUGH && model::defaults::is_default_policy(resource)
+            || resource.key.kind == CONFIG && *resource.key.name == *CA_UPDATE_FOR_ZONES;
         if is_withheld { None } else { self.receiver.copy(resource) }
     }
 

@@ -52,6 +52,7 @@ impl Filters {
     /// Whether the resource matches all filters.
     pub(crate) fn admit(&self, resource: &Resource) -> bool {
         resource.key.name.contains(&self.name)
+            && !model::kinds::secret::is_internal(&resource.key)
             && self.labels.iter().all(|(key, value)| resource.label(key) == Some(value))
             && self.has_tags(resource)
     }

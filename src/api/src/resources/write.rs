@@ -28,6 +28,9 @@ pub(super) async fn commit<F>(
 where
     F: Future<Output = Result<Checked, Problem>>,
 {
+    if model::kinds::secret::is_internal(key) {
+        return Err(Problem::read_only("only the control plane itself changes this GlobalSecret"));
+    }
     let (mut state, expected) = (call.api.store.snapshot(), call.expected_revision()?);
     // This replica may be behind, and not know yet what the client has read from another one.
     if expected.is_some_and(|revision| revision > state.revision().0) {

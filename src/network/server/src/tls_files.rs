@@ -98,7 +98,26 @@ impl ServedCertificate {
         Ok(Arc::new(Self { files, current: ArcSwap::from_pointee(loaded) }))
     }
 
-    /// The certificate chain as PEM, and nothing else of its file, which may also hold the key. Everybody can get this text.
+    /// A certificate that the process has issued itself. Clients should trust `bundle`; errors name `files`.
+    ///
+    /// # Errors
+    /// If chain and key are not PEM, or do not belong together.
+    pub fn issued(files: TlsFiles, chain: &str, key: &str, bundle: String) -> Result<Arc<Self>, TlsFileError> {
+        let loaded = Loaded { pem: bundle, ..parse(&files, chain, PrivateKeyDer::from_pem_slice(key.as_bytes()))? };
+        Ok(Arc::new(Self { files, current: ArcSwap::from_pointee(loaded) }))
+    }
+
+    /// Serves another certificate to new connections.
+    ///
+    /// # Errors
+    /// As [`Self::issued`].
+    pub fn replace(&self, chain: &str, key: &str, bundle: String) -> Result<(), TlsFileError> {
+        self.current.store(Self::issued(self.files.clone(), chain, key, bundle)?.current.load_full());
+        Ok(())
+    }
+
+    /// The served certificate, followed by the CAs that clients should trust, as PEM. It has nothing else of its file, which may
+    /// also hold the key. Everybody can get this text.
     pub fn pem(&self) -> String {
         self.current.load().pem.clone()
     }
@@ -141,6 +160,11 @@ fn read(files: &TlsFiles) -> Result<Loaded, TlsFileError> {
     let modified = modified(files);
     let path = &files.certificate;
     let pem = fs::read_to_string(path).map_err(|source| TlsFileError::Unreadable { path: path.clone(), source })?;
+    Ok(Loaded { modified, ..parse(files, &pem, PrivateKeyDer::from_pem_file(&files.key))? })
+}
+
+fn parse(files: &TlsFiles, pem: &str, key: Result<PrivateKeyDer<'static>, pem::Error>) -> Result<Loaded, TlsFileError> {
+    let path = &files.certificate;
     let chain = CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<Vec<_>, _>>()
         .map_err(|source| TlsFileError::Damaged { path: path.clone(), source })?;
@@ -149,11 +173,10 @@ fn read(files: &TlsFiles) -> Result<Loaded, TlsFileError> {
     }
     let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
     let pem = chain.iter().map(|der| encode_config(&Pem::new("CERTIFICATE", der.as_ref()), config)).collect();
-    let key = PrivateKeyDer::from_pem_file(&files.key)
-        .map_err(|source| TlsFileError::Key { path: files.key.clone(), source })?;
+    let key = key.map_err(|source| TlsFileError::Key { path: files.key.clone(), source })?;
     let key = CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider())
         .map_err(|source| TlsFileError::Mismatch { files: files.clone(), source })?;
-    Ok(Loaded { key: Arc::new(key), pem, modified })
+    Ok(Loaded { key: Arc::new(key), pem, modified: None })
 }
 
 #[cfg(test)]

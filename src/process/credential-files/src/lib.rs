@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use identity::client_tls::{Trust, server_verifier};
+use identity::x509::CaUpdate;
 use model::kinds::references::without_private_keys;
 
 /// How often a client reads its files.
@@ -85,6 +86,34 @@ impl CredentialFile {
                 last.value.clone().ok_or(error)
             }
         }
+    }
+
+    /// Writes the update of a control plane's CA into a file of CAs, unless it has it already or does not trust that control plane.
+    ///
+    /// # Errors
+    /// If it is not a regular file, is read-only, or cannot be replaced.
+    pub fn apply(&self, update: &CaUpdate) -> Result<(), CredentialFileError> {
+        let write = || {
+            let metadata = std::fs::metadata(&self.path)?;
+            if !metadata.is_file() {
+                return Err(std::io::Error::other("it is not a regular file"));
+            }
+            let text = std::fs::read_to_string(&self.path)?;
+            let updated = update.applied_to(&text);
+            if updated == text {
+                return Ok(());
+            }
+            if metadata.permissions().readonly() {
+                return Err(std::io::Error::other("it is read-only"));
+            }
+            private_files::update(&self.path, updated.as_bytes())?;
+            tracing::info!("updated the CA of the control plane in {}", self.path.display());
+            Ok(())
+        };
+        write().map_err(|error| CredentialFileError {
+            path: self.path.clone(),
+            reason: format!("cannot be updated ({error}): replace it with the current kuma-cp.crt"),
+        })
     }
 
     fn last(&self) -> MutexGuard<'_, LastRead> {

@@ -58,7 +58,8 @@ pub(crate) async fn run(
                 }
             }
         };
-        let follows_empty = !now.leads && store.snapshot().iter().all(|stored| stored.key == GroupSettings::key());
+        let precedes_defaults = |key: &Key| *key == GroupSettings::key() || api::control_plane_ca::is_key(key);
+        let follows_empty = !now.leads && store.snapshot().iter().all(|stored| precedes_defaults(&stored.key));
         if !now.leads && !follows_empty {
             ready.set(true);
         }

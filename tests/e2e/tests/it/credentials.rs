@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
+use identity::x509::{KeyAlgorithm, Purpose, generate_for_hosts};
 use sandbox::{Calls, ControlPlaneProcess, Process, Sandbox, global_settings, zone_settings};
 use serde_json::{Value, json};
 
@@ -47,6 +48,22 @@ async fn proxies_trust_the_new_authority_in_their_file() -> Result<()> {
 }
 
 #[tokio::test]
+async fn proxies_acknowledge_each_stage_of_a_rotation_of_the_control_plane_ca() -> Result<()> {
+    let mut world = World::permitted("24h").await?;
+    let mut calls = Calls::start(world.client.outbound_port(0).context("no outbound")?, Duration::from_millis(20))?;
+    for stage in ["publish", "switch", "retire", "done"] {
+        let status = world.control_plane.until("/control-plane-ca", SOON, |it| it["waitingFor"] == json!([])).await?;
+        let step = world.control_plane.post("/control-plane-ca/advance", &json!({"from": status["step"]})).await?;
+        ensure!(step["stage"] == stage, "{step}");
+    }
+    ensure!(world.control_plane.delete("/globalsecrets/kuma-control-plane-ca").await.is_err());
+    restart(&mut world.control_plane).await?;
+    until_connected(&mut world).await?;
+    calls.more(20, SOON).await?;
+    ensure_lossless_and_configured(&world, calls).await
+}
+
+#[tokio::test]
 async fn a_zone_connects_with_the_last_good_token_and_authority() -> Result<()> {
     let sandbox = &Sandbox::of_control_planes()?;
     let mut global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
@@ -71,6 +88,22 @@ async fn a_zone_connects_with_the_last_good_token_and_authority() -> Result<()> 
     zone.until("/meshes/default/meshtrafficpermissions", SOON, has_arrived).await.map(drop)
 }
 
+#[tokio::test]
+async fn a_revoked_proxy_says_so_and_is_reported() -> Result<()> {
+    let mut world = World::permitted("24h").await?;
+    let dir = world.sandbox.dir().to_owned();
+    let id = identity::token::token_id(&fs::read_to_string(dir.join("backend-1/token"))?);
+    let mut revocations = identity::token::secret_spec(id.as_bytes());
+    revocations["type"] = json!("Secret");
+    revocations["mesh"] = json!("default");
+    revocations["name"] = json!("dataplane-token-revocations-default");
+    world.control_plane.apply(&revocations).await?;
+    until_logged(world.backend.process(), &dir.join("backend-1.log"), "refuses this proxy: the token is revoked")
+        .await?;
+    let is_reported = |report: &Value| report.to_string().contains("the token is revoked");
+    world.control_plane.until("/faults", SOON, is_reported).await.map(drop)
+}
+
 /// Writes a file, cuts its end off, and removes it. The process must log each step.
 async fn renew_and_damage(process: &mut Process, log: &Path, file: &Path, content: &str) -> Result<()> {
     let name = file.display();
@@ -92,9 +125,12 @@ async fn restart(control_plane: &mut ControlPlaneProcess) -> Result<()> {
     control_plane.start_again().await
 }
 
-/// A control plane that starts without its certificate generates a new authority, and writes it to the same file.
+/// Restarts the control plane with an unrelated certificate in its work directory, which is also the CA file of its clients.
 async fn replace_authority(control_plane: &mut ControlPlaneProcess) -> Result<()> {
-    fs::remove_file(control_plane.ca_file())?;
+    let hosts = ["localhost", "127.0.0.1"].map(str::to_owned);
+    let pair = generate_for_hosts(&hosts, Purpose::Server, KeyAlgorithm::P256, SystemTime::now().try_into()?)?;
+    fs::write(control_plane.ca_file(), pair.certificate_pem)?;
+    fs::write(control_plane.work_dir().join("kuma-cp.key"), pair.key_pem)?;
     restart(control_plane).await
 }
 

@@ -42,6 +42,23 @@ pub fn generate_authority(subject: CertificateSubject<'_>, now: Timestamp) -> Re
         CertificateSubject::TrustDomain(_) => rsa_key()?,
         CertificateSubject::Named(_) => KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?,
     };
+    let certificate = authority_params(subject, now)?.self_signed(&key)?;
+    Ok(CertificatePair { certificate_pem: certificate.pem(), key_pem: key_pem(&key)? })
+}
+
+/// A certificate of `issuer` for the generated CA `successor` with this subject, in PEM.
+pub(super) fn cross_sign(
+    issuer: &Authority,
+    successor: &Authority,
+    subject: CertificateSubject<'_>,
+    now: Timestamp,
+) -> Result<String, X509Error> {
+    let mut params = authority_params(subject, now)?;
+    params.use_authority_key_identifier_extension = true;
+    issuer.sign(&params, successor.key())
+}
+
+fn authority_params(subject: CertificateSubject<'_>, now: Timestamp) -> Result<CertificateParams, X509Error> {
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationName, "Kuma");
@@ -58,8 +75,7 @@ pub fn generate_authority(subject: CertificateSubject<'_>, now: Timestamp) -> Re
     params.not_after = date(later(now, AUTHORITY_VALIDITY_S))?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let certificate = params.self_signed(&key)?;
-    Ok(CertificatePair { certificate_pem: certificate.pem(), key_pem: key_pem(&key)? })
+    Ok(params)
 }
 
 /// A parsed CA with its key.

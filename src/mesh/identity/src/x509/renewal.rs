@@ -7,19 +7,17 @@ use std::net::IpAddr;
 
 use jiff::SignedDuration;
 use model::Timestamp;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject as _;
-use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 use super::authority::{Authority, CertificateSubject, generate_authority};
-use super::server::{Purpose, issue_server};
+use super::inspect::{certificates, hosts_of, validity_period};
+use super::server::{KeyAlgorithm, issue_server};
 use super::{CertificatePair, X509Error};
 
-const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
+pub(super) const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
 /// An authority with less time left gets a successor.
 const SUCCESSOR_BEFORE_END: SignedDuration = SignedDuration::from_hours(2 * 365 * 24);
 /// A server certificate with less time left is renewed.
-const RENEWED_BEFORE_END: SignedDuration = SignedDuration::from_hours(120 * 24);
+pub(super) const RENEWED_BEFORE_END: SignedDuration = SignedDuration::from_hours(120 * 24);
 
 /// A server certificate, and all that is needed to renew it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,7 +56,7 @@ impl RenewableCertificate {
             let can_sign = |authority: &&CertificatePair| left(&authority.certificate_pem, now) > YEAR;
             let signer = next.authorities.iter().find(can_sign).or(next.authorities.last());
             let signer = signer.ok_or_else(|| X509Error::KeyPair("no authority".to_owned()))?;
-            next.server = Some(issue_server(&Authority::load(signer)?, hosts, Purpose::Server, YEAR, now)?);
+            next.server = Some(issue_server(&Authority::load(signer)?, hosts, KeyAlgorithm::P256, YEAR, now)?);
         }
         Ok(Some(next))
     }
@@ -66,33 +64,21 @@ impl RenewableCertificate {
 
 /// How long the first certificate of a PEM text is valid; not at all when there is none.
 fn left(pem: &str, now: Timestamp) -> SignedDuration {
-    let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok();
-    let end = der.and_then(|der| Some(X509Certificate::from_der(&der).ok()?.1.validity().not_after.timestamp()));
-    SignedDuration::from_secs(end.map_or(0, |end| end - now.as_second()))
+    validity_period(pem).map_or(SignedDuration::ZERO, |(_, end)| now.duration_until(end))
 }
 
 /// The certificates of a PEM text that have not expired.
 fn unexpired(pem: &str, now: Timestamp) -> String {
-    let parts = pem.split_inclusive("-----END CERTIFICATE-----").map(str::trim_start);
-    parts.filter(|part| left(part, now).is_positive()).map(|part| format!("{part}\n")).collect()
+    certificates(pem)
+        .filter(|part| left(part, now).is_positive())
+        .map(|part| format!("{}\n", part.trim_end()))
+        .collect()
 }
 
 /// Whether the first certificate of a PEM text is valid for all these hosts.
 fn holds_for(pem: &str, hosts: &[String]) -> bool {
-    let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) else { return false };
-    let Ok((_, certificate)) = X509Certificate::from_der(&der) else { return false };
-    let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
-    let is_named = |host: &String| {
-        names.value.general_names.iter().any(|name| match name {
-            GeneralName::DNSName(name) => name == host,
-            GeneralName::IPAddress(bytes) => host.parse::<IpAddr>().is_ok_and(|ip| match ip {
-                IpAddr::V4(ip) => *bytes == ip.octets(),
-                IpAddr::V6(ip) => *bytes == ip.octets(),
-            }),
-            _ => false,
-        })
-    };
-    hosts.iter().all(is_named)
+    let named = hosts_of(pem);
+    hosts.iter().all(|host| named.contains(&host.parse::<IpAddr>().map_or_else(|_| host.clone(), |ip| ip.to_string())))
 }
 
 #[cfg(test)]
@@ -102,7 +88,8 @@ mod tests {
 
     use rustls::client::WebPkiServerVerifier;
     use rustls::client::danger::ServerCertVerifier as _;
-    use rustls_pki_types::UnixTime;
+    use rustls_pki_types::pem::PemObject as _;
+    use rustls_pki_types::{CertificateDer, UnixTime};
 
     use super::*;
 

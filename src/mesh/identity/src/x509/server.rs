@@ -36,10 +36,7 @@ pub struct GeneratedServer<'a> {
 pub fn generate_server(server: GeneratedServer<'_>, now: Timestamp) -> Result<CertificatePair, X509Error> {
     let begins = later(now, -GENERATED_BACKDATED_S);
     let authority = Authority::load(&generate_authority(CertificateSubject::Named(server.common_name), begins)?)?;
-    let key = server.algorithm.generate()?;
-    let mut pair = issue(&authority, server.hosts, Purpose::Server, &key, AUTHORITY_VALIDITY, begins)?;
-    pair.certificate_pem.push_str(authority.certificate_pem());
-    Ok(pair)
+    issue_server(&authority, server.hosts, server.algorithm, AUTHORITY_VALIDITY, begins)
 }
 
 /// The algorithm of a generated key.
@@ -119,16 +116,15 @@ pub fn issue_for_hosts(
     issue(authority, hosts, purpose, &key, AUTHORITY_VALIDITY, now)
 }
 
-/// A certificate as of [`issue_for_hosts`] that is valid for a shorter time, followed by its CA.
+/// A server certificate, followed by its CA.
 pub(super) fn issue_server(
     authority: &Authority,
     hosts: &[String],
-    purpose: Purpose,
+    algorithm: KeyAlgorithm,
     validity: SignedDuration,
     now: Timestamp,
 ) -> Result<CertificatePair, X509Error> {
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-    let mut pair = issue(authority, hosts, purpose, &key, validity, now)?;
+    let mut pair = issue(authority, hosts, Purpose::Server, &algorithm.generate()?, validity, now)?;
     pair.certificate_pem.push_str(authority.certificate_pem());
     Ok(pair)
 }

@@ -15,12 +15,15 @@ pub enum Feature {
     ConnectionLimit,
     /// `kuma-dp` removes the labels `listener` and `worker` from Envoy's metrics where they are empty (Kuma's does not).
     DropEmptyTags,
+    /// `kuma-dp` follows a rotation of the CA of its control plane (Kuma's does not).
+    CaUpdates,
 }
 
 impl Feature {
     pub const fn flag(self) -> &'static str {
         match self {
             Self::BindOutbounds => "feature-bind-outbounds",
+            Self::CaUpdates => "feature-ca-updates",
             Self::Spire => "feature-spire",
             Self::ReadinessUnixSocket => "feature-readiness-unix-socket",
             Self::ConnectionLimit => "feature-connection-limit",

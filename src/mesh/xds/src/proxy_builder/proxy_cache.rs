@@ -35,6 +35,7 @@ pub(super) struct Last {
     entry: Arc<DataplaneEntry>,
     vips: Weak<OnceLock<Outbounds>>,
     ports: PortsVersion,
+    ca_version: Option<u64>,
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
     reachable: Outbounds,
@@ -54,6 +55,7 @@ impl Last {
             trusted_cas: Arc::clone(proxy.view.trusted_cas()),
             vips: Arc::downgrade(proxy.view.vips()),
             ports: proxy.view.ports_version(),
+            ca_version: proxy.view.ca_version(),
             otel_backends: proxy.otel_backends,
             identity: proxy.identity,
             reachable: proxy.outbounds,
@@ -97,6 +99,7 @@ impl Last {
             && self.reachable(view).is_some()
             && Arc::ptr_eq(&self.trusted_cas, view.trusted_cas())
             && otel_backends.eq(self.otel_backends.iter().map(Arc::as_ptr))
+            && self.ca_version == view.ca_version()
             && !self.depends_on_others;
         if !is_unaffected {
             return None;

@@ -95,7 +95,11 @@ impl<'a> Fold<'a> {
             kind if kind == registry::SECRET => self.secret(key),
             kind if kind == registry::MESH => self.mesh(after, stored.as_ref()),
             kind if kind == registry::CONFIG && *key.name == *VIRTUAL_RANGES => {}
-            // An OpenTelemetry backend, to which any policy may refer, or the version of the control plane's CA.
+            kind if kind == registry::CONFIG => {
+                self.view.ca_version = after.and_then(|stored| stored.spec::<Config>()?.config.parse().ok());
+                self.touched = Touched::All;
+            }
+            // An OpenTelemetry backend. Any policy may refer to it.
             _ => self.touched = Touched::All,
         }
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
+use model::kinds::config::{CA_VERSION_FOR_PROXIES, VIRTUAL_RANGES};
 use model::kinds::mesh_identity;
 use model::kinds::mesh_service::MeshService;
 use model::kinds::references::{Material, is_own_secret};
@@ -34,6 +35,7 @@ pub struct MeshView {
     pub(super) destinations: Destinations,
     pub(super) destination_endpoints: OrdMap<Key, DestinationEndpoints>,
     pub(super) versions: Versions,
+    pub(super) ca_version: Option<u64>,
     pub(super) identities: Identities,
     pub(super) trusts: OrdMap<Arc<str>, Arc<Trust>>,
     pub(super) trusted_cas: Arc<BTreeMap<String, Vec<String>>>,
@@ -64,6 +66,7 @@ impl MeshView {
             destinations: Destinations::default(),
             destination_endpoints: OrdMap::new(),
             versions: Versions::default(),
+            ca_version: None,
             identities: OrdMap::new(),
             trusts: OrdMap::new(),
             trusted_cas: Arc::default(),
@@ -119,9 +122,14 @@ impl MeshView {
             return *key.name == *mesh;
         }
         if key.kind == registry::CONFIG {
-            return *key.name == *model::kinds::config::VIRTUAL_RANGES;
+            return [VIRTUAL_RANGES, CA_VERSION_FOR_PROXIES].contains(&&*key.name);
         }
         key.kind.scope == Scope::Mesh && *key.mesh == *mesh && (key.kind.is_policy || HELD_KINDS.contains(&key.kind))
+    }
+
+    /// Changes when kuma-dp must fetch an update of the control plane's CA; `None` before the first rotation.
+    pub(crate) fn ca_version(&self) -> Option<u64> {
+        self.ca_version
     }
 
     pub fn mesh(&self) -> &Arc<str> {

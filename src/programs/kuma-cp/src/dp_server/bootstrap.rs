@@ -181,6 +181,13 @@ impl BootstrapService {
         if names.hold_for(host) {
             return Ok(());
         }
+        if identity::x509::ServerCa::is_of_a_group(&self.certificate.pem()) {
+            return Err(BootstrapError::WrongHost(format!(
+                "the certificate of the control plane is valid for {}, not for {host:?}. Use one of these in --cp-address, or \
+                 run `kumactl raft names --add {host}`",
+                names.listed()
+            )));
+        }
         Err(BootstrapError::WrongHost(format!(
             "A data plane proxy is trying to connect to the control plane using \"{host}\" address, but the \
              certificate in the control plane has the following SANs {}. Either change the --cp-address in kuma-dp \

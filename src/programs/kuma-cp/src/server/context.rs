@@ -17,8 +17,11 @@ use webhooks::ControlPlaneWebhooks;
 use zones::global::ConnectedZones;
 
 use crate::readiness::{Part, Readiness};
+use crate::server::certificate_status::{CertificateStatus, REPLACE, ROTATE};
 use crate::server::certificates::{self, server_config};
 use crate::server::client_limits::{Server, SharedLimits};
+use crate::server::group_certificate::GroupCertificate;
+use crate::server::quorum::QuorumWatch;
 use crate::settings::{Listener, Settings};
 use crate::zones::gone_instances::Instances;
 
@@ -35,8 +38,12 @@ pub(crate) struct ServerContext {
     pub(crate) tasks: TaskTracker,
     /// The certificate of all servers that have none of their own, once one of them needs it.
     general: Option<Arc<ServedCertificate>>,
+    pub(crate) certificate_status: CertificateStatus,
     /// Connections to the dataplane server.
     pub(crate) of_proxies: OpenConnections,
+    /// Connections to the zone server.
+    pub(crate) of_zones: OpenConnections,
+    pub(crate) quorum: QuorumWatch,
     /// The zones that are connected to this instance.
     pub(crate) zones: ConnectedZones,
     /// The instances of this control plane, if it has zones.
@@ -53,6 +60,9 @@ impl ServerContext {
             drain: CancellationToken::new(),
             tasks: TaskTracker::new(),
             general: None,
+            certificate_status: CertificateStatus::default(),
+            of_zones: OpenConnections::default(),
+            quorum: QuorumWatch::default(),
             of_proxies: OpenConnections::default(),
             zones: ConnectedZones::default(),
         }
@@ -107,8 +117,23 @@ impl ServerContext {
 
     fn watched(&self, files: TlsFiles) -> Result<Arc<ServedCertificate>> {
         let certificate = ServedCertificate::load(files)?;
+        self.certificate_status.add(&certificate, REPLACE);
         self.tasks.spawn(Arc::clone(&certificate).keep_fresh(self.drain.clone()));
         Ok(certificate)
+    }
+
+    /// Makes a certificate from the CA of the group that of all servers, unless another one is set.
+    pub(crate) async fn start_group_certificate(
+        &mut self,
+        api: &api::ApiState,
+        settings: &Arc<Settings>,
+    ) -> Result<()> {
+        let Some(group) = api.group.clone().filter(|_| settings.general_tls.is_none()) else { return Ok(()) };
+        let (own, served) = GroupCertificate::open(Arc::clone(&api.store), group, Arc::clone(settings)).await?;
+        self.tasks.spawn(self.drain.clone().run_until_cancelled_owned(own.run(Arc::clone(&served))));
+        self.certificate_status.add(&served, ROTATE);
+        self.general = Some(served);
+        Ok(())
     }
 
     /// Serves the webhooks of Kubernetes. Their certificate is that of all servers, unless another one is set.
@@ -125,7 +150,7 @@ impl ServerContext {
     /// A server whose readiness is a part of that of the control plane.
     pub(crate) fn serve(&mut self, server: HttpServer, router: Router) -> BoundServer {
         let part = self.readiness.register(server.name());
-        Box::pin(serve(server, router, part, self.drain.clone()))
+        Box::pin(serve(server, self.quorum.mark_responses(router), part, self.drain.clone()))
     }
 }
 

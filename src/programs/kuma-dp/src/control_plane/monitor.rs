@@ -91,7 +91,7 @@ impl ConnectionMonitor {
         const REFUSED: &str = "the control plane refuses this proxy";
         match self.client.post(TOKEN_CHECK, &[], 0).await {
             Ok((StatusCode::FORBIDDEN, why)) => format!("{REFUSED}: {why}. {}", self.token_remedy()),
-            Ok(_) if *is_refusal => format!("{REFUSED}: {message}. Correct its Dataplane or its token"),
+            Ok(_) if *is_refusal => format!("{REFUSED}: {message}. If this lasts, correct its Dataplane or its token"),
             Ok(_) => format!("the control plane answers, but Envoy has no stream to it: {message}"),
             Err(error) => format!("{error:#}"),
         }
@@ -100,7 +100,7 @@ impl ConnectionMonitor {
     fn token_remedy(&self) -> String {
         let Some(file) = &self.client.credentials.token_file else { return "Set --dataplane-token-file".to_owned() };
         format!(
-            "Write a new token (`kumactl generate dataplane-token`) to {}, or run `kuma-dp join` with a new join token",
+            "Write a new token (`kumactl generate dataplane-token`) to the file {}, or run `kuma-dp join` with a new join token",
             file.path().display()
         )
     }

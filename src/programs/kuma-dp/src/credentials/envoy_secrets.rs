@@ -15,9 +15,10 @@ use tokio_util::sync::CancellationToken;
 use super::sources::CredentialSources;
 use crate::machine::private_files;
 
-const ADS_SERVICE: &str = "/dynamicResources/adsConfig/grpcServices/0";
-const HDS_SERVICE: &str = "/hdsConfig/grpcServices/0";
-const HTTP_OPTIONS: &str = "/typedExtensionProtocolOptions/envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
+pub(crate) const ADS_SERVICE: &str = "/dynamicResources/adsConfig/grpcServices/0";
+pub(crate) const HDS_SERVICE: &str = "/hdsConfig/grpcServices/0";
+pub(crate) const HTTP_OPTIONS: &str =
+    "/typedExtensionProtocolOptions/envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CA_REFERENCE: &str = "/transportSocket/typedConfig/commonTlsContext/validationContextSdsSecretConfig";
 const TOKEN_SECRET: &str = "dataplane_token";
 
@@ -130,7 +131,8 @@ fn move_ca(bootstrap: &mut Value, source: &CredentialFile, work_dir: &Path) -> O
     Some(SdsFile { source: source.clone(), path, secret, field: "/validationContext/trustedCa", written: None })
 }
 
-fn ads_cluster(bootstrap: &mut Value) -> Option<&mut Value> {
+/// The cluster of ADS and HDS; `None` with Google's gRPC client.
+pub(crate) fn ads_cluster(bootstrap: &mut Value) -> Option<&mut Value> {
     let name = bootstrap.pointer(ADS_SERVICE)?.pointer("/envoyGrpc/clusterName")?.clone();
     let clusters = bootstrap.pointer_mut("/staticResources/clusters")?.as_array_mut()?;
     clusters.iter_mut().find(|cluster| cluster["name"] == name)

@@ -12,7 +12,7 @@ use crate::settings::Settings;
 #[derive(Clone, Debug)]
 pub(crate) struct CredentialSources {
     pub(crate) token_file: Option<CredentialFile>,
-    pub(super) ca_file: Option<CredentialFile>,
+    pub(crate) ca_file: Option<CredentialFile>,
     inline_ca: String,
 }
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use model::{Key, Labels};
 
-use crate::bootstrap::ProxyMetadata;
+use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::generators::dns::{self, DnsRecords, VipDomains};
-use crate::generators::dynamic_config::ListenerLocation;
+use crate::generators::dynamic_config::{self, ListenerLocation};
 use crate::policies::{Part, ProxyTraits, otel};
 use crate::proxy_builder::assemble::EncodedPart;
 use crate::proxy_builder::context::ProxyContext;
@@ -32,7 +32,7 @@ impl ProxyContext<'_> {
         let metadata = &self.inputs.metadata;
         let machine = (self.documents_work_dir(), metadata.ipv6_enabled, &metadata.otel_env_inventory);
         let role = (self.inbounds.is_empty(), &self.zone_origins);
-        self.key(Part::Documents, (self.records_key(), labels, machine, role))
+        self.key(Part::Documents, (self.records_key(), labels, machine, role, self.ca_version()))
     }
 
     pub(crate) fn documents_part(&self) -> DocumentsPart {
@@ -48,7 +48,15 @@ impl ProxyContext<'_> {
         let traits = ProxyTraits { labels: &labels, metadata: &metadata, ..self.traits() };
         let mut set = ResourceSet::new();
         let records = self.add_dns(&traits, &mut set);
+        if let Some(version) = self.ca_version() {
+            let place = ListenerLocation { work_dir: &metadata.work_dir, ipv6: metadata.ipv6_enabled };
+            dynamic_config::add(&mut set, place, "control-plane-ca", version.to_string());
+        }
         DocumentsPart { encoded: self.finish(Part::Documents, &traits, set), _records: records }
+    }
+
+    fn ca_version(&self) -> Option<u64> {
+        self.view.ca_version().filter(|_| self.has(Feature::CaUpdates))
     }
 
     /// Usually a placeholder, because kuma-dp chooses a random directory.

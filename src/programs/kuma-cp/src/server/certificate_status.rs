@@ -1,0 +1,66 @@
+//! What `kumactl check` and the metrics say about the certificates of the servers.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use api::{ApiState, control_plane_ca};
+use identity::x509::{leading_chain, validity_period};
+use model::kinds::secret::CONTROL_PLANE_CA;
+use model::registry::GLOBAL_SECRET;
+use model::{Expiry, Key, Unapplied, UnappliedReason};
+use server::tls_files::ServedCertificate;
+use store::State;
+
+/// How a certificate of the group is replaced.
+pub(super) const ROTATE: &str = "run `kumactl rotate control-plane-ca`";
+/// How one from files is replaced.
+pub(super) const REPLACE: &str = "replace the files in tlsCertFile and tlsKeyFile, or else kuma-cp.crt and kuma-cp.key";
+
+type WithRemedy = (Arc<ServedCertificate>, &'static str);
+
+/// The certificates of all servers. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct CertificateStatus(Arc<Mutex<Vec<WithRemedy>>>);
+
+impl CertificateStatus {
+    pub(super) fn add(&self, certificate: &Arc<ServedCertificate>, remedy: &'static str) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push((Arc::clone(certificate), remedy));
+    }
+
+    /// Makes the API report on them, also on those that are added later.
+    pub(crate) fn report_to(&self, api: &mut ApiState) {
+        let (own, store) = (self.clone(), Arc::clone(&api.store));
+        api.expiry_sources.push(Arc::new(move || own.expiries()));
+        api.unapplied_sources.push(Arc::new(move || not_shared(&store.snapshot())));
+    }
+
+    fn expiries(&self) -> Vec<Expiry> {
+        let mut expiries = Vec::new();
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for (certificate, remedy) in all {
+            for (credential, pem) in
+                ["server certificate", "control plane CA"].into_iter().zip(leading_chain(&certificate.pem()))
+            {
+                let expiry = |(issued, expires)| Expiry { key: key(), credential, issued, expires, remedy };
+                expiries.extend(validity_period(&pem).map(expiry));
+            }
+        }
+        expiries
+    }
+}
+
+fn not_shared(state: &State) -> Vec<Unapplied> {
+    let ca = control_plane_ca::read(state).ok().flatten().filter(|ca| ca.replicas.len() > 1);
+    let inherited = ca.into_iter().flat_map(|ca| ca.replicas).filter(|(_, replica)| replica.inherited);
+    let warning = |(id, _)| {
+        let message = format!(
+            "replica {id} serves a certificate from before the group had a CA, so its clients may not trust the other \
+             replicas: {ROTATE}"
+        );
+        Unapplied::new(&key(), UnappliedReason::CertificateNotShared, message)
+    };
+    inherited.map(warning).collect()
+}
+
+fn key() -> Key {
+    Key::global(GLOBAL_SECRET, CONTROL_PLANE_CA)
+}

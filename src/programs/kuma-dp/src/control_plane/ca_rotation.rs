@@ -1,0 +1,141 @@
+//! Follows a rotation of the control plane's CA: updates the CA file, waits until Envoy has it, and acknowledges.
+//!
+//! The dynamic configuration only announces the version of an update, because policies can edit it. The update itself is
+//! fetched from the control plane, whose certificate is verified.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use identity::x509::CaUpdate;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::client::ProxyClient;
+use crate::dynamic_config::Handler;
+use crate::envoy::admin::AdminClient;
+
+/// The path at the control plane, and in the dynamic configuration.
+const PATH: &str = "/control-plane-ca";
+/// Pause after a failure, which the operator may have repaired by then.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// An Envoy that takes longer to load the file is reported, and checked again.
+const ENVOY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Receives the announced version.
+pub(crate) struct CaVersionHandler(pub(crate) watch::Sender<u64>);
+
+impl Handler for CaVersionHandler {
+    fn path(&self) -> &'static str {
+        PATH
+    }
+
+    fn changed(&self, body: Option<&[u8]>) -> Result<()> {
+        if let Some(body) = body {
+            self.0.send_replace(serde_json::from_slice(body)?);
+        }
+        Ok(())
+    }
+}
+
+/// See the module.
+pub(crate) struct CaRotation {
+    pub(crate) client: ProxyClient,
+    pub(crate) envoy: Option<AdminClient>,
+}
+
+impl CaRotation {
+    /// Follows the announced versions until `stop`. No failure stops the proxy.
+    pub(crate) async fn run(self, mut announced: watch::Receiver<u64>, stop: CancellationToken) -> Result<()> {
+        loop {
+            let version = *announced.borrow_and_update();
+            let follow = async {
+                let mut attempt = 0_usize;
+                while version > 0
+                    && let Err(error) = self.follow(version, attempt).await
+                {
+                    attempt += 1;
+                    if attempt.is_power_of_two() {
+                        tracing::warn!("could not follow the CA of the control plane, will retry: {error:#}");
+                    }
+                    sleep(RETRY_PAUSE).await;
+                }
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                () = follow => {}
+                Ok(()) = announced.changed() => {}
+                () = stop.cancelled() => return Ok(()),
+            }
+        }
+    }
+
+    /// Returns when the update is applied and acknowledged. Each new obstacle is reported once.
+    async fn follow(&self, version: u64, attempt: usize) -> Result<()> {
+        let update: CaUpdate = serde_json::from_str(&self.call(PATH, &[], attempt).await?)?;
+        ensure!(update.version >= version, "the replica is behind its group");
+        let mut reported = String::new();
+        while let Err(error) = self.apply(&update).await {
+            let error = format!("{error:#}");
+            if error != reported {
+                tracing::warn!("the CA of the control plane is being replaced, but {error}");
+                self.acknowledge(update.version, Some(&error), attempt).await?;
+                reported = error;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        self.acknowledge(update.version, None, attempt).await
+    }
+
+    async fn apply(&self, update: &CaUpdate) -> Result<()> {
+        let trusted = self.client.credentials.ca_cert().await?;
+        let is_verified = !self.client.control_plane.tls_skip_verify;
+        match &self.client.credentials.ca_file {
+            Some(file) if is_verified && !trusted.is_empty() => file.apply(update)?,
+            // Envoy gets the CAs with its bootstrap.
+            _ if !is_verified && trusted.is_empty() => {}
+            _ => ensure!(
+                !trusted.is_empty() && update.applied_to(&trusted) == trusted,
+                "kuma-dp updates only a --ca-cert-file, and not with --skip-verify: restart it with the current kuma-cp.crt"
+            ),
+        }
+        let deadline = Instant::now() + ENVOY_TIMEOUT;
+        while !self.envoy_has(update).await.context("Envoy does not answer")? {
+            ensure!(Instant::now() < deadline, "Envoy has not reloaded the CA: restart kuma-dp");
+            sleep(credential_files::RELOAD_INTERVAL / 2).await;
+        }
+        Ok(())
+    }
+
+    /// An Envoy that is served by a replica on its own machine has no such CA, and needs none.
+    async fn envoy_has(&self, update: &CaUpdate) -> Result<bool> {
+        let Some(envoy) = &self.envoy else { return Ok(true) };
+        for resource in ["static_secrets", "dynamic_active_secrets"] {
+            let path = format!("/config_dump?resource={resource}&name_regex=cp_validation_ctx");
+            let dump: Value = envoy.get(&path).await?.error_for_status()?.json().await?;
+            for secret in dump["configs"].as_array().into_iter().flatten() {
+                let encoded = secret["secret"]["validation_context"]["trusted_ca"]["inline_bytes"].as_str();
+                let trusted = String::from_utf8(STANDARD.decode(encoded.unwrap_or_default())?)?;
+                if update.applied_to(&trusted) != trusted {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    async fn acknowledge(&self, version: u64, error: Option<&str>, attempt: usize) -> Result<()> {
+        let version = version.to_string();
+        let query: Vec<_> = [("version", &*version)].into_iter().chain(error.map(|error| ("error", error))).collect();
+        self.call("/control-plane-ca/acknowledge", &query, attempt).await.map(drop)
+    }
+
+    async fn call(&self, path: &str, query: &[(&str, &str)], attempt: usize) -> Result<String> {
+        let (status, text) = self.client.post(path, query, attempt).await?;
+        ensure!(status.is_success(), "{status}: {text}");
+        Ok(text)
+    }
+}

@@ -1,0 +1,84 @@
+//! Requests to the dataplane server of the control plane.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use failover::{AddressList, Connector, SendError};
+use http::header::AUTHORIZATION;
+use http::{Method, StatusCode};
+use identity::client_tls::{Trust, client_config};
+use reqwest::{RequestBuilder, Url};
+
+use crate::credentials::CredentialSources;
+use crate::settings::{ControlPlane, Settings};
+
+/// How long a replica may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A client that trusts `ca_cert`, or the CAs of the system if that is empty. Its requests have no timeout of their own.
+pub(crate) fn connector(control_plane: &ControlPlane, ca_cert: &str) -> Result<Connector> {
+    let trust = match ca_cert {
+        _ if control_plane.tls_skip_verify => Trust::InsecureSkipVerify,
+        "" => Trust::System,
+        pem => Trust::Pem(pem.to_owned()),
+    };
+    Ok(Connector::new(addresses(control_plane)?, client_config(&trust, None)?))
+}
+
+/// The addresses without their paths, which Kuma ignores too.
+pub(super) fn addresses(control_plane: &ControlPlane) -> Result<AddressList> {
+    let addresses: AddressList = control_plane.url.parse().context("--cp-address")?;
+    if !matches!(addresses.scheme(), "http" | "https") {
+        bail!("unsupported URL scheme {:?}, must be http or https", addresses.scheme());
+    }
+    Ok(addresses.without_paths())
+}
+
+/// The error and its remedy in one line.
+pub(crate) fn explain(error: SendError) -> anyhow::Error {
+    anyhow!("{error}. {}", error.cause().remedy("--cp-address", "--ca-cert-file"))
+}
+
+/// Sends requests about this proxy, with its current credentials.
+#[derive(Clone)]
+pub(crate) struct ProxyClient {
+    pub(super) control_plane: ControlPlane,
+    node: String,
+    pub(super) credentials: CredentialSources,
+}
+
+impl ProxyClient {
+    pub(crate) fn new(settings: &Settings, credentials: CredentialSources) -> Self {
+        let node = format!("{}.{}", settings.dataplane.mesh, settings.dataplane.name);
+        Self { control_plane: settings.control_plane.clone(), node, credentials }
+    }
+
+    /// The status and text of the response. Each `attempt` starts at another replica.
+    pub(super) async fn post(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        attempt: usize,
+    ) -> Result<(StatusCode, String)> {
+        let mut url = Url::parse("query:")?;
+        url.query_pairs_mut().append_pair("node", &self.node).extend_pairs(query);
+        let path = format!("{path}?{}", url.query().unwrap_or_default());
+        let token = self.credentials.token().await?.unwrap_or_default();
+        let build = |request: RequestBuilder| request.header(AUTHORIZATION, &token).timeout(TIMEOUT);
+        let connector = connector(&self.control_plane, &self.credentials.ca_cert().await?)?.for_attempt(attempt);
+        let response = connector.send(Method::POST, &path, build).await.map_err(explain)?;
+        Ok((response.status(), response.text().await?.trim().to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_path_of_an_address_is_ignored() {
+        let of = |url: &str| addresses(&ControlPlane { url: url.to_owned(), ..Settings::default().control_plane });
+        assert_eq!(of("https://cp:5678/some/path").unwrap(), of("https://cp:5678").unwrap());
+        assert_eq!(of("ftp://cp").unwrap_err().to_string(), "unsupported URL scheme \"ftp\", must be http or https");
+    }
+}
