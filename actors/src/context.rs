@@ -19,6 +19,7 @@ use crate::insights::InsightRecorder;
 use crate::mesh::publisher::MeshPublisher;
 use crate::propagation::commit_latency::CommitLatency;
 use crate::settings::ActorSettings;
+use crate::token_status::{Lockouts, TokenLifetimes};
 
 /// A proxy has two streams, ADS and HDS. Those of its former connections may not have ended yet.
 const STREAMS_OF_PROXY_MAX: usize = 8;
@@ -32,6 +33,8 @@ pub(crate) struct SharedContext {
     pub(crate) insights: InsightRecorder,
     pub(crate) certificate_issuer: CertificateIssuer,
     pub(crate) watchers: Watchers,
+    pub(crate) lockouts: Lockouts,
+    pub(crate) token_lifetimes: TokenLifetimes,
     /// The streams of each token for each proxy. Those of a token with a name count before they are admitted.
     pub(crate) streams_by_token: OpenCalls,
     /// TokenReviews, by client address.
@@ -74,6 +77,8 @@ impl SharedContext {
             arbiters,
             insights: InsightRecorder::default(),
             certificate_issuer,
+            lockouts: Lockouts::default(),
+            token_lifetimes: TokenLifetimes::default(),
             watchers: Watchers::default(),
             streams_by_token: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
             token_reviews: RequestQueue::new("token_reviews", 32, 5),

@@ -7,6 +7,7 @@ pub mod flow;
 pub mod global;
 pub mod kds;
 pub mod link;
+mod token_expiry;
 pub mod zone;
 
 #[cfg(test)]

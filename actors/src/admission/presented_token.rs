@@ -18,7 +18,7 @@ use crate::settings::ActorSettings;
 #[derive(Debug)]
 pub(crate) struct PresentedToken {
     /// Empty when the proxy sent none.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// It must be valid at this time.
     presented: Timestamp,
     verified: Mutex<Option<Verified>>,
@@ -90,7 +90,7 @@ impl PresentedToken {
     ///
     /// # Errors
     /// Why it is not valid.
-    pub(super) fn claims(
+    pub(crate) fn claims(
         &self,
         settings: &ActorSettings,
         state: &State,

@@ -93,6 +93,13 @@ where
             return end(&out, status).await;
         }
     };
+    // A member that is behind its group would replace the state of the replica by an older one.
+    if matches!(peer, Peer::Replica)
+        && !is_anonymous
+        && let Err(error) = shared.store.consistent().await
+    {
+        return end(&out, Status::unavailable(format!("the control plane has no quorum: {error}"))).await;
+    }
     let admitted = match peer {
         Peer::Proxy | Peer::Replica => admit(&shared, Arc::clone(&presented), &first, &token, out.closed()).await,
         Peer::LocalEnvoy(_) => admit_local(&shared, Arc::clone(&presented), &first).await,

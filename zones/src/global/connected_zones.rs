@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use actors::Lockouts;
+use model::kinds::zone_insight::ZoneInsight;
+use model::{Expiry, Unapplied};
 use serde::{Deserialize, Serialize};
+use store::State;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use wire::zone_link::AdminQuestion;
@@ -39,6 +43,9 @@ pub struct ZoneStatus {
     pub refused_by_zone: Vec<RefusedResource>,
     /// Resources of the zone that this control plane did not take.
     pub refused_by_global: Vec<RefusedResource>,
+    /// The token of a zone of Kuma. Other zones report theirs, because they know whether it was renewed.
+    #[serde(skip)]
+    pub token: Option<Expiry>,
 }
 
 /// A question, and where its answer goes.
@@ -54,6 +61,7 @@ pub struct ConnectedZones {
     zones: Arc<Mutex<BTreeMap<Arc<str>, ConnectedZone>>>,
     /// Zones of Kuma answer on streams of their own, which may end at other instances than the rest.
     admin_streams: Arc<Mutex<AdminStreams>>,
+    pub(super) lockouts: Arc<Lockouts>,
 }
 
 /// Who answers, by zone and stream.
@@ -129,6 +137,11 @@ impl ConnectedZones {
         if let Some(entry) = self.lock().get(zone) {
             entry.status.send_modify(change);
         }
+    }
+
+    /// The zones that this instance refuses.
+    pub fn lockouts(&self, state: &State) -> Vec<Unapplied> {
+        self.lockouts.report(|zone| state.spec(&ZoneInsight::key(&zone.name)).is_some_and(ZoneInsight::is_online))
     }
 
     /// How each connected zone does.

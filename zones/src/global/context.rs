@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use actors::Arbiters;
+use model::{Key, registry};
 use server::limits::{Client, OpenCall, OpenCalls};
 use store::Store;
 use tokio::runtime::Handle;
@@ -63,12 +64,14 @@ impl GlobalContext {
 
     /// Finds out who makes a call, before any message of it is read, and adds the [`ZoneCredential`] to it.
     pub(crate) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
-        let admitted = self.settings.authentication.admit(
-            call.metadata(),
-            &self.settings.token_keys,
-            &self.store.snapshot(),
-            &self.calls,
-        );
+        let state = self.store.snapshot();
+        let admitted =
+            self.settings.authentication.admit(call.metadata(), &self.settings.token_keys, &state, &self.calls);
+        if let Some((zone, lockout)) =
+            admitted.as_ref().err().and_then(|refused| refused.lockout(&state, call.metadata()))
+        {
+            self.connected.lockouts.record(&state, Key::global(registry::ZONE, zone), &lockout);
+        }
         let credential = admitted.map_err(|refused| self.refuse(refused))?;
         let stream = call.extensions().get::<Client>().map(|client| Arc::new(client.authenticated_stream()));
         call.extensions_mut().insert(ZoneCredential { _stream: stream, ..credential });

@@ -18,6 +18,7 @@ use super::questions::QuestionError;
 use super::subscription::{Protocol, Subscription, ZoneIntroduction};
 use crate::kds::{Answered, Exchanged, NodeMetadata};
 use crate::link::RefusedResource;
+use crate::token_expiry::token_expiry;
 
 /// A zone of Kuma to which resources are sent.
 pub(super) struct KdsZone {
@@ -40,6 +41,8 @@ impl KdsZone {
         context.refuse_second(zone, insight::of_connection).await?;
         let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;
         slot.status.send_modify(|status| status.version = server::limits::short_reason(&about.version.version));
+        let token = credential.token.as_deref().and_then(|token| token_expiry(zone, token));
+        slot.status.send_modify(|status| status.token = token);
         let NodeMetadata { instance, version, config, .. } = about;
         let introduction = ZoneIntroduction { instance, version, config, has_token, protocol: Protocol::Kds };
         let mut subscription = Subscription::open(&context.settings, zone, introduction, Timestamp::now());

@@ -111,7 +111,7 @@ impl GlobalNames<'_> {
     }
 
     fn replace(&self, key: &Key, name: &mut String) {
-        if let Some(resource) = self.state.get(key) {
+        if let Some(resource) = self.state.get(key).filter(|_| key.kind != registry::ZONE) {
             *name = (self.name_at_global)(resource);
         }
     }

@@ -60,6 +60,9 @@ struct Item {
     /// Whether other zones may use its services.
     enabled: bool,
     online: bool,
+    /// It was last connected to a replica that does not answer.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unconfirmed: bool,
     /// When it connected, or when it disconnected if it is not online; absent if it never was.
     #[serde(skip_serializing_if = "Option::is_none")]
     since: Option<String>,
@@ -81,13 +84,13 @@ pub(crate) async fn zone_vitals(call: Call) -> Answer {
         let name = zone.key.name.to_string();
         let insight: Option<&ZoneInsight> = state.spec(&ZoneInsight::key(&name));
         let vitals = zones.remove(&name);
-        // A replica that does not answer may hold its connection.
-        let online = vitals.is_some() || !unknown.is_empty() && insight.is_some_and(ZoneInsight::is_online);
+        let online = vitals.is_some();
+        let unconfirmed = !online && !unknown.is_empty() && insight.is_some_and(ZoneInsight::is_online);
         let last = insight.and_then(ZoneInsight::last_subscription);
         let since =
             last.and_then(|last: &KdsSubscription| if online { last.connect_time } else { last.disconnect_time });
         let enabled = zone.spec::<Zone>().is_none_or(Zone::is_enabled);
-        Item { name, enabled, online, since: since.map(|time| time.0.to_string()), vitals }
+        Item { name, enabled, online, unconfirmed, since: since.map(|time| time.0.to_string()), vitals }
     });
     let items: Vec<_> = items.collect();
     Ok(json::response(&Body { total: items.len(), items, unknown }))

@@ -39,5 +39,5 @@ pub use key::Key;
 pub use meta::{Labels, Meta};
 pub use resource::{Change, Resource, Spec};
 pub use templates::{go_template, mustache};
-pub use unapplied::{Unapplied, UnappliedReason};
+pub use unapplied::{Expiry, Unapplied, UnappliedReason};
 pub use violation::{VIOLATIONS_MAX, Violation, Violations, shortened};

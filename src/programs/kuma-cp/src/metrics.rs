@@ -1,5 +1,6 @@
 //! Metrics of the control plane itself: identity, leadership, number of resources.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,10 +57,24 @@ pub(crate) async fn run(store: Arc<dyn Store>, instance_id: String, stop: Cancel
     }
 }
 
-/// Keeps the gauge `unapplied_resources` up to date. A resource counts once for each reason, however many proxies lack it.
+/// Sets the earliest expiry of each type of credential. A gauge cannot be removed, so a type that is no longer used gets infinity.
+fn set_expiries(api: &api::ApiState, earliest: &mut BTreeMap<&'static str, f64>) {
+    earliest.values_mut().for_each(|seconds| *seconds = f64::INFINITY);
+    for expiry in api.expiry_sources.iter().flat_map(|source| source()) {
+        let seconds = earliest.entry(expiry.credential).or_insert(f64::INFINITY);
+        *seconds = seconds.min(expiry.expires.as_duration().as_secs_f64());
+    }
+    for (credential, seconds) in earliest {
+        gauge!("credential_expiry_timestamp_seconds", "credential" => *credential).set(*seconds);
+    }
+}
+
+/// Updates the expiries and `unapplied_resources`. A resource counts once for each reason, however many proxies lack it.
 pub(crate) async fn count_unapplied(api: Arc<api::ApiState>) {
     const INTERVAL: Duration = Duration::from_secs(5);
+    let mut earliest = BTreeMap::new();
     loop {
+        set_expiries(&api, &mut earliest);
         let api = Arc::clone(&api);
         if let Ok(list) = tokio::task::spawn_blocking(move || api::UnappliedList::of_this_replica(&api)).await {
             for reason in model::UnappliedReason::ALL {

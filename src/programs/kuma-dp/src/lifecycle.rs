@@ -9,9 +9,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::control_plane::StopNotice;
 use crate::envoy::admin::AdminClient;
 use crate::health::readiness::Readiness;
-use crate::stop_notice::StopNotice;
 
 /// The signals that kuma-dp listens to.
 pub(crate) struct Signals {

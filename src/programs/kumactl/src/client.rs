@@ -4,9 +4,10 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
+use failover::{AddressList, ConnectError, Connector, SendError};
 use identity::client_tls::{Trust, client_config};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Method, StatusCode, Url};
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -79,8 +80,8 @@ impl std::error::Error for ApiError {}
 /// A client of one control plane.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
-    http: reqwest::Client,
-    base: Url,
+    connector: Connector,
+    timeout: Duration,
 }
 
 /// A response and its status.
@@ -96,23 +97,27 @@ impl Client {
     /// # Errors
     /// If the URL, the certificates or the headers are invalid.
     pub(crate) fn new(server: &ApiServer, timeout: Duration) -> Result<Self> {
-        let base = Url::parse(&server.url).with_context(|| format!("API Server URL is invalid: {}", server.url))?;
-        let mut builder = reqwest::Client::builder()
-            .no_proxy()
-            .http1_only()
-            .user_agent(user_agent())
-            .default_headers(headers(server)?);
-        if !timeout.is_zero() {
-            builder = builder.timeout(timeout);
-        }
-        builder = builder.tls_backend_preconfigured(tls(server)?);
-        Ok(Self { http: builder.build().context("could not make an HTTP client")?, base })
+        let connector = Connector::new(addresses(&server.url)?, tls(server)?).with_headers(headers(server)?);
+        Ok(Self { connector, timeout })
     }
 
-    /// The URL of a path, which starts with a slash and may have a query.
-    pub(crate) fn url(&self, path: &str) -> Result<Url> {
-        let base = self.base.as_str().trim_end_matches('/');
-        Url::parse(&format!("{base}{path}")).with_context(|| format!("{path:?} is not a path"))
+    async fn request(
+        &self,
+        method: Method,
+        path: &str,
+        build: impl Fn(RequestBuilder) -> RequestBuilder,
+    ) -> Result<Response> {
+        let is_write = method != Method::GET;
+        let timed =
+            |request: RequestBuilder| if self.timeout.is_zero() { request } else { request.timeout(self.timeout) };
+        let sent = self.connector.send(method, path, |request| build(timed(request))).await;
+        sent.map_err(|error| match &error {
+            SendError::Unreachable(all) => anyhow!("{error}. {}", all.cause().remedy("--address", "--ca-cert-file")),
+            SendError::Interrupted { .. } if is_write => {
+                anyhow!("{error}. The change may have been applied: check that before you repeat it")
+            }
+            SendError::Interrupted { .. } => error.into(),
+        })
     }
 
     /// Sends a request with an optional JSON body.
@@ -120,11 +125,12 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached.
     pub(crate) async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Answer> {
-        let mut request = self.http.request(method, self.url(path)?).header("Accept", "application/json");
-        if let Some(body) = body {
-            request = request.header("Content-Type", "application/json").body(body);
-        }
-        let response = request.send().await.map_err(explain)?;
+        let with_body = |request: RequestBuilder| match &body {
+            Some(body) => request.header("Content-Type", "application/json").body(body.clone()),
+            None => request,
+        };
+        let response =
+            self.request(method, path, |request| with_body(request).header("Accept", "application/json")).await?;
         let status = response.status();
         let body = response.text().await.map_err(explain)?;
         Ok(Answer { status, body })
@@ -135,7 +141,7 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached or returns an error.
     pub(crate) async fn download(&self, path: &str) -> Result<reqwest::Response> {
-        let response = self.http.get(self.url(path)?).send().await.map_err(explain)?;
+        let response = self.request(Method::GET, path, |request| request).await?;
         if response.status().as_u16() < 400 {
             return Ok(response);
         }
@@ -149,9 +155,11 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached or returns an error.
     pub(crate) async fn upload(&self, path: &str, body: Vec<u8>) -> Result<String> {
-        let request = self.http.post(self.url(path)?).header("Accept", "application/json").timeout(UPLOAD_TIMEOUT);
-        let request = request.header("Content-Type", "application/octet-stream").body(body);
-        let response = request.send().await.map_err(explain)?;
+        let build = |request: RequestBuilder| {
+            let request = request.header("Accept", "application/json").timeout(UPLOAD_TIMEOUT);
+            request.header("Content-Type", "application/octet-stream").body(body.clone())
+        };
+        let response = self.request(Method::POST, path, build).await?;
         let status = response.status();
         let body = response.text().await.map_err(explain)?;
         Answer { status, body }.success()
@@ -197,12 +205,12 @@ impl Answer {
 
 /// Returns only the innermost cause, because the outer ones say nothing more.
 fn explain(error: reqwest::Error) -> anyhow::Error {
-    let url = error.url().map(ToString::to_string).unwrap_or_default();
-    let mut cause: &dyn std::error::Error = &error;
-    while let Some(inner) = cause.source() {
-        cause = inner;
-    }
-    anyhow!("could not reach the control plane at {url}: {cause}")
+    anyhow!("the response of the control plane is incomplete: {}", ConnectError::of(&error))
+}
+
+/// Parses the URLs of an API server.
+pub(crate) fn addresses(urls: &str) -> Result<AddressList> {
+    urls.parse().with_context(|| format!("API Server URL is invalid: {urls}"))
 }
 
 fn user_agent() -> String {
@@ -227,6 +235,7 @@ fn headers(server: &ApiServer) -> Result<HeaderMap> {
         }
         other => bail!("authentication plugin of type {other:?} not found"),
     }
+    headers.entry("user-agent").or_insert(user_agent().try_into()?);
     Ok(headers)
 }
 
@@ -264,12 +273,5 @@ mod tests {
             "Could not process a resource (Resource is not valid)\n* name: cannot be empty"
         );
         assert_eq!(answer("plain").error().to_string(), "(400): plain");
-    }
-
-    #[test]
-    fn paths_are_joined_to_the_base() {
-        let server = ApiServer { url: "http://cp:1/base/".to_owned(), ..ApiServer::default() };
-        let client = Client::new(&server, Duration::ZERO).unwrap();
-        assert_eq!(client.url("/meshes?size=1").unwrap().as_str(), "http://cp:1/base/meshes?size=1");
     }
 }

@@ -9,6 +9,7 @@ use crate::sources::{read, root, rust_files, shown};
 const LEVELS: &[(&str, &str, u8)] = &[
     ("model", "src/mesh/model", 0),
     ("wire", "src/network/wire", 0),
+    ("failover", "src/network/failover", 0),
     ("server", "src/network/server", 0),
     ("store", "src/mesh/store", 1),
     ("policy", "src/mesh/policy", 1),

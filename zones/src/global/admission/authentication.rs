@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use identity::token::TokenError;
+use actors::Lockout;
+use identity::token::{KeyRing, TokenError};
 use jiff::Timestamp;
 use model::names;
 use server::limits::OpenCalls;
@@ -92,6 +93,26 @@ pub enum ZoneRefused {
     },
 }
 
+impl ZoneRefused {
+    /// The zone and the cause, if the token in `headers` is the cause.
+    pub(crate) fn lockout(&self, state: &State, headers: &MetadataMap) -> Option<(&str, Lockout)> {
+        match self {
+            Self::WithoutToken { zone } => Some((zone, Lockout::Anonymous("it sends no zone token"))),
+            Self::BadToken { zone, cause } => {
+                Some((zone, Lockout::of_token(state, &KeyRing::Zone, token(headers)?, cause)))
+            }
+            Self::TokenOfOther { zone, .. } | Self::OtherScope { zone, .. } => {
+                Some((zone, Lockout::Authentic(self.to_string())))
+            }
+            Self::Nameless
+            | Self::BadName(_)
+            | Self::TooManyCalls { .. }
+            | Self::TooOld { .. }
+            | Self::NameTaken { .. } => None,
+        }
+    }
+}
+
 impl From<ZoneRefused> for Status {
     fn from(refused: ZoneRefused) -> Self {
         let reason = server::limits::short_reason(&refused);
@@ -142,7 +163,7 @@ fn token(headers: &MetadataMap) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use identity::RsaPrivateKey;
-    use identity::token::{KeyRing, SigningKey, ZoneClaims, issue, secret_spec};
+    use identity::token::{SigningKey, ZoneClaims, issue, secret_spec};
     use jiff::SignedDuration;
     use model::{Labels, Spec};
     use store::{MemoryStore, Store, Txn};

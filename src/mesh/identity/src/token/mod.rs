@@ -17,7 +17,8 @@ pub use jwt::JwtError;
 pub use keys::{KeyNotFound, KeyRing, SigningKey, SigningKeyError, latest_signing_key, secret_data, secret_spec};
 pub use member::{JoinGrant, JoinedMember, short_hash};
 pub use validate::{
-    PublicKeyEntry, TokenError, Validator, claimed_mesh, claimed_ring, expiry, key_id, revoked_ids, token_id, validity,
+    PublicKeyEntry, TokenError, Validator, claimed_mesh, claimed_name, claimed_ring, expiry, key_id, revoked_ids,
+    token_id, validity,
 };
 
 #[cfg(test)]

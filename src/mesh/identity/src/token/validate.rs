@@ -54,6 +54,11 @@ pub fn claimed_mesh(token: &str) -> Option<String> {
     Unverified::parse(token).ok().map(|token| token.claimed("Mesh").to_owned())
 }
 
+/// The name in a dataplane token; `None` if it has none. It is not verified.
+pub fn claimed_name(token: &str) -> Option<String> {
+    Some(Unverified::parse(token).ok()?.claimed("Name").to_owned()).filter(|name| !name.is_empty())
+}
+
 /// When a valid token expires; `None` if it never does.
 pub fn expiry(token: &str) -> Option<Timestamp> {
     Unverified::parse(token).ok()?.time("exp")

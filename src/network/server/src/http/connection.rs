@@ -128,14 +128,14 @@ async fn until_drained<C: GracefulConnection>(
 ) -> Result<(), C::Error> {
     let mut connection = pin!(connection);
     // A task is cheaper to poll than two tokens, which take locks.
-    let (drain, stopping) = (drain.clone(), stopping.clone());
+    let (watched, stopping) = (drain.clone(), stopping.clone());
     let drained =
-        AbortOnDropHandle::new(tokio::spawn(async move { stopping.run_until_cancelled(drain.closed()).await }));
+        AbortOnDropHandle::new(tokio::spawn(async move { stopping.run_until_cancelled(watched.closed()).await }));
     tokio::select! {
         ended = connection.as_mut() => return ended,
         _ = drained => connection.as_mut().graceful_shutdown(),
     }
-    connection.await
+    if drain.is_aborted() { Ok(()) } else { connection.await }
 }
 
 /// Answers the requests of a connection.

@@ -10,12 +10,23 @@ use tokio_util::sync::CancellationToken;
 pub struct ConnectionDrain {
     token: CancellationToken,
     has_stream: Arc<AtomicBool>,
+    is_aborted: Arc<AtomicBool>,
 }
 
 impl ConnectionDrain {
     /// Closes the connection: it takes no new requests, and its long-lived streams end.
     pub fn close(&self) {
         self.token.cancel();
+    }
+
+    /// Closes the connection without waiting for its requests.
+    pub(crate) fn abort(&self) {
+        self.is_aborted.store(true, Ordering::Release);
+        self.close();
+    }
+
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.is_aborted.load(Ordering::Acquire)
     }
 
     /// Resolves when the connection must be closed.

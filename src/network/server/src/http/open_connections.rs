@@ -21,6 +21,13 @@ impl OpenConnections {
         streaming.map(ConnectionDrain::close).count()
     }
 
+    /// Closes all connections without waiting for their requests. Returns how many there were.
+    pub fn abort_all(&self) -> usize {
+        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        open.values().for_each(ConnectionDrain::abort);
+        open.len()
+    }
+
     pub(crate) fn enter(&self) -> Entered {
         let (number, drain) = (self.next.fetch_add(1, Ordering::Relaxed), ConnectionDrain::default());
         self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(number, drain.clone());

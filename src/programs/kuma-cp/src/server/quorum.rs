@@ -17,8 +17,10 @@ use tokio::time::{Instant, sleep, timeout};
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The time without a quorum after which connections are closed. An election is much shorter.
 const CLOSE_AFTER: Duration = Duration::from_secs(10);
-/// That time doubles up to this limit, because clients that have no better replica gain nothing.
-const CLOSE_AFTER_MAX: Duration = Duration::from_mins(5);
+/// A client may come back by chance, so this is repeated soon. The pause then triples up to a limit, because clients that have no
+/// better replica gain nothing.
+const REPEAT_AFTER: Duration = Duration::from_secs(3);
+const REPEAT_AFTER_MAX: Duration = Duration::from_mins(5);
 
 /// Whether this replica has lost its quorum. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -38,14 +40,14 @@ impl QuorumWatch {
 
     /// Watches the quorum forever. Proxies and zones whose connection is closed try their next address.
     pub(crate) async fn run(self, store: Arc<dyn Store>, servers: [OpenConnections; 2]) {
-        let (mut since, mut close_after) = (Instant::now(), CLOSE_AFTER);
+        let (mut close_at, mut pause) = (Instant::now() + CLOSE_AFTER, REPEAT_AFTER);
         loop {
             let has_quorum = matches!(timeout(PROBE_INTERVAL, store.caught_up()).await, Ok(Ok(_)));
             let was_lost = self.0.swap(!has_quorum, Ordering::Relaxed);
-            if has_quorum || !was_lost {
-                (since, close_after) = (Instant::now(), CLOSE_AFTER);
-            } else if since.elapsed() >= close_after {
-                (since, close_after) = (Instant::now(), CLOSE_AFTER_MAX.min(close_after * 2));
+            if has_quorum {
+                (close_at, pause) = (Instant::now() + CLOSE_AFTER, REPEAT_AFTER);
+            } else if was_lost && Instant::now() >= close_at {
+                (close_at, pause) = (Instant::now() + pause, REPEAT_AFTER_MAX.min(pause * 3));
                 if let closed @ 1.. = servers.iter().map(OpenConnections::abort_all).sum::<usize>() {
                     tracing::warn!(
                         closed,

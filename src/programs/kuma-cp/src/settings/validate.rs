@@ -123,8 +123,11 @@ fn zone(tree: &SettingsTree) -> Faults {
     } else if !messages.is_empty() {
         faults.push(format!("Zone name {name:?} has to be a valid RFC1035 DNS label: {}", messages.join("; ")));
     }
-    let address = tree.text("multizone.zone.globalAddress");
-    if !address.is_empty() {
+    let addresses = tree.text("multizone.zone.globalAddress");
+    if let Err(error @ failover::AddressListError::MixedSchemes) = addresses.parse::<failover::AddressList>() {
+        faults.push(format!("zone GlobalAddress: {error}"));
+    }
+    for address in addresses.split(',').map(str::trim).filter(|_| !addresses.is_empty()) {
         let is_complete = address.parse::<Uri>().is_ok_and(|uri| uri.host().is_some() && uri.port().is_some());
         match address.split_once("://") {
             Some(("grpc" | "grpcs", _)) if is_complete => {}

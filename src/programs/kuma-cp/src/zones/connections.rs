@@ -92,6 +92,7 @@ fn vitals(status: ZoneStatus, at_global: impl Fn(RefusedResource) -> RefusedReso
         behind,
         refused_by_zone,
         refused_by_global,
+        token: _,
     } = status;
     // A zone of Kuma does not tell them.
     let tells = replicas > 0;

@@ -4,11 +4,13 @@
 use model::envoy::quotes::without_credentials;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 
+use super::stream_log::StreamLog;
+
 /// The rest of a longer line is dropped, in bytes. By itself it could be the rest of a key.
 const LINE_LEN_MAX: u64 = 4 << 20;
 
 /// Copies lines until `log` ends. Errors of `out` are ignored, because Envoy would wait if its log were not read.
-pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin) {
+pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin, mut streams: StreamLog) {
     let (mut log, mut is_line_start) = (BufReader::new(log), true);
     let mut lines = Vec::new();
     loop {
@@ -17,8 +19,11 @@ pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrit
         if std::mem::replace(&mut is_line_start, line.ends_with(b"\n")) && !has_ended {
             // Envoy escapes the line breaks of a key.
             let line = String::from_utf8_lossy(line.strip_suffix(b"\n").unwrap_or(&line));
-            lines.extend_from_slice(without_credentials(&line).as_bytes());
-            lines.push(b'\n');
+            let line = without_credentials(&line);
+            if streams.read(&line) {
+                lines.extend_from_slice(line.as_bytes());
+                lines.push(b'\n');
+            }
         }
         // Lines that were read together are written together.
         if !log.buffer().contains(&b'\n') {
@@ -37,7 +42,7 @@ mod tests {
 
     async fn passed_on(log: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
-        pass_on(log, &mut out).await;
+        pass_on(log, &mut out, StreamLog::default()).await;
         out
     }
 

@@ -14,6 +14,7 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::stream_log::StreamLog;
 use super::{environment, log};
 
 /// How long Envoy may take to stop before it is killed.
@@ -65,7 +66,7 @@ impl Invocation {
     ///
     /// # Errors
     /// When it cannot be started.
-    pub(crate) fn spawn(&self) -> Result<EnvoyProcess> {
+    pub(crate) fn spawn(&self, streams: StreamLog) -> Result<EnvoyProcess> {
         let myself = std::env::current_exe().context("could not find my own executable")?;
         let mut child = Command::new(myself)
             .arg("exec-envoy")
@@ -81,7 +82,7 @@ impl Invocation {
             .spawn()
             .with_context(|| format!("could not start {}", self.binary.display()))?;
         let stderr = child.stderr.take().context("could not read the log of Envoy")?;
-        Ok(EnvoyProcess { child, log: tokio::spawn(log::pass_on(stderr, tokio::io::stderr())) })
+        Ok(EnvoyProcess { child, log: tokio::spawn(log::pass_on(stderr, tokio::io::stderr(), streams)) })
     }
 }
 

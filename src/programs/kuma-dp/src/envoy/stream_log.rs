@@ -1,5 +1,6 @@
 //! The warnings of Envoy about its streams to the control plane. Only its log says why a stream was closed.
 
+use percent_encoding::percent_decode_str;
 use tokio::sync::watch;
 
 use crate::log::RepeatFilter;
@@ -40,7 +41,8 @@ impl StreamLog {
 fn parse(line: &str) -> Option<StreamClosed> {
     let (_, rest) = line.split_once("AggregatedResources gRPC config stream ")?;
     let (code, message) = rest.split_once(": ")?.1.split_once(", ")?;
-    let message = message.split(" (previously ").next()?.to_owned();
+    let message = message.split(" (previously ").next()?.trim_end_matches("{via_upstream}");
+    let message = percent_decode_str(message).decode_utf8_lossy().replace(char::is_control, " ");
     Some(StreamClosed { is_refusal: REFUSAL_CODES.contains(&code), message })
 }
 
@@ -52,7 +54,7 @@ mod tests {
     fn each_closed_stream_is_reported_and_logged_once() {
         let mut log = StreamLog::default();
         for (end, is_logged, is_refusal, message) in [
-            (": 2, failed: a, b", true, true, "failed: a, b"),
+            (": 2, failed:%20a, b{via_upstream}", true, true, "failed: a, b"),
             (" since 5s ago: 14, reset", true, false, "reset"),
             (" since 10s ago: 14, reset", false, false, "reset"),
             (": 2, no (previously 14, reset since 9s ago)", true, true, "no"),

@@ -11,6 +11,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Response, StatusCode};
 use axum::routing::any;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -33,6 +34,8 @@ pub(crate) struct Readiness {
     waits_for_dns: AtomicBool,
     /// Set when Envoy's admin interface is on a Unix socket and can be asked.
     envoy: Option<AdminClient>,
+    /// Why Envoy has no stream to the control plane.
+    outage: watch::Sender<Option<String>>,
 }
 
 impl Readiness {
@@ -50,6 +53,7 @@ impl Readiness {
             terminating: AtomicBool::new(false),
             waits_for_dns: AtomicBool::new(dns_enabled),
             envoy,
+            outage: watch::Sender::default(),
         })
     }
 
@@ -63,7 +67,22 @@ impl Readiness {
         self.waits_for_dns.store(false, Ordering::Release);
     }
 
+    /// Sets why the proxy gets no changes. Its status stays, because its traffic still works.
+    pub(crate) fn set_outage(&self, why: Option<String>) {
+        self.outage.send_replace(why);
+    }
+
+    /// The state, and in a second line the cause of an outage.
     async fn answer(&self) -> Response<Body> {
+        let response = self.state().await;
+        let Some(why) = self.outage.borrow().clone() else { return response };
+        let (mut parts, body) = response.into_parts();
+        let state = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
+        parts.headers.remove("content-length");
+        Response::from_parts(parts, format!("{}\n{why}\n", String::from_utf8_lossy(&state).trim_end()).into())
+    }
+
+    async fn state(&self) -> Response<Body> {
         if self.terminating.load(Ordering::Acquire) {
             return own(StatusCode::SERVICE_UNAVAILABLE, "TERMINATING");
         }

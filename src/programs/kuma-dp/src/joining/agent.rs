@@ -46,13 +46,17 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
         // Envoy's start alone would fill several screens.
         flags.envoy_log_level.get_or_insert("warn".to_owned());
     }
-    let state = &state;
+    let (state, in_use) = (&state, &membership.addresses);
     let load = || async move {
         let log = |error: &anyhow::Error| tracing::error!(error = format!("{error:#}"), "could not renew the token");
         state.membership().inspect_err(log).ok().flatten()
     };
-    let save =
-        |renewed: Membership| async move { state.save_membership(&renewed).map_err(|error| format!("{error:#}")) };
+    let save = |renewed: Membership| async move {
+        if renewed.addresses.iter().any(|address| !in_use.contains(address)) {
+            tracing::warn!(addresses = ?renewed.addresses, "the control plane has new replicas: restart the proxy to use them");
+        }
+        state.save_membership(&renewed).map_err(|error| format!("{error:#}"))
+    };
     tokio::select! {
         ended = Box::pin(crate::run::run(flags, log_level)) => ended,
         () = join::keep_renewed(load, save) => anyhow::bail!("the renewal of the token has ended"),

@@ -41,7 +41,8 @@ pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: D
         wait(state, proxy, timeout).await.with_context(|| format!("the proxy is not ready after {timeout:?}"))?;
     let remark = if proxy.address.is_loopback() { " (other machines cannot reach it)" } else { "" };
     line("Address", &format!("{}{remark}", proxy.address));
-    line("Control plane", if proxy.has_replica() { "served by the replica on this machine" } else { "connected" });
+    let by_replica = "the replica on this machine; `kumactl inspect dataplanes` shows whether that is online";
+    line("Control plane", if proxy.has_replica() { by_replica } else { "connected" });
     let mut limits = Vec::from_iter(envoy.outage);
     if let Some((host, port)) = proxy.advertised() {
         line(

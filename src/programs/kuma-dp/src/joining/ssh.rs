@@ -29,10 +29,12 @@ fn entries(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
     read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
-/// Only processes of root count: any user can name a process `sshd`.
+/// Only processes of root count, by their executable: any user can start `sudo` under the name `sshd`.
 fn is_server(process: &Path) -> bool {
-    let status = read_to_string(process.join("status")).unwrap_or_default();
-    ["Name:\tsshd", "Name:\tdropbear"].iter().any(|name| status.starts_with(name)) && status.contains("\nUid:\t0\t")
+    let executable = process.join("exe").read_link().unwrap_or_default();
+    let name = executable.file_name().unwrap_or_default().to_string_lossy();
+    (name.starts_with("sshd") || name.starts_with("dropbear"))
+        && read_to_string(process.join("status")).is_ok_and(|status| status.contains("\nUid:\t0\t"))
 }
 
 /// The ports in the text of an `sshd_config`.

@@ -41,7 +41,7 @@ pub(crate) struct AddFlags {
     /// reference name for the Control Plane
     #[arg(long)]
     pub(crate) name: String,
-    /// URL of the Control Plane API Server
+    /// URL of the Control Plane API Server; separate those of several replicas by commas
     #[arg(long)]
     pub(crate) address: String,
     /// overwrite existing Control Plane with the same reference name

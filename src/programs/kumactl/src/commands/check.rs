@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::client::{ApiError, Client};
-use crate::commands::unapplied::{SETTLE_TIME, list, summary};
+use crate::commands::unapplied::{SETTLE_TIME, list, split_connections, summary};
 use crate::commands::wait::{lines, offline_meshes, unheard};
 use crate::config::ApiServer;
 use crate::version::VERSION;
@@ -70,6 +70,8 @@ const CHECKS: &[fn(&Facts) -> Option<Finding>] = &[
     proxies_without_token,
     volatile_store,
     resource_warnings,
+    connection_warnings,
+    connections,
     coverage,
     unchecked_zones,
     proxies,
@@ -152,7 +154,7 @@ fn is_remote(url: &str) -> bool {
 
 fn encryption(facts: &Facts) -> Option<Finding> {
     let ApiServer { url, auth_type, .. } = &facts.server;
-    if auth_type.is_empty() || !url.starts_with("http:") || !is_remote(url) {
+    if auth_type.is_empty() || !url.starts_with("http:") || !url.split(',').any(is_remote) {
         return None;
     }
     warning("your token is sent without encryption", "use the HTTPS address of the control plane (port 5682)")
@@ -267,17 +269,32 @@ fn proxies(facts: &Facts) -> Option<Finding> {
 
 fn unapplied(facts: &Facts) -> Option<Finding> {
     let report = facts.unapplied.as_ref()?.as_ref().ok()?;
-    match list(report, "items") {
+    let (of_connections, items) = split_connections(list(report, "items"));
+    match &items[..] {
+        [] if !of_connections.is_empty() => None,
         [] => list(report, "unknown").is_empty().then(|| Finding::Fine("all resources are applied".to_owned())),
         items => Some(Finding::Error { what: format!("not applied:\n{}", summary(items)), remedy: DETAILS }),
     }
 }
 
 fn resource_warnings(facts: &Facts) -> Option<Finding> {
-    match list(facts.unapplied.as_ref()?.as_ref().ok()?, "warnings") {
+    match &split_connections(list(facts.unapplied.as_ref()?.as_ref().ok()?, "warnings")).1[..] {
         [] => None,
         items => warning(format!("check that this is intended:\n{}", summary(items)), DETAILS),
     }
+}
+
+fn connections(facts: &Facts) -> Option<Finding> {
+    Some(Finding::Error { what: connection_items(facts, "items")?, remedy: DETAILS })
+}
+
+fn connection_warnings(facts: &Facts) -> Option<Finding> {
+    warning(connection_items(facts, "warnings")?, DETAILS)
+}
+
+fn connection_items(facts: &Facts, field: &str) -> Option<String> {
+    let (items, _) = split_connections(list(facts.unapplied.as_ref()?.as_ref().ok()?, field));
+    (!items.is_empty()).then(|| format!("connections and credentials:\n{}", summary(&items)))
 }
 
 const DETAILS: &str = "/faults of the API has the whole list, and docs/incidents.md a remedy for each reason";

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use model::UnappliedReason;
 use serde_json::Value;
 
 /// How long an error must last before a command fails. A new service, for example, gets its address a moment after the write.
@@ -14,6 +15,13 @@ const LINES_MAX: usize = 20;
 /// The array in a field; empty if there is none.
 pub(super) fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
     value[field].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Splits items into those about connections and credentials, and those about resources.
+pub(super) fn split_connections(items: &[Value]) -> (Vec<Value>, Vec<Value>) {
+    use UnappliedReason::{ClientRefused, CredentialExpired, CredentialExpiring, LockedOut, ZoneDisconnected};
+    let reasons = [ClientRefused, CredentialExpired, CredentialExpiring, LockedOut, ZoneDisconnected];
+    items.iter().cloned().partition(|item| reasons.iter().any(|reason| item["reason"] == reason.name()))
 }
 
 /// One line for each resource and reason, with the first message and proxy.

@@ -206,7 +206,7 @@ fn text<'a>(value: &'a Value, field: &str) -> &'a str {
 async fn queries_of(file: &str, client: &Client) -> Result<Vec<String>> {
     let mut queries = Vec::new();
     for key in crate::manifests::stored_keys(file, client).await? {
-        let mut url = client.url("/")?;
+        let mut url = reqwest::Url::parse("query:")?;
         url.query_pairs_mut().extend_pairs([("type", key.kind.name), ("mesh", &*key.mesh), ("name", &*key.name)]);
         queries.extend(url.query().map(str::to_owned));
     }

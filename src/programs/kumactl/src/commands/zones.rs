@@ -34,13 +34,18 @@ impl ZoneStates {
     /// Whether a zone is connected, and since when.
     pub(crate) fn connection(&self, zone: &str, now: Timestamp) -> [String; 2] {
         let state = self.of(zone);
-        [self.status(zone), ago(time(state.get("since")), now)]
+        let since = if state["unconfirmed"] == true { "-".to_owned() } else { ago(time(state.get("since")), now) };
+        [self.status(zone), since]
     }
 
     /// Whether a zone is connected, and whether others may use its services.
     pub(crate) fn status(&self, zone: &str) -> String {
         let zone = self.of(zone);
-        let connection = if zone["online"] == true { "Online" } else { "Offline" };
+        let connection = match (zone["online"] == true, zone["unconfirmed"] == true) {
+            (true, _) => "Online",
+            (false, true) => "Unknown",
+            (false, false) => "Offline",
+        };
         if zone["enabled"] == false { format!("{connection}, disabled") } else { connection.to_owned() }
     }
 

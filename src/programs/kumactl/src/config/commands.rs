@@ -98,7 +98,7 @@ async fn add(file: &mut ConfigFile, flags: AddFlags, timeout: Duration) -> Resul
 
 /// The control plane described by the flags.
 fn described(flags: &AddFlags) -> Result<ControlPlane> {
-    reqwest::Url::parse(&flags.address).with_context(|| format!("API Server URL is invalid: {}", flags.address))?;
+    crate::client::addresses(&flags.address)?;
     if flags.client_cert_file.is_empty() != flags.client_key_file.is_empty() {
         bail!("Both --client-cert-file and --client-key-file needs to be specified");
     }

@@ -1,0 +1,84 @@
+//! Explains why a dataplane token is refused. The errors of streams have Kuma's texts, which often do not.
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use identity::token::{KeyRing, claimed_mesh, claimed_name};
+use model::registry::{DATAPLANE, MESH};
+use model::{Key, Timestamp};
+
+use super::lockouts::Lockout;
+use crate::admission::{AdmissionError, Authentication, PresentedToken, RegistrationError, admit_reporter};
+use crate::context::SharedContext;
+use crate::proxy_id::ProxyId;
+
+/// The answer to a `kuma-dp` that presents its current token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TokenCheck {
+    /// The proxy can connect with it, and its expiry was recorded; or proxies need no dataplane token.
+    Accepted,
+    /// It is valid, but the proxy is not connected to this replica.
+    NotConnected,
+    /// Why the proxy cannot connect with it.
+    Refused(String),
+}
+
+pub(crate) fn check_token(shared: &SharedContext, headers: &HeaderMap, id: &ProxyId) -> TokenCheck {
+    let Authentication::Token { .. } = shared.settings.authentication else { return TokenCheck::Accepted };
+    let token = match PresentedToken::of(headers, Timestamp::now()) {
+        Ok(token) => token,
+        Err(error) => return TokenCheck::Refused(error.to_string()),
+    };
+    if let Some(lockout) = token_fault(shared, &token, id) {
+        return TokenCheck::Refused(lockout.to_string());
+    }
+    if !shared.token_lifetimes.is_connected(id) {
+        return TokenCheck::NotConnected;
+    }
+    if let Err(error) = admit_reporter(shared, Arc::clone(&token), id) {
+        return TokenCheck::Refused(error.to_string());
+    }
+    shared.token_lifetimes.renew(id, &token.text);
+    TokenCheck::Accepted
+}
+
+/// Records a refused stream, unless the next attempt may succeed by itself. The tokens of Pods are left to Kubernetes.
+pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, node: &str, error: &AdmissionError) {
+    let is_transient = matches!(
+        error,
+        AdmissionError::Closed
+            | AdmissionError::Duplicate
+            | AdmissionError::Registration(RegistrationError::Contended | RegistrationError::Store(_))
+    );
+    let has_token = matches!(shared.settings.authentication, Authentication::Token { .. });
+    if has_token
+        && !is_transient
+        && let Ok(id) = ProxyId::parse(node)
+    {
+        let lockout = token_fault(shared, token, &id).unwrap_or_else(|| Lockout::Authentic(error.to_string()));
+        shared.lockouts.record(&shared.store.snapshot(), id.dataplane(), &lockout);
+    }
+}
+
+/// Records a stream whose token is invalid and whose first request was not read. In a large mesh that request exceeds the limit
+/// for anonymous clients, so only the token can name the proxy.
+pub(crate) fn record_unread_refusal(shared: &SharedContext, token: &PresentedToken) {
+    let (Some(mesh), state) = (claimed_mesh(&token.text), shared.store.snapshot()) else { return };
+    let Err(error) = token.claims(&shared.settings, &state, &mesh) else { return };
+    let key =
+        claimed_name(&token.text).map_or_else(|| Key::global(MESH, &mesh), |name| Key::new(DATAPLANE, &mesh, &name));
+    shared.lockouts.record(&state, key, &Lockout::of_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error));
+}
+
+/// What is wrong with the token, whatever the Dataplane contains.
+fn token_fault(shared: &SharedContext, token: &PresentedToken, id: &ProxyId) -> Option<Lockout> {
+    let state = shared.store.snapshot();
+    let mesh = claimed_mesh(&token.text).filter(|mesh| !mesh.is_empty()).unwrap_or_else(|| id.mesh.to_string());
+    let claims = match token.claims(&shared.settings, &state, &mesh) {
+        Ok(claims) => claims?,
+        Err(error) => return Some(Lockout::of_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error)),
+    };
+    let mut bound = [("mesh", &*claims.mesh, &*id.mesh), ("Dataplane", &*claims.name, &*id.name)].into_iter();
+    let (what, allowed, actual) = bound.find(|(_, allowed, actual)| !allowed.is_empty() && allowed != actual)?;
+    Some(Lockout::Authentic(format!("the token is for the {what} {allowed:?}, not for {actual:?}")))
+}

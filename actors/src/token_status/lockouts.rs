@@ -1,0 +1,142 @@
+//! The proxies or zones that this replica refuses.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use identity::token::{JwtError, KeyRing, TokenError, expiry, secret_data, token_id};
+use model::registry::MESH;
+use model::{Key, Timestamp, Unapplied, UnappliedReason};
+use server::limits::short_reason;
+use store::State;
+use tokio::time::Instant;
+
+/// A client that has not tried for this long has stopped. Envoy and Kuma's zones wait at most a minute.
+const FORGET_AFTER: Duration = Duration::from_secs(70);
+/// Clients choose their names, so each severity has this many entries. Further refusals are only logged.
+const ENTRIES_MAX: usize = 500;
+/// No resource has a longer name.
+const NAME_LEN_MAX: usize = 253;
+
+/// Why a client is refused, and how much it has proved.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Lockout {
+    /// This control plane has signed its token.
+    #[error("{0}")]
+    Authentic(String),
+    /// The same, but the operator may want it to stay out.
+    #[error("the token is revoked")]
+    Revoked,
+    /// It could be anybody, so nothing that it has sent is quoted.
+    #[error("{0}")]
+    Anonymous(&'static str),
+}
+
+impl Lockout {
+    /// Says in plain words why this token is invalid.
+    pub fn of_token(state: &State, ring: &KeyRing, token: &str, error: &TokenError) -> Self {
+        let is_revoked = || ring.has_revoked(&token_id(token), &|key| secret_data(state.get(key)?));
+        match error {
+            TokenError::Revoked => Self::Revoked,
+            // Validation stops at the expiry.
+            TokenError::Unacceptable { cause: JwtError::Expired, .. } if is_revoked() => Self::Revoked,
+            TokenError::Unacceptable { cause: JwtError::Expired, .. } => {
+                Self::Authentic(format!("the token expired at {:.0}", expiry(token).unwrap_or_default()))
+            }
+            TokenError::NotYetValid(_) => Self::Authentic(
+                "the token is not valid yet: the clock of the control plane, or of the token's issuer, is wrong"
+                    .to_owned(),
+            ),
+            TokenError::Key(_) => Self::Anonymous("the control plane cannot read the signing key of the token"),
+            TokenError::Unacceptable { cause: JwtError::Malformed(_), .. } => {
+                Self::Anonymous("the token is missing or damaged")
+            }
+            TokenError::Unacceptable { .. } | TokenError::KeyNotFound(_) => Self::Anonymous(
+                "the token is of another type or from another control plane, or its signing key was deleted",
+            ),
+        }
+    }
+}
+
+/// Recent refusals, by Dataplane or Zone.
+#[derive(Debug, Default)]
+pub struct Lockouts(Mutex<Entries>);
+
+type Entries = BTreeMap<UnappliedReason, BTreeMap<Key, Entry>>;
+
+#[derive(Debug)]
+struct Entry {
+    since: Timestamp,
+    last_attempt: Instant,
+    cause: String,
+}
+
+impl Lockouts {
+    /// Records a refusal. An anonymous client causes at most a warning, about a resource that exists. So does a revoked token
+    /// once its resource is deleted.
+    pub fn record(&self, state: &State, key: Key, lockout: &Lockout) {
+        let mesh = Key::global(MESH, &key.mesh);
+        let (reason, key) = match (lockout, state.get(&key).is_some()) {
+            _ if key.name.len().max(key.mesh.len()) > NAME_LEN_MAX => return,
+            (Lockout::Revoked, _) if key.kind == MESH => (UnappliedReason::ClientRefused, key),
+            (Lockout::Authentic(_), _) | (Lockout::Revoked, true) => (UnappliedReason::LockedOut, key),
+            (Lockout::Revoked, false) | (Lockout::Anonymous(_), true) => (UnappliedReason::ClientRefused, key),
+            (Lockout::Anonymous(_), false) if state.get(&mesh).is_some() => (UnappliedReason::ClientRefused, mesh),
+            (Lockout::Anonymous(_), false) => return,
+        };
+        let mut all = self.entries();
+        let entries = all.entry(reason).or_default();
+        let since = entries.get(&key).map(|entry| entry.since);
+        if since.is_some() || entries.len() < ENTRIES_MAX {
+            let since = since.unwrap_or_else(Timestamp::now);
+            entries.insert(key, Entry { since, last_attempt: Instant::now(), cause: short_reason(lockout) });
+        }
+    }
+
+    /// The clients that still try and are not online at any replica. The others are forgotten.
+    pub fn report(&self, is_online: impl Fn(&Key) -> bool) -> Vec<Unapplied> {
+        let mut items = Vec::new();
+        for (reason, entries) in &mut *self.entries() {
+            entries.retain(|key, entry| entry.last_attempt.elapsed() < FORGET_AFTER && !is_online(key));
+            items.extend(entries.iter().map(|(key, Entry { since, cause, .. })| {
+                let who = if key.kind == MESH { "a proxy of this mesh is " } else { "" };
+                Unapplied::new(key, *reason, format!("{who}refused since {since:.0}: {cause}"))
+            }));
+        }
+        items
+    }
+
+    fn entries(&self) -> MutexGuard<'_, Entries> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::registry::DATAPLANE;
+    use model::{Labels, Spec};
+    use store::Txn;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_authentic_token_causes_an_error_and_all_entries_are_bounded() {
+        let (lockouts, mut state) = (Lockouts::default(), State::new());
+        let mesh = Txn::new().put(Key::global(MESH, "m"), Labels::new(), Spec::of(serde_json::json!({})).unwrap());
+        state.apply(&mesh, Timestamp::default(), 1).unwrap();
+        for (mesh, lockout, errors, warnings) in [
+            ("unknown", Lockout::Anonymous("no"), 0, 0),
+            ("m", Lockout::Anonymous("no"), 0, 1),
+            ("m", Lockout::Revoked, 0, ENTRIES_MAX),
+            ("m", Lockout::Authentic("no".to_owned()), ENTRIES_MAX, ENTRIES_MAX),
+        ] {
+            (0..2000).for_each(|n| lockouts.record(&state, Key::new(DATAPLANE, mesh, &n.to_string()), &lockout));
+            let items = lockouts.report(|_| false);
+            let count = |is_warning| items.iter().filter(|item| item.reason.is_warning() == is_warning).count();
+            assert_eq!((count(false), count(true)), (errors, warnings), "{lockout:?}");
+        }
+        assert_eq!(lockouts.report(|key| key.kind == DATAPLANE).len(), 1);
+        tokio::time::advance(FORGET_AFTER).await;
+        assert_eq!(lockouts.report(|_| false), []);
+    }
+}
