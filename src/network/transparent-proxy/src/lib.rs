@@ -69,7 +69,7 @@ pub struct TproxySettings {
     #[serde(deserialize_with = "parsed", skip_serializing_if = "is_false")]
     pub trust_conntrack: bool,
     /// Keep connections to excluded inbound ports that began before conntrack was active, such as an SSH session. Set by
-    /// the programs that install rules on a running machine.
+    /// `kuma-dp join`.
     #[serde(skip)]
     pub keep_excluded_sessions: bool,
     /// Log lines of iptables.

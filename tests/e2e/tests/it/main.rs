@@ -9,6 +9,7 @@ mod grpc_health;
 mod hostile_peers;
 mod kumactl;
 mod large_mesh;
+mod machines;
 mod mesh_wide_policies;
 mod nack;
 mod observe;

@@ -9,11 +9,10 @@ use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 const SERVER: &str = "--service-port 8081 --protocol http";
 const TOKEN_FILE: &str = "lib/kuma-dp/credentials/token";
 
-/// A server that looks like SSH: its process is called `sshd`, and it keeps its connections. It echoes on port 2222, and
+/// A server that looks like SSH: its program is called `sshd`, and it keeps its connections. It echoes on port 2222, and
 /// speaks first on port 2223 when the file `speak` appears.
 const SSH_SERVER: &str = r#"
 import os, socket, threading, time
-open("/proc/self/comm", "w").write("sshd")
 def session(connection, port):
     while port == 2223 and not os.path.exists("speak"): time.sleep(0.1)
     connection.send(b"hello\n" if port == 2223 else connection.recv(99))
@@ -109,7 +108,10 @@ fn bad_input_is_explained_and_does_not_use_up_the_token() {
     }
     assert_refused(&vm, &command[..command.len() - 9], "incomplete");
     if vm.run("command -v faketime").code == 0 {
-        assert_refused(&vm, &format!("faketime --exclude-monotonic -f -2d {command}"), "the clock of this machine");
+        // Envoy hangs under faketime.
+        vm.sh(r#"printf '#!/bin/sh\nLD_PRELOAD= exec envoy "$@"' >bin/plain-envoy; chmod +x bin/plain-envoy"#);
+        let late = format!("faketime --exclude-monotonic -f -2d {command} --binary-path plain-envoy");
+        assert_refused(&vm, &late, "the clock of this machine");
     } else {
         test_support::skip("needs faketime");
     }
@@ -175,7 +177,8 @@ fn transparent_proxying_keeps_ssh_and_is_removed_by_leave() {
     join(&other, &token(&cp, "--workload orders"), &format!("{SERVER} --outbound 20001=web:8081"));
     vm.serve("0.0.0.0:8081");
     vm.write("sshd.py", SSH_SERVER);
-    vm.start("sshd", "python3 sshd.py");
+    vm.sh("cp $(command -v python3) bin/sshd");
+    vm.start("sshd", "sshd sshd.py");
     until("the SSH server listens", || vm.sh("ss -ltn").matches(":222").count() == 2);
     cp.write("ssh.sh", SSH_CLIENT);
     cp.start("ssh", "bash -e ssh.sh");

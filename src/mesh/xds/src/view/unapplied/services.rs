@@ -11,8 +11,9 @@ use model::kinds::destination::HostnameGeneratorStatus;
 use model::kinds::mesh_external_service::MeshExternalServiceStatus;
 use model::kinds::mesh_identity::{MeshIdentity, ProviderType};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
-use model::kinds::mesh_service::MeshServiceStatus;
+use model::kinds::mesh_service::{GENERATOR, MeshService, MeshServiceStatus};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
+use model::labels::MANAGED_BY;
 use model::spiffe::SpiffeId;
 use model::{Resource, Unapplied, sni};
 
@@ -25,6 +26,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     for service in view.destinations() {
         found.extend(missing_hostname(view, service));
         found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
+        found.extend(instance_with_other_ports(view, service));
         found.extend(offline_endpoints(view, service));
         let mut report = |reason, message: &str| found.push(Unapplied::new(&service.key, reason, message));
         // A headless service has the address of its Pod, while that runs.
@@ -60,6 +62,24 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
             Details::MultiZone(_) | Details::Service { .. } => {}
         }
     }
+}
+
+/// A generated service has the ports of only one of its instances.
+fn instance_with_other_ports(view: &MeshView, service: &Destination) -> Option<Unapplied> {
+    let Details::Service { selector, .. } = &service.details else { return None };
+    let resource =
+        view.resources.get(&service.key).filter(|it| service.is_local && it.label(MANAGED_BY) == Some(GENERATOR))?;
+    let ports: Vec<_> = resource.spec::<MeshService>()?.ports.iter().map(|port| i64::from(port.port)).collect();
+    let instance = view.selected_dataplanes(selector).into_iter().find(|instance| {
+        let inbounds = instance.spec.inbounds();
+        !inbounds.is_empty() && !inbounds.iter().any(|inbound| ports.contains(&inbound.port.into()))
+    })?;
+    let message = format!(
+        "the instance {:?} gets no calls, because it has none of the ports {ports:?}; give all instances of a workload \
+         the same inbound port (--port of kuma-dp join)",
+        instance.name()
+    );
+    Some(Unapplied::new(&service.key, NoMatch, message))
 }
 
 fn offline_endpoints(view: &MeshView, service: &Destination) -> Option<Unapplied> {
