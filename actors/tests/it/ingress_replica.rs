@@ -11,7 +11,7 @@ use model::labels::LISTENER_ZONE_INGRESS;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_HEALTH_CHECK, MESH_PROXY_PATCH, SECRET};
 use model::{Key, UnappliedReason};
 use serde_json::{Value, json};
-use store::Store;
+use store::{Atomicity, MemoryStore, Store};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
@@ -217,4 +217,52 @@ async fn a_replica_reports_only_on_its_own_proxy_and_on_what_it_was_sent() {
     let state = world.store.snapshot();
     let written = state.since(before).unwrap().flat_map(|batch| &batch.changes);
     assert!(written.filter(|change| !change.key.mesh.is_empty()).all(|change| &*change.key.name == "edge"));
+}
+
+/// A store without a quorum. Its atomicity says whether it stands for Raft or for Kubernetes.
+struct Unconfirmed(Arc<MemoryStore>, Atomicity);
+
+#[async_trait::async_trait]
+impl Store for Unconfirmed {
+    fn snapshot(&self) -> store::Snapshot {
+        self.0.snapshot()
+    }
+
+    async fn consistent(&self) -> Result<store::Snapshot, store::ReadError> {
+        Err(store::ReadError::NoLeader { waited_ms: 0 })
+    }
+
+    async fn commit(&self, txn: store::Txn) -> Result<store::Committed, store::CommitError> {
+        self.0.commit(txn).await
+    }
+
+    fn watch(&self, from: Option<store::Revision>, filter: store::KindFilter) -> store::Watch {
+        self.0.watch(from, filter)
+    }
+
+    fn leadership(&self) -> tokio::sync::watch::Receiver<store::Leadership> {
+        self.0.leadership()
+    }
+
+    fn atomicity(&self) -> Atomicity {
+        self.1
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_group_with_a_quorum_feeds_replicas() {
+    let world_with = async |atomicity| {
+        let store = Arc::new(MemoryStore::new());
+        let control_plane =
+            ControlPlane::start(Arc::new(Unconfirmed(Arc::clone(&store), atomicity)), settings()).unwrap();
+        let world = World::serve(store, control_plane).await;
+        put_ingress(&world, json!({})).await;
+        world
+    };
+    let cut_off = world_with(Atomicity::Transaction).await;
+    assert_eq!(Hostile::open(&cut_off, "edge", "").await.next().await.unwrap_err().code(), Code::Unavailable);
+    let (kubernetes, dir) = (world_with(Atomicity::Resource).await, tempfile::tempdir().unwrap());
+    let (_envoy, task) = start(&dir.path().join("log"), Some(kubernetes.channel().await)).await;
+    let error = tokio::time::timeout(TIMEOUT, task).await.unwrap().unwrap();
+    assert!(error.to_string().contains("has no Raft group"), "{error}");
 }

@@ -12,6 +12,7 @@ use envoy_types::pb::envoy::service::discovery::v3::{DeltaDiscoveryRequest, Delt
 use envoy_types::pb::google::protobuf::value::Kind as ValueKind;
 use envoy_types::pb::google::protobuf::{Struct, Value};
 use envoy_types::pb::google::rpc;
+use model::kinds::dataplane::Presence;
 use model::registry::{self, DATAPLANE, MESH, MESH_SERVICE};
 use model::{Key, Kind, Labels};
 use prost::Message;
@@ -59,7 +60,7 @@ impl World {
         Self::serve(store, control_plane).await
     }
 
-    async fn serve(store: Arc<MemoryStore>, control_plane: ControlPlane) -> Self {
+    pub(crate) async fn serve(store: Arc<MemoryStore>, control_plane: ControlPlane) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let server = Server::builder().add_service(control_plane.ads()).add_optional_service(control_plane.health());
@@ -149,6 +150,14 @@ impl World {
         tokio::time::timeout(TIMEOUT, satisfied).await.expect("the store does not get there");
     }
 
+    /// Waits until all that follows from the start of a proxy is written.
+    pub(crate) async fn until_serving(&self, name: &str) {
+        let key = Key::new(DATAPLANE, "default", name);
+        let has_insight = |state: &store::State| state.get(&Key::new(INSIGHT, "default", name)).is_some();
+        self.until_stored(|state| has_insight(state) && Presence::of(state.get(&key).unwrap()) == Presence::Serving)
+            .await;
+    }
+
     /// A connected proxy of a new Dataplane that runs all that there is.
     pub(crate) async fn settled_proxy(&self, name: &str) -> Proxy {
         self.dataplane(name).await;
@@ -158,6 +167,7 @@ impl World {
         let listeners = proxy.next().await;
         proxy.answer(&listeners, None).await;
         self.until(|control_plane| control_plane.proxies().iter().any(|proxy| proxy.answered.is_some())).await;
+        self.until_serving(name).await;
         proxy
     }
 
@@ -252,6 +262,12 @@ impl Proxy {
                 Err(status) => return status,
             }
         }
+    }
+
+    /// Ends the stream in order. Dropping a proxy with unread responses can reset its connection.
+    pub(crate) async fn close(mut self) {
+        self.requests = mpsc::channel(1).0;
+        self.end().await;
     }
 
     /// The status of a stream that ends before it serves anything; `None` when it serves.
