@@ -2,7 +2,7 @@
 //! in endpoints.
 //!
 //! A resource whose host name was never resolved is left out of the view. If a later lookup fails, it
-//! keeps its last address.
+//! keeps its last addresses. A MeshZoneAddress gets all addresses of its name. A Dataplane is one proxy, and gets the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -23,13 +23,13 @@ pub(super) struct HostName {
     pub(super) name: Arc<str>,
 }
 
-/// The result of a lookup; `None` when it failed.
-pub(super) type Found = (HostName, Option<IpAddr>);
+/// The result of a lookup, in text order; empty when it failed.
+pub(super) type Found = (HostName, Vec<IpAddr>);
 
 #[derive(Debug, Default)]
 pub(super) struct ResolvedNames {
-    /// The last address of each host name.
-    known: BTreeMap<Arc<str>, IpAddr>,
+    /// The last addresses of each host name.
+    known: BTreeMap<Arc<str>, Vec<IpAddr>>,
     /// The host names in use, as of the last [`Self::take_new`].
     hosts: BTreeSet<HostName>,
     /// Stored resources that contain a host name.
@@ -84,7 +84,7 @@ impl ResolvedNames {
     pub(super) fn resolved(&self, resource: &Arc<Resource>) -> Option<Arc<Resource>> {
         match name_of(resource) {
             None => Some(Arc::clone(resource)),
-            Some(name) => self.known.get(name).and_then(|ip| with_address(resource, ip)).map(Arc::new),
+            Some(name) => self.known.get(name).and_then(|ips| with_addresses(resource, ips)).map(Arc::new),
         }
     }
 
@@ -111,12 +111,12 @@ impl ResolvedNames {
     /// Stores the results of lookups, and returns the resources whose addresses changed.
     pub(super) fn learn(&mut self, found: &[Found]) -> Vec<Change> {
         let mut moved = BTreeSet::new();
-        for (HostName { name, .. }, ip) in found.iter().filter(|(host, _)| self.hosts.contains(host)) {
-            let Some(ip) = ip else {
+        for (HostName { name, .. }, ips) in found.iter().filter(|(host, _)| self.hosts.contains(host)) {
+            if ips.is_empty() {
                 tracing::warn!(name = &**name, "could not resolve the host name of a dataplane or zone proxy");
                 continue;
-            };
-            if self.known.insert(Arc::clone(name), *ip) != Some(*ip) {
+            }
+            if self.known.insert(Arc::clone(name), ips.clone()).as_ref() != Some(ips) {
                 moved.insert(&**name);
             }
         }
@@ -140,13 +140,13 @@ fn name_of(resource: &Resource) -> Option<&str> {
     (!address.is_empty() && address.parse::<IpAddr>().is_err()).then_some(address)
 }
 
-fn with_address(resource: &Resource, ip: &IpAddr) -> Option<Resource> {
+fn with_addresses(resource: &Resource, ips: &[IpAddr]) -> Option<Resource> {
     let spec = if resource.key.kind == registry::DATAPLANE {
         let mut spec = resource.spec::<Dataplane>()?.clone();
-        spec.networking.as_mut()?.address = ip.to_string();
+        spec.networking.as_mut()?.address = ips.first()?.to_string();
         Spec::of(spec)
     } else {
-        Spec::of(MeshZoneAddress { address: ip.to_string(), ..resource.spec::<MeshZoneAddress>()?.clone() })
+        Spec::of(resource.spec::<MeshZoneAddress>()?.resolved(ips))
     };
     Some(Resource { spec: spec.ok()?, ..resource.clone() })
 }
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(names.take_new(), Some(vec![host.clone()]));
         assert_eq!(names.take_new(), None, "names are new once");
 
-        let found = |ip: &str| [(host.clone(), ip.parse().ok())];
+        let found = |ip: &str| [(host.clone(), ip.parse().into_iter().collect())];
         assert_eq!(addresses(&names.learn(&found("10.0.0.2"))), [Some("10.0.0.2".to_owned())]);
         assert!(names.learn(&found("10.0.0.2")).is_empty(), "the same again moves nobody");
         assert!(names.learn(&found("")).is_empty(), "a name that is not found keeps its address");

@@ -54,7 +54,6 @@ impl PendingLookups {
     }
 }
 
-/// Of several addresses the first in text order is used, as in Kuma.
 async fn look_up(shared: Arc<SharedContext>, host: HostName, results: mpsc::Sender<Found>) {
     let permit = shared.dns_lookups.wait(&format!("{:?}", host.origin)).await;
     let lookup = shared.settings.names.look_up(&host.name);
@@ -63,7 +62,8 @@ async fn look_up(shared: Arc<SharedContext>, host: HostName, results: mpsc::Send
         let _permit = permit;
         lookup.await
     });
-    let address = lookup.await.unwrap_or_default().into_iter().min_by_key(IpAddr::to_string);
+    let mut addresses = lookup.await.unwrap_or_default();
+    addresses.sort_by_cached_key(IpAddr::to_string);
     // Without the actor nobody needs it.
-    drop(results.send((host, address)).await);
+    drop(results.send((host, addresses)).await);
 }

@@ -15,13 +15,16 @@ use crate::resource::{Resource, Spec};
 /// Text in `skipCreatingInitialPolicies` that stands for all policies.
 pub const SKIP_ALL: &str = "*";
 
+const OUTBOUND_TIMEOUTS: &str = "mesh-timeout-to-all-";
+const CIRCUIT_BREAKERS: &str = "mesh-circuit-breaker-all-";
+
 /// The default policies: kind, name without the mesh, and spec.
 static POLICIES: LazyLock<Vec<(Kind, &str, Spec)>> = LazyLock::new(|| {
     let for_mesh = |conf| serde_json::json!({"targetRef": {"kind": "Mesh"}, "default": conf});
     let all = [
         (registry::MESH_TIMEOUT, "mesh-timeout-all-", inbound_timeouts()),
-        (registry::MESH_TIMEOUT, "mesh-timeout-to-all-", outbound_timeouts()),
-        (registry::MESH_CIRCUIT_BREAKER, "mesh-circuit-breaker-all-", circuit_breakers()),
+        (registry::MESH_TIMEOUT, OUTBOUND_TIMEOUTS, outbound_timeouts()),
+        (registry::MESH_CIRCUIT_BREAKER, CIRCUIT_BREAKERS, circuit_breakers()),
         (registry::MESH_RETRY, "mesh-retry-all-", retries()),
         (registry::MESH_SCOPE, "mesh-scope-all-", for_mesh(serde_json::json!({"mode": "All"}))),
         (registry::MESH_PASSTHROUGH, "mesh-passthrough-all-", for_mesh(serde_json::json!({"passthroughMode": "All"}))),
@@ -43,12 +46,30 @@ pub fn mesh_policies(mesh_name: &str, skip: &[String]) -> Vec<(Kind, String, Spe
 
 /// Whether a resource is a default policy that nobody has edited. All other policies take precedence over it.
 pub fn is_default_policy(resource: &Resource) -> bool {
-    POLICIES.iter().any(|(kind, prefix, spec)| {
+    current_default_spec(resource).is_some()
+}
+
+/// For a default policy that nobody has edited, the spec that applies: that of this version, even if an earlier one created it.
+pub fn current_default_spec(resource: &Resource) -> Option<&'static Spec> {
+    let (_, prefix, spec) = POLICIES.iter().find(|(kind, prefix, _)| {
         resource.key.kind == *kind
             && crate::kri::display_name(resource).strip_prefix(prefix) == Some(&*resource.key.mesh)
             && matches!(resource.label(labels::POLICY_ROLE), None | Some("system"))
-            && resource.spec == *spec
-    })
+    })?;
+    (resource.spec == *spec || former_spec(prefix).is_some_and(|former| resource.spec == former)).then_some(spec)
+}
+
+/// Earlier versions also stated two defaults of Envoy, which keep calls from leaving a dead endpoint.
+fn former_spec(prefix: &str) -> Option<Spec> {
+    let (kind, mut raw, parent, field, value) = match prefix {
+        OUTBOUND_TIMEOUTS => (registry::MESH_TIMEOUT, outbound_timeouts(), "", "connectionTimeout", "5s".into()),
+        CIRCUIT_BREAKERS => {
+            (registry::MESH_CIRCUIT_BREAKER, circuit_breakers(), "/connectionLimits", "maxRetries", 3.into())
+        }
+        _ => return None,
+    };
+    raw["to"][0]["default"].pointer_mut(parent)?.as_object_mut()?.insert(field.to_owned(), value);
+    (kind.codec.decode)(raw).ok()
 }
 
 fn to_mesh(conf: serde_json::Value) -> serde_json::Value {
@@ -70,7 +91,6 @@ fn inbound_timeouts() -> serde_json::Value {
 
 fn outbound_timeouts() -> serde_json::Value {
     to_mesh(serde_json::json!({
-        "connectionTimeout": "5s",
         "idleTimeout": GoDuration::from_secs(60 * 60),
         "http": {"requestTimeout": "15s"},
     }))
@@ -80,7 +100,6 @@ fn circuit_breakers() -> serde_json::Value {
     to_mesh(serde_json::json!({"connectionLimits": {
         "maxConnections": 1024,
         "maxPendingRequests": 1024,
-        "maxRetries": 3,
         "maxRequests": 1024,
     }}))
 }

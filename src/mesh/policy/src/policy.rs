@@ -100,7 +100,8 @@ impl Policy {
     /// # Errors
     /// If its spec is invalid.
     pub fn read(resource: &Arc<Resource>) -> Result<Self, PolicySpecError> {
-        let spec = PolicySpec::decode(resource.key.kind, resource.spec.json())?;
+        let effective = model::defaults::current_default_spec(resource).unwrap_or(&resource.spec);
+        let spec = PolicySpec::decode(resource.key.kind, effective.json())?;
         Ok(Self::with_spec(resource, spec))
     }
 

@@ -1,6 +1,7 @@
 //! Deliberate differences from Kuma's golden files (`docs/compatibility.md`). Each is an exact edit of the golden file, with
 //! its reason, so that everything else is still compared.
 
+mod failover;
 mod generated;
 mod hardening;
 mod released;
@@ -45,6 +46,7 @@ fn edited(mut config: Value) -> Value {
     if config.to_string().contains("self_zoneingress_") {
         differences.push(hardening::ingress_limits);
     }
+    differences.push(failover::defaults);
     differences.push(released::no_reserved_labels);
     let types = config.as_object_mut().into_iter().flatten();
     for (name, resource) in types.filter_map(|(_, resources)| resources.as_object_mut()).flatten() {

@@ -9,6 +9,7 @@ use crate::envoy::cluster::cluster::{
     ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig, LbPolicy,
 };
 use crate::envoy::core::header_value_option::HeaderAppendAction;
+use crate::envoy::core::socket_option::SocketState;
 use crate::envoy::core::{Address, HeaderValue, HeaderValueOption, Metadata, address::Address as Specifier};
 use crate::envoy::endpoint::{
     ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints, lb_endpoint::HostIdentifier,
@@ -235,6 +236,19 @@ pub fn http_options(protocol: Protocol) -> Option<Box<HttpProtocolOptions>> {
         })),
         ..Default::default()
     }))
+}
+
+/// A socket option of TCP, by its number in Linux.
+pub(crate) fn tcp_option(description: &str, number: i64, value: i64, state: SocketState) -> core::SocketOption {
+    const IPPROTO_TCP: i64 = 6;
+    core::SocketOption {
+        description: description.to_owned(),
+        level: IPPROTO_TCP,
+        name: number,
+        state: state.into(),
+        value: Some(core::socket_option::Value::IntValue(value)),
+        ..Default::default()
+    }
 }
 
 /// Sets the source address for connections to the local workload. The transparent proxy does not redirect

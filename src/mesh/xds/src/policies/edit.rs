@@ -224,7 +224,7 @@ impl<'a> RouteRules<'a> {
     }
 }
 
-fn clusters_of(route: &Route) -> Vec<&str> {
+pub(super) fn clusters_of(route: &Route) -> Vec<&str> {
     let Some(Action::Route(action)) = &route.action else { return Vec::new() };
     match &action.cluster_specifier {
         Some(ClusterSpecifier::Cluster(name)) => vec![name],

@@ -23,15 +23,15 @@ use super::predicate::{all_of, any_of, extension, not, single, skip_filter_if};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::address::Address;
-use crate::envoy::core::socket_option::{self, SocketState};
-use crate::envoy::core::{SocketOption, TrafficDirection, TypedExtensionConfig};
+use crate::envoy::core::socket_option::SocketState;
+use crate::envoy::core::{TrafficDirection, TypedExtensionConfig};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_connection_manager::ForwardClientCertDetails;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
 use crate::envoy::{UInt32Value, matcher, pack, seconds};
-use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES};
+use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, tcp_option};
 use crate::generators::tls::MESH_ALPN;
 use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};
 
@@ -62,8 +62,7 @@ const FORGED_IDENTITY_HEADERS: &str = concat!(
 );
 /// Connections of a zone ingress to one service. Envoy's default is 1,024.
 const INGRESS_CONNECTIONS_MAX: u32 = 1 << 20;
-/// Numbers of Linux, from `netinet/in.h` and `netinet/tcp.h`.
-const IPPROTO_TCP: i64 = 6;
+/// The number in Linux, from `netinet/tcp.h`.
 const TCP_DEFER_ACCEPT: i64 = 9;
 
 /// Everybody can ask for readiness and metrics. Envoy would keep each connection for an hour, and open as many to kuma-dp.
@@ -205,14 +204,8 @@ pub(crate) fn protect_ingress(set: &mut ResourceSet) {
 /// Otherwise they would stay half closed. So the kernel hands over connections only with their first data.
 pub(crate) fn end_ingress_loops(set: &mut ResourceSet) {
     for ingress in set.listeners.values_mut().filter(|listener| listener.origin == Origin::Ingress) {
-        ingress.listener.socket_options.push(SocketOption {
-            description: "TCP_DEFER_ACCEPT".to_owned(),
-            level: IPPROTO_TCP,
-            name: TCP_DEFER_ACCEPT,
-            state: SocketState::StateListening.into(),
-            value: Some(socket_option::Value::IntValue(HANDSHAKE_TIMEOUT_S)),
-            ..Default::default()
-        });
+        let option = tcp_option("TCP_DEFER_ACCEPT", TCP_DEFER_ACCEPT, HANDSHAKE_TIMEOUT_S, SocketState::StateListening);
+        ingress.listener.socket_options.push(option);
     }
 }
 

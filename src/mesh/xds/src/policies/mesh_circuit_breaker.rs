@@ -43,8 +43,13 @@ fn edit(edit: &mut Edit<'_>) {
     }
 }
 
+/// A limit of connections or requests, or else Envoy's default.
+pub(super) fn effective_limit(limit: Option<UInt32Value>) -> u32 {
+    limit.map_or(1024, |limit| limit.value)
+}
+
 /// The thresholds of the default priority; created if absent.
-fn default_threshold(cluster: &mut Cluster) -> &mut Thresholds {
+pub(super) fn default_threshold(cluster: &mut Cluster) -> &mut Thresholds {
     let thresholds = &mut cluster.circuit_breakers.get_or_insert_default().thresholds;
     // Priority 0 is DEFAULT.
     let at = thresholds.iter().position(|threshold| threshold.priority == 0).unwrap_or_else(|| {

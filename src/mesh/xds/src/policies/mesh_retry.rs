@@ -1,7 +1,9 @@
 //! MeshRetry: retries of failed requests and connections.
 //! Resource: Kuma `MeshRetry`. Touches: RouteAction.retry_policy, TcpProxy.max_connect_attempts.
+//!
+//! Without a conf for its protocol, a request is retried only if nothing of it was sent.
 
-mod retry_policy;
+pub(super) mod retry_policy;
 
 use model::kinds::mesh_retry::RetryConf;
 use model::registry;
@@ -44,9 +46,10 @@ fn edit(edit: &mut Edit<'_>) {
 fn retried(mut route: Route, conf: Option<&RetryConf>, protocol: Protocol) -> Vec<Route> {
     let Some(Action::Route(action)) = &mut route.action else { return vec![route] };
     let http = conf.and_then(|conf| conf.http.as_ref());
+    let unsent = || Some(retry_policy::of_unsent_requests());
     action.retry_policy = match protocol {
-        Protocol::Http | Protocol::Http2 => http.and_then(retry_policy::http),
-        Protocol::Grpc => conf.and_then(|conf| conf.grpc.as_ref()).and_then(retry_policy::grpc),
+        Protocol::Http | Protocol::Http2 => http.map_or_else(unsent, retry_policy::http),
+        Protocol::Grpc => conf.and_then(|conf| conf.grpc.as_ref()).map_or_else(unsent, retry_policy::grpc),
         Protocol::Unknown | Protocol::Tcp | Protocol::Tls | Protocol::Mysql => None,
     };
     let unsafe_methods = http.filter(|_| protocol != Protocol::Grpc).and_then(retry_policy::http_unsafe_methods);

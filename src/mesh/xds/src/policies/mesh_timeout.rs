@@ -18,6 +18,7 @@ use super::edit::RouteRules;
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::duration;
 use crate::envoy::route::Route;
+use crate::generators::outbound::spans_zones;
 use crate::names;
 use crate::protocol::Protocol;
 use crate::resource_set::{Chain, ClusterResource, routes_mut};
@@ -42,6 +43,9 @@ struct Timeouts {
 
 /// Default idle timeout of streams at an inbound.
 const INBOUND_STREAM_IDLE: GoDuration = GoDuration::from_secs(24 * 60 * 60);
+/// Default connect timeout to other zones. All ingresses of a zone can fail together, and a request must get past four of them
+/// within its default timeout.
+const CROSS_ZONE_CONNECTION: GoDuration = GoDuration::from_secs(3);
 
 impl Timeouts {
     /// The timeouts of a caller.
@@ -164,7 +168,12 @@ fn destinations(edit: &mut Edit<'_>) {
     };
     for (destination, cluster) in edit.set.destination_clusters_mut() {
         let protocol = cluster.protocol;
-        timeouts(rules.for_destination(&destination), edit.unapplied).edit_cluster(cluster, protocol);
+        let conf = edit.unapplied.to::<TimeoutConf>(rules.for_destination(&destination)).unwrap_or_default();
+        let mut of_cluster = Timeouts::of(&conf);
+        if conf.connection_timeout.is_none() && spans_zones(&destination, edit.proxy.zone) {
+            of_cluster.connection = CROSS_ZONE_CONNECTION;
+        }
+        of_cluster.edit_cluster(cluster, protocol);
     }
     let of_routes = RouteRules::new(rules, edit.set);
     for (destination, listener) in edit.set.outbound_listeners_mut() {

@@ -6,6 +6,7 @@
 mod client_routes;
 pub mod destinations;
 pub mod edit;
+pub(crate) mod failover;
 #[cfg(test)]
 mod fixtures;
 pub(crate) mod guards;

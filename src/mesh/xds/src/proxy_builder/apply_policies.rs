@@ -12,7 +12,7 @@ use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
 use crate::generators::{admin, direct_access, transparent_proxy};
 use crate::policies::mesh_proxy_patch::Patches;
-use crate::policies::{self, POLICIES, Part, ProxyTraits, UnappliedPolicies, guards, otel};
+use crate::policies::{self, POLICIES, Part, ProxyTraits, UnappliedPolicies, failover, guards, otel};
 use crate::proxy_config::{Layer, ResourceType, VersionedResource};
 use crate::resource_set::{ClusterResource, Origin, ResourceSet};
 
@@ -43,8 +43,16 @@ impl ProxyContext<'_> {
             problems.unapplied.extend(outcome.unapplied.0);
             (problems.unmatched, problems.patched_len) = (Some(outcome.unmatched), outcome.added_len);
         }
+        self.add_failover(set);
         self.guard(part, set);
         Problems { left_out: remove_invalid(set), ..problems }
+    }
+
+    fn add_failover(&self, set: &mut ResourceSet) {
+        failover::connections::close_silent(self.view, set);
+        failover::connections::limit_age(&self.view.settings().zone, self.rules.get(&registry::MESH_TIMEOUT), set);
+        failover::retries::use_other_endpoints(set);
+        failover::ejection::enable(self.rules.get(&registry::MESH_CIRCUIT_BREAKER), set);
     }
 
     fn guard(&self, part: Part, set: &mut ResourceSet) {

@@ -12,6 +12,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     escaped_operators,
     no_statistics_by_caller,
     prime_table_size,
+    super::failover::ingress_connect_timeout,
 ];
 
 /// A caller could otherwise create any number of statistics.

@@ -15,6 +15,10 @@ use crate::envoy::seconds;
 use crate::names::{self, Kri};
 use crate::resource_set::{Chain, ClusterResource, EndpointsResource, NetworkFilter, Origin, ResourceSet};
 
+/// After this time the ingress tries another instance. It covers only the TCP handshake inside the zone, and must be well below
+/// the connect timeout of callers, which runs meanwhile.
+const CONNECT_TIMEOUT_S: i64 = 1;
+
 /// A service port that other zones can call.
 #[derive(Clone, Debug)]
 pub struct IngressDestination {
@@ -35,7 +39,7 @@ pub fn generate(listener: &ZoneListener, destinations: &[IngressDestination]) ->
             continue;
         }
         let name = destination.kri.to_string();
-        let cluster = Cluster { connect_timeout: Some(seconds(5)), ..eds_cluster(&name) };
+        let cluster = Cluster { connect_timeout: Some(seconds(CONNECT_TIMEOUT_S)), ..eds_cluster(&name) };
         set.add_cluster(ClusterResource::new(Origin::Ingress, cluster));
         set.add_endpoints(EndpointsResource {
             origin: Origin::Ingress,

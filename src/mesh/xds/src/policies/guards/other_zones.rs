@@ -5,25 +5,21 @@
 
 use envoy_types::pb::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
 use model::labels::MESH;
-use model::{Kri, registry};
 
 use crate::envoy::cluster::cluster::TransportSocketMatch;
 use crate::envoy::core::{TransportSocket, transport_socket::ConfigType};
 use crate::envoy::tls::common_tls_context::ValidationContextType;
 use crate::envoy::tls::{CertificateValidationContext, CommonTlsContext, UpstreamTlsContext};
 use crate::envoy::{pack, string_struct};
+use crate::generators::outbound::spans_zones;
 use crate::generators::tls::transport_socket;
 use crate::resource_set::{ClusterResource, Origin, ResourceSet};
 
 /// In a cluster without TLS that can get endpoints of other zones, only those of the proxy's own `zone` accept connections.
 pub(crate) fn refuse_plain_text(zone: &str, set: &mut ResourceSet) {
-    let spans_zones = |kri: &Kri| {
-        let is_remote = kri.kind == registry::MESH_SERVICE && !kri.zone.is_empty() && *kri.zone != *zone;
-        is_remote || kri.kind == registry::MESH_MULTI_ZONE_SERVICE
-    };
     let outbounds = set.clusters.values_mut().filter(|resource| resource.origin == Origin::Outbound);
     for ClusterResource { destination, cluster, .. } in outbounds {
-        let Some(destination) = destination.as_ref().filter(|kri| spans_zones(kri)) else { continue };
+        let Some(destination) = destination.as_ref().filter(|kri| spans_zones(kri, zone)) else { continue };
         if cluster.transport_socket.is_none() && cluster.transport_socket_matches.is_empty() {
             cluster.transport_socket_matches = vec![plain_text_to_dataplanes(&destination.mesh), refusing_all()];
         }

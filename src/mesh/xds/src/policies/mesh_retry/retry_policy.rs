@@ -30,6 +30,14 @@ const SAFE_METHODS: &str = "GET|HEAD|OPTIONS";
 const BASE_INTERVAL: Duration = Duration::from_millis(25);
 /// Default number of attempts after which Envoy recalculates priorities.
 const UPDATE_FREQUENCY: i32 = 2;
+/// Without a MeshRetry, a call fails after this many failed connects. More would not fit in the default request timeout.
+pub(crate) const CONNECT_ATTEMPTS: u32 = 5;
+
+/// The policy without a conf. No workload gets a request twice.
+pub(crate) fn of_unsent_requests() -> RetryPolicy {
+    let num_retries = Some(UInt32Value { value: CONNECT_ATTEMPTS - 1 });
+    RetryPolicy { retry_on: NOTHING_SENT.to_owned(), num_retries, ..Default::default() }
+}
 
 /// The policy for HTTP; `None` when retries are disabled.
 pub(super) fn http(conf: &HttpRetry) -> Option<RetryPolicy> {
@@ -153,7 +161,7 @@ fn grpc_condition(item: &GrpcRetryOn) -> Option<&'static str> {
     }
 }
 
-fn select_hosts(policy: &mut RetryPolicy, selection: &HostSelection) {
+pub(crate) fn select_hosts(policy: &mut RetryPolicy, selection: &HostSelection) {
     let predicate = |name: &str, config| RetryHostPredicate {
         name: name.to_owned(),
         config_type: Some(retry_host_predicate::ConfigType::TypedConfig(config)),

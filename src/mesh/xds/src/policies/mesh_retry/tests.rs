@@ -27,8 +27,9 @@ fn http(conf: Value) -> Value {
 }
 
 #[test]
-fn without_policy_nothing_is_tried_again() {
-    assert_eq!(routes(&World::new().edited_by(POLICY).0), [Value::Null, Value::Null]);
+fn without_policy_only_unsent_requests_are_retried() {
+    let unsent = json!({"retryOn": "connect-failure,refused-stream", "numRetries": 4});
+    assert_eq!(routes(&World::new().edited_by(POLICY).0), [unsent.clone(), unsent]);
 }
 
 #[test]

@@ -1,0 +1,120 @@
+//! Which destinations get which defaults, and what overrides them.
+
+use model::kinds::mesh_zone_address::MeshZoneAddress;
+use serde_json::{Value, json};
+
+use crate::inspect::to_json;
+use crate::proxy_config::ResourceType;
+use crate::test_mesh::{World, dataplane, identity, resource, service, trust};
+
+const REMOTE: &str = "kri_msvc_m_west__api_http";
+const OPTIONS: &str = "/typedExtensionProtocolOptions/envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
+
+fn remote(protocol: &str) -> Value {
+    let mut copy = service("api-west", "api", "241.0.0.1");
+    copy["labels"] = json!({"kuma.io/display-name": "api", "kuma.io/zone": "west", "kuma.io/origin": "global"});
+    copy["spec"]["ports"][0]["appProtocol"] = json!(protocol);
+    copy
+}
+
+fn world(documents: &[Value]) -> World {
+    World::new(&[&[dataplane("web", "10.0.0.1"), identity(), trust("ca")], documents].concat())
+}
+
+fn get(world: &mut World, ty: ResourceType, name: &str) -> Value {
+    let found = to_json(&world.config("web").unwrap()).unwrap()[ty.type_url()][name].clone();
+    assert!(found.is_object(), "no {name}");
+    found
+}
+
+fn policy(kind: &str, name: &str, conf: &Value) -> Value {
+    let mesh = json!({"kind": "Mesh"});
+    json!({"type": kind, "name": name, "spec": {"targetRef": mesh, "to": [{"targetRef": mesh, "default": conf}]}})
+}
+
+fn cluster_with(policy: Value) -> Value {
+    get(&mut world(&[remote("http"), policy]), ResourceType::Cluster, REMOTE)
+}
+
+#[test]
+fn only_proxies_get_pings_and_only_http2_gets_a_user_timeout() {
+    let mut generated = remote("grpc");
+    generated["labels"]["kuma.io/managed-by"] = json!("k8s-controller");
+    let mut world = world(&[]);
+    for (service, expected) in [
+        (remote("http"), [true, true, true]),
+        (generated, [true, true, true]),
+        (remote("grpc"), [false, true, true]),
+        (remote("tcp"), [false, true, false]),
+    ] {
+        world.put(&service);
+        let cluster = get(&mut world, ResourceType::Cluster, REMOTE).to_string();
+        let found = ["connectionKeepalive", "tcpKeepalive", "TCP_USER_TIMEOUT"].map(|field| cluster.contains(field));
+        assert_eq!(found, expected, "{service}");
+    }
+}
+
+#[test]
+fn policies_override_the_defaults() {
+    let age = &*format!("{OPTIONS}/commonHttpProtocolOptions/maxConnectionDuration");
+    let (timeout, breaker, check) = ("MeshTimeout", "MeshCircuitBreaker", "MeshHealthCheck");
+    let (retries, ejected) = ("/circuitBreakers/thresholds/0/maxRetries", "/outlierDetection/maxEjectionPercent");
+    let own_detection = json!({"outlierDetection": {"detectors": {"totalFailures": {"consecutive": 9}}}});
+    let defaults = get(&mut world(&[remote("http")]), ResourceType::Cluster, REMOTE);
+    for (kind, conf, field, default, expected) in [
+        (timeout, json!({"connectionTimeout": "5s"}), "/connectTimeout", json!("3s"), Some(json!("5s"))),
+        (timeout, json!({"http": {"maxConnectionDuration": "0s"}}), age, json!("15s"), Some(json!("0s"))),
+        (breaker, json!({"connectionLimits": {"maxConnections": 2}}), age, json!("15s"), None),
+        (breaker, json!({"connectionLimits": {"maxRetries": 3}}), retries, json!(1024), Some(json!(3))),
+        (breaker, json!({"outlierDetection": {"disabled": true}}), ejected, json!(100), None),
+        (breaker, own_detection, ejected, json!(100), None),
+        (check, json!({"http": {}}), ejected, json!(100), Some(json!(100))),
+        (check, json!({"http": {}, "failTrafficOnPanic": true}), ejected, json!(100), None),
+    ] {
+        assert_eq!(defaults.pointer(field), Some(&default), "{field}");
+        assert_eq!(cluster_with(policy(kind, "own", &conf)).pointer(field), expected.as_ref(), "{conf}");
+    }
+}
+
+#[test]
+fn a_patch_replaces_the_outlier_detection() {
+    let patch = json!({"cluster": {"operation": "Patch", "value": "outlierDetection: {consecutive5xx: 9}"}});
+    let spec = json!({"default": {"appendModifications": [patch]}});
+    let cluster = cluster_with(json!({"type": "MeshProxyPatch", "name": "own", "spec": spec}));
+    assert_eq!(cluster["outlierDetection"], json!({"consecutive5xx": 9}));
+}
+
+#[test]
+fn default_policies_of_earlier_versions_apply_as_the_current_ones_until_they_are_edited() {
+    for (requests, retries) in [(1024, 1024), (2000, 3)] {
+        let limits = json!({"connectionLimits":
+            {"maxConnections": 1024, "maxPendingRequests": 1024, "maxRetries": 3, "maxRequests": requests}});
+        let cluster = cluster_with(policy("MeshCircuitBreaker", "mesh-circuit-breaker-all-m", &limits));
+        assert_eq!(cluster["circuitBreakers"]["thresholds"][0]["maxRetries"], retries);
+    }
+    let timeouts = json!({"connectionTimeout": "5s", "idleTimeout": "1h0m0s", "http": {"requestTimeout": "15s"}});
+    assert_eq!(cluster_with(policy("MeshTimeout", "mesh-timeout-to-all-m", &timeouts))["connectTimeout"], "3s");
+}
+
+#[test]
+fn connections_inside_a_zone_are_not_renewed() {
+    let mut world = world(&[service("api", "api", "241.0.0.1")]);
+    let cluster = get(&mut world, ResourceType::Cluster, "kri_msvc_m_east__api_http");
+    assert_eq!(cluster.pointer(OPTIONS).unwrap()["commonHttpProtocolOptions"]["maxConnectionDuration"], "0s");
+    assert_eq!(cluster["connectTimeout"], "5s");
+}
+
+#[test]
+fn all_addresses_of_a_zone_are_endpoints() {
+    let address = |name: &str, address: &str| {
+        let spec = json!({"address": address, "port": 10001});
+        json!({"type": "MeshZoneAddress", "name": name, "labels": {"kuma.io/zone": "west"}, "spec": spec})
+    };
+    let mut world = world(&[remote("http"), address("a", "10.9.0.1"), address("b", "10.9.0.2")]);
+    let mut named = (*resource(&address("c", "west.example"))).clone();
+    let found = [[10, 9, 0, 2].into(), [10, 9, 0, 3].into(), [10, 9, 0, 4].into()];
+    named.spec = model::Spec::of(named.spec::<MeshZoneAddress>().unwrap().resolved(&found)).unwrap();
+    world.apply(named.key.clone(), Some(named.into()));
+    let endpoints = get(&mut world, ResourceType::Endpoint, REMOTE);
+    assert_eq!(endpoints["endpoints"][0]["lbEndpoints"].as_array().map(Vec::len), Some(4));
+}
