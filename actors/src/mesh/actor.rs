@@ -138,7 +138,8 @@ impl MeshActor {
         let translated = self.addresses.translated(&batch.changes);
         let (view, touched) = view::fold(view, translated.as_deref().unwrap_or(&batch.changes));
         self.view = Some(Arc::new(view));
-        let changed = batch.changes.iter().map(|change| &change.key).filter(|key| MeshView::holds(&self.mesh, key));
+        let causes = batch.changes.iter().filter(|change| !view::is_dataplane_status(change));
+        let changed = causes.map(|change| &change.key).filter(|key| MeshView::holds(&self.mesh, key));
         Some(RevisionEffect { revision: batch.revision, touched, changed: changed.cloned().collect() })
     }
 
@@ -206,7 +207,8 @@ impl MeshActor {
                     (None, None) => self.publisher.pass(batch.revision),
                     (None, Some(folded)) => folded.changes.revision = batch.revision,
                     (Some(step), folded) => {
-                        let kind = step.changed.first().map_or("Mesh", |key| key.kind.name);
+                        let first = step.changed.first().or_else(|| batch.changes.first().map(|change| &change.key));
+                        let kind = first.map_or("Mesh", |key| key.kind.name);
                         let begin = || Folded::begin(batch.revision, batch.at, began_at, kind);
                         let folded = folded.get_or_insert_with(begin);
                         folded.changes.revision = batch.revision;

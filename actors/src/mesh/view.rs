@@ -5,7 +5,7 @@ use std::sync::Arc;
 use controllers::identities::mesh_ca;
 use model::kinds::mesh_trust::rollout::TrustStage;
 use model::kinds::references::authority_secrets;
-use model::registry::{GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_TLS, MESH_TRUST, SECRET};
+use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_TLS, MESH_TRUST, SECRET};
 use model::{Change, Key, Kind, Resource};
 use store::ChangeBatch;
 use xds::view::{Mode, ViewSettings};
@@ -41,6 +41,11 @@ pub(crate) fn concerns(mesh: &str, batch: &ChangeBatch) -> bool {
 pub(crate) fn decides_identities(batch: &ChangeBatch) -> bool {
     const KINDS: [Kind; 6] = [MESH, MESH_IDENTITY, MESH_TRUST, MESH_TLS, SECRET, GLOBAL_SECRET];
     batch.changes.iter().any(|change| KINDS.contains(&change.key.kind))
+}
+
+/// Whether only the status of a Dataplane has changed. That must not be blamed for a NACK at the same time.
+pub(crate) fn is_dataplane_status(change: &Change) -> bool {
+    change.key.kind == DATAPLANE && controllers::is_status_alone(change)
 }
 
 /// Updates the view, and returns the affected proxies. After a change of a CA all proxies must check

@@ -93,7 +93,7 @@ async fn brought_dataplane_is_registered_with_labels_and_deleted_after_the_proxy
     assert_eq!(stored.label("kuma.io/display-name"), Some("web"));
     assert_eq!(stored.label("kuma.io/zone"), Some("default"));
     assert_eq!(stored.label("app"), Some("web"));
-    drop(proxy);
+    proxy.close().await;
     world.until_stored(|state| state.get(&model::Key::new(DATAPLANE, "default", "web")).is_none()).await;
 }
 
@@ -134,7 +134,7 @@ async fn until_a_later_deregistration(world: &World) {
     later.begin().await;
     later.next_clusters().await;
     assert!(world.has(DATAPLANE, "later"));
-    drop(later);
+    later.close().await;
     world.until_stored(|state| state.get(&model::Key::new(DATAPLANE, "default", "later")).is_none()).await;
 }
 

@@ -56,7 +56,7 @@ async fn refusal(world: &World, token: &str, document: &str) -> Option<String> {
     let mut proxy = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, document)], &[token]).await;
     proxy.begin().await;
     let refused = proxy.refused_or_served().await.map(|status| status.message().to_owned());
-    drop(proxy);
+    proxy.close().await;
     world.until(|control_plane| control_plane.proxies().is_empty()).await;
     world.until_stored(|state| state.get(&Key::new(DATAPLANE, "default", "web")).is_none()).await;
     refused
@@ -429,7 +429,7 @@ async fn a_token_of_the_mesh_neither_keeps_nor_deletes_a_dataplane_that_gets_an_
     proxy.next_clusters().await;
     world.put_labelled(DATAPLANE, "web", PAYMENTS, dataplane_spec()).await;
     assert!(proxy.end().await.message().contains("requires a workload-bound token"));
-    drop(proxy);
+    proxy.close().await;
     until_deregistrations_are_done(&world, &token).await;
     assert!(world.store.snapshot().get(&Key::new(DATAPLANE, "default", "web")).is_some());
 }

@@ -14,7 +14,8 @@ use identity::x509::{CertificateSubject, generate_authority};
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus, TlsStatus};
-use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE, MESH_TLS, SECRET};
+use model::kinds::mesh_trust::rollout::{ACKNOWLEDGED, TrustStage};
+use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE, MESH_TLS, MESH_TRUST, SECRET};
 use model::{Key, Timestamp, Unapplied};
 use prost::Message;
 use serde_json::json;
@@ -211,8 +212,8 @@ async fn a_new_authority_changes_certificates_and_nothing_else() {
     let _accepting = AbortOnDropHandle::new(accepting);
     world.until(|control_plane| control_plane.proxies().iter().any(|proxy| proxy.answered.is_some())).await;
     // The service counts the proxy once its insight is written.
-    let connected = |state: &State| Some(of_service(state)?.status::<MeshServiceStatus>()?.dataplane_proxies.connected);
-    world.until_stored(|state| connected(state) == Some(1)).await;
+    let counts = |state: &State| Some(of_service(state)?.status::<MeshServiceStatus>()?.dataplane_proxies);
+    world.until_stored(|state| counts(state).is_some_and(|it| it.connected == 1 && it.healthy == 1)).await;
     world.control_plane.settled(None).await;
     while got.try_recv().is_ok() {}
     let mut services = world.store.watch(Some(world.store.snapshot().revision()), KindFilter::Only(vec![MESH_SERVICE]));
@@ -226,6 +227,15 @@ async fn a_new_authority_changes_certificates_and_nothing_else() {
     world.until_stored(|state| failed(state) == Some(true)).await;
     world.control_plane.settled(None).await;
     world.delete(SECRET, "all-private-key").await;
+    let key = Key::new(MESH_TRUST, "default", "all");
+    world.until_stored(|state| state.get(&key).is_some_and(|trust| TrustStage::pending(trust).is_some())).await;
+    assert!(got.recv().await.unwrap().1.is_empty(), "the proxy gets the new CA first");
+    world.control_plane.settled(None).await;
+    assert!(got.is_empty(), "and keeps its certificate until all proxies trust that");
+    let trust = world.store.snapshot().get(&key).unwrap().clone();
+    let mut labels = trust.meta.labels.clone();
+    labels.insert(ACKNOWLEDGED.to_owned(), "true".to_owned());
+    world.store.commit(Txn::new().put(key, labels, trust.spec.clone())).await.unwrap();
     loop {
         let (type_url, certificates) = got.recv().await.unwrap();
         assert_eq!(type_url, ResourceType::Secret.type_url());

@@ -38,7 +38,7 @@ pub(crate) async fn until_deregistrations_are_done(world: &World, token: &str) {
     let mut later = Proxy::with(world.channel().await, Some("default.later"), &[(RESOURCE, &document)], &[token]).await;
     later.begin().await;
     later.next_clusters().await;
-    drop(later);
+    later.close().await;
     world.until_stored(|state| state.get(&Key::new(DATAPLANE, "default", "later")).is_none()).await;
 }
 
@@ -95,7 +95,7 @@ async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_u
     let mut proxy = connect(&world, &token, Some(&document)).await;
     proxy.next_clusters().await;
     let stored = world.store.snapshot().get(&key()).cloned().unwrap();
-    drop(proxy);
+    proxy.close().await;
     world.until_stored(|state| state.get(&key()).is_none()).await;
     let of_user = Txn::new().put(key(), stored.meta.labels.clone(), stored.spec.clone());
     let version = world.store.commit(of_user).await.unwrap().revision.0;

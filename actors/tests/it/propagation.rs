@@ -39,6 +39,7 @@ async fn whoever_waits_for_a_revision_is_woken_by_the_answer() {
     let mut proxy = world.proxy("web").await;
     proxy.begin().await;
     proxy.accept(2).await;
+    world.until_serving("web").await;
     world.until(|control_plane| control_plane.standing().acked == 1).await;
     let next = store::Revision(world.store.snapshot().revision().0 + 1);
     let mut waits = Box::pin(world.control_plane.settled(Some(next)));

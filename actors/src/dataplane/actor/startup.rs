@@ -55,7 +55,7 @@ impl DataplaneActor {
     }
 
     fn record_presence(&self) {
-        let is_stored = self.stored_presence() == Presence::Serving;
-        self.shared.insights.configured(self.slot.stream, self.startup == Startup::Configured, is_stored);
+        let Some(entry) = &self.checked_dataplane else { return };
+        self.shared.insights.configured(self.slot.stream, self.startup == Startup::Configured, &entry.resource);
     }
 }

@@ -76,6 +76,7 @@ impl Index {
         let (key, kind) = (&change.key, change.key.kind);
         work_set.token_secrets |= (kind == SECRET || kind == GLOBAL_SECRET) && is_reserved_for_tokens(&key.name);
         if kind == DATAPLANE {
+            work_set.presences.insert(key.clone());
             self.dataplane(change, work_set);
         } else if kind == DATAPLANE_INSIGHT {
             self.insight(change, state, work_set);
@@ -185,6 +186,9 @@ impl Index {
             work_set.left = Some(work_set.left.map_or(left, |first| first.min(left)));
         }
         let key = Key { kind: DATAPLANE, ..change.key.clone() };
+        if !is {
+            work_set.presences.insert(key.clone());
+        }
         if let (true, Some(dataplane)) = (was != is, state.get(&key)) {
             self.mesh(&key.mesh).selectors_of(dataplane, work_set);
         }
@@ -298,7 +302,7 @@ impl MeshIndex {
 }
 
 /// Whether nothing but the status of a resource changed.
-fn is_status_alone(change: &Change) -> bool {
+pub fn is_status_alone(change: &Change) -> bool {
     has_same_labels(change) && change.before.as_ref().map(|r| &r.spec) == change.after.as_ref().map(|r| &r.spec)
 }
 

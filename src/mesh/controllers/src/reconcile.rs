@@ -20,8 +20,7 @@ use super::{backend_refs, identities, revoked_tokens, vips, workloads};
 pub struct ReconcileState {
     last_allocated: LastAllocated,
     heartbeats: Heartbeats,
-    /// The time of the first pass.
-    term_start: Option<model::Timestamp>,
+    offline_timers: offline_instances::OfflineTimers,
     waiting_for_authorities: WaitingMeshes,
     expiry_of_authorities: ExpiryTimes,
 }
@@ -41,13 +40,14 @@ pub fn reconcile_all(
         close_dead(pass, settings, &mut reconcile_state.heartbeats);
         if !settings.kubernetes {
             collect_garbage(pass, settings);
-            let term_start = *reconcile_state.term_start.get_or_insert(pass.now());
-            offline_instances::reconcile(pass, settings, term_start);
         }
         let retiring: Vec<_> = pass.index().retiring().cloned().collect();
         retiring.iter().for_each(|service| pass.look_at(&service.mesh, &service.name));
     } else {
         stale_insights::watch(pass, settings, &mut reconcile_state.heartbeats);
+    }
+    if !settings.kubernetes {
+        offline_instances::reconcile(pass, timed, settings, &mut reconcile_state.offline_timers);
     }
     if timed || pass.work_set().token_secrets {
         revoked_tokens::deregister(pass, settings);

@@ -10,7 +10,6 @@ use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use model::{Key, Resource, Spec, Timestamp};
 
 use super::pass::Pass;
-use super::services::offline_instances::wake_after;
 use super::settings::ControllerSettings;
 
 /// Heartbeats of control plane instances, seen in the subscriptions that they hold.
@@ -81,9 +80,6 @@ pub fn watch(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &mut He
     }
     if let Some(left) = pass.work_set().left {
         pass.wake_at(after(left, settings.dataplane_cleanup_age));
-        if !settings.kubernetes {
-            wake_after(pass, after(pass.now(), settings.deregistration_delay));
-        }
     }
 }
 

@@ -31,6 +31,8 @@ pub struct WorkSet {
     pub token_secrets: bool,
     /// Insights of proxies that connected. Their control plane may crash without closing them.
     pub came: BTreeSet<Key>,
+    /// Dataplanes that have changed, or whose proxies have disconnected.
+    pub presences: BTreeSet<Key>,
     /// When the first of the disconnected proxies disconnected.
     pub left: Option<Timestamp>,
 }

@@ -26,49 +26,71 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// After that it has to reconnect.
 const RETIREMENT_DELAY: Duration = Duration::from_secs(120);
 
-/// Updates the presence of all Dataplanes whose proxies are disconnected. `term_start` is the time of the leader's first pass.
-pub(crate) fn reconcile(pass: &mut Pass, settings: &ControllerSettings, term_start: Timestamp) {
-    let state = pass.state();
-    let disconnected: Vec<_> = state.of_kind(DATAPLANE).filter(|it| !is_online(state, it)).cloned().collect();
+/// Seconds between searches for instances to retire. Whether one is needed depends on all other instances of its services.
+const RETIREMENT_INTERVAL_S: i64 = 30;
+
+/// What a leader remembers between passes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OfflineTimers {
+    /// The time of its first pass.
+    term_start: Option<Timestamp>,
+    /// When it looks for instances to retire again.
+    next_retirement: Timestamp,
+}
+
+/// Updates the presence of Dataplanes whose proxies are disconnected: of all if the pass is `timed`, else of changed ones.
+pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSettings, timers: &mut OfflineTimers) {
+    let (state, now) = (pass.state(), pass.now());
+    let term_start = *timers.term_start.get_or_insert(now);
+    let retires = timers.next_retirement <= now;
+    timers.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
+    let dataplanes: Vec<_> = if timed || retires {
+        state.of_kind(DATAPLANE).collect()
+    } else {
+        pass.work_set().presences.iter().filter_map(|key| state.get(key)).collect()
+    };
+    let disconnected: Vec<_> = dataplanes.into_iter().filter(|it| !is_online(state, it)).cloned().collect();
     let mut expired = Vec::new();
     for dataplane in disconnected {
         let insight = pass.state().get(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() });
         let left = insight.map_or(dataplane.meta.creation_time, |insight| insight.meta.modification_time);
         let left = if left < term_start { after(term_start, RECONNECT_TIMEOUT) } else { left };
-        let presence = Presence::of(&dataplane);
-        let due = match presence {
-            Presence::Serving => after(left, settings.deregistration_delay),
-            Presence::Pending if !is_registered(&dataplane) => continue,
-            Presence::Pending | Presence::Offline(_) => {
-                after(left.max(dataplane.meta.modification_time), RETIREMENT_DELAY)
+        // At a full second, so that many proxies share a pass.
+        let offline_at = next_multiple(after(left, settings.deregistration_delay), 1);
+        match Presence::of(&dataplane) {
+            Presence::Serving if offline_at > now => pass.wake_at(offline_at),
+            Presence::Serving => {
+                tracing::info!(dataplane = %dataplane.key, "the proxy is offline");
+                pass.put_status(&dataplane.key, Presence::Offline(now).in_status_of(&dataplane));
+                pass.wake_at(timers.next_retirement);
             }
-        };
-        if due > pass.now() {
-            wake_after(pass, due);
-        } else if presence == Presence::Serving {
-            tracing::info!(dataplane = %dataplane.key, "the proxy is offline");
-            pass.put_status(&dataplane.key, Presence::Offline(pass.now()).in_status_of(&dataplane));
-            wake_after(pass, after(pass.now(), RETIREMENT_DELAY));
-        } else {
-            expired.push(dataplane);
+            Presence::Pending if !is_registered(&dataplane) => {}
+            Presence::Pending | Presence::Offline(_) => {
+                pass.wake_at(timers.next_retirement);
+                if retires && after(left.max(dataplane.meta.modification_time), RETIREMENT_DELAY) <= now {
+                    expired.push(dataplane);
+                }
+            }
         }
     }
-    let called = called_dataplanes(pass, &expired);
-    for dataplane in expired {
-        if called.contains(&dataplane.key) {
-            wake_after(pass, after(pass.now(), RETIREMENT_DELAY));
-        } else if is_registered(&dataplane) {
+    retire(pass, &expired);
+}
+
+/// Of the Dataplanes that get no calls, deletes those of proxies, and lets those of users wait for their proxies.
+fn retire(pass: &mut Pass, expired: &[Arc<Resource>]) {
+    let called = called_dataplanes(pass, expired);
+    for dataplane in expired.iter().filter(|dataplane| !called.contains(&dataplane.key)) {
+        if is_registered(dataplane) {
             tracing::info!(dataplane = %dataplane.key, "deleting the Dataplane of an offline proxy");
             pass.delete(&dataplane.key);
         } else {
-            pass.put_status(&dataplane.key, Presence::Pending.in_status_of(&dataplane));
+            pass.put_status(&dataplane.key, Presence::Pending.in_status_of(dataplane));
         }
     }
 }
 
-/// Requests a pass at the next full second, so that many proxies share one.
-pub(crate) fn wake_after(pass: &mut Pass, due: Timestamp) {
-    pass.wake_at(Timestamp::from_second(due.as_second() + 1).unwrap_or(due));
+fn next_multiple(at: Timestamp, seconds: i64) -> Timestamp {
+    Timestamp::from_second((at.as_second() / seconds + 1) * seconds).unwrap_or(at)
 }
 
 fn is_registered(dataplane: &Resource) -> bool {
@@ -145,8 +167,8 @@ mod tests {
         let (serving, offline) = (Some(Presence::Serving), Some(Presence::Offline(at(1041))));
         for (second, expected, db_state, next) in [
             (1000, [serving; 4], ServiceState::Available, 1041),
-            (1041, [offline; 4], ServiceState::Unavailable, 1162),
-            (1162, [None, Some(Presence::Pending), offline, offline], ServiceState::Unavailable, 1283),
+            (1041, [offline; 4], ServiceState::Unavailable, 1050),
+            (1170, [None, Some(Presence::Pending), offline, offline], ServiceState::Unavailable, 1200),
         ] {
             let mut work_set = WorkSet::default();
             let index = Index::of(&state, &settings, &mut work_set);
