@@ -34,7 +34,7 @@ fn standalone(fleet: &Fleet) -> Rc<FleetMachine> {
 
 fn token(control_plane: &FleetMachine, flags: &str) -> String {
     let printed = control_plane.sh(&format!("kumactl generate join-token {flags}"));
-    printed.split_whitespace().find(|word| word.starts_with("kumajoin1.")).unwrap().to_owned()
+    printed.split_whitespace().find(|word| word.starts_with("kumajoin1.")).expect("a token is printed").to_owned()
 }
 
 /// Joins in the foreground, and returns the output once the proxy is ready.
