@@ -21,6 +21,10 @@ use crate::token::{JoinToken, MemberSecret};
 
 /// Longer than a control plane waits for a leader, so that its answer arrives.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a join is repeated while the control plane is busy or elects a leader, because nobody repeats the command on a machine
+/// of an autoscaling group. Then it fails.
+const REDEEM_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// A server that is not verified yet must not fill the memory. A longer response is an error.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// A machine whose clock differs by more cannot join: it would reject new certificates for that long.
@@ -110,7 +114,16 @@ pub async fn join_zone(token: &JoinToken, meshes: Vec<String>, secret: &MemberSe
 
 async fn redeem(request: RedeemRequest) -> Result<Membership, JoinError> {
     let trust = Trust::Pem(fetch_pinned_ca(&request.token).await?);
-    let (credential, _) = post(&request.token.addresses, &trust, REDEEM_PATH, &request).await?;
+    let started = tokio::time::Instant::now();
+    let (credential, _) = loop {
+        match post(&request.token.addresses, &trust, REDEEM_PATH, &request).await {
+            Err(error) if error.is_transient() && started.elapsed() < REDEEM_TIMEOUT => {
+                tracing::warn!("could not join yet, retrying: {error}");
+                tokio::time::sleep(RETRY_PAUSE.mul_f64(rand::random_range(0.5..1.5))).await;
+            }
+            answer => break answer?,
+        }
+    };
     let MemberCredential { token, zone, ca_pem, .. } = credential;
     let join_token_id = request.token.id();
     let RedeemRequest { token: JoinToken { addresses, grant, .. }, name, secret, .. } = request;
@@ -163,7 +176,9 @@ async fn post<A: DeserializeOwned>(
     })?;
     let (status, url, mut json) = (response.status(), response.url(), Vec::new());
     let server = format!("{}:{}", url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
-    while let Some(chunk) = response.chunk().await.map_err(|e| JoinError::Unreachable(format!("{server}: {e}")))? {
+    while let Some(chunk) =
+        response.chunk().await.map_err(|e| JoinError::Unreachable(format!("lost the connection to {server}: {e}")))?
+    {
         json.extend_from_slice(&chunk);
         if json.len() > RESPONSE_BYTES_MAX {
             return Err(JoinError::Unsupported(server));

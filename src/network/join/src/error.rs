@@ -80,7 +80,7 @@ pub enum JoinError {
     )]
     WrongClock(SignedDuration),
     /// No complete answer has arrived.
-    #[error("could not reach the control plane: {0}")]
+    #[error("{0}")]
     Unreachable(String),
     #[error("the server at {0} does not support joining: check the address and the version of the control plane")]
     Unsupported(String),

@@ -129,7 +129,8 @@ async fn a_ca_in_kubernetes_is_rotated_for_the_proxy_of_another_replica() -> Res
     let sandbox = Sandbox::new().await?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.install_definitions().await?;
-    let (first, second) = (start(&sandbox, &cluster, "first").await?, start(&sandbox, &cluster, "second", &[]).await?);
+    let (first, second) =
+        (start(&sandbox, &cluster, "first", &[]).await?, start(&sandbox, &cluster, "second", &[]).await?);
     eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
     let mut spec = sandbox::resources::identity("24h")["spec"].take();
     spec["spiffeID"] = json!({"path": "/web"});

@@ -80,7 +80,9 @@ fn a_standalone_zone_keeps_its_name_and_its_meshes() {
     let Some(fleet) = Fleet::new() else { return };
     let (global, east) = (fleet.global(1, ""), fleet.control_plane("east", 1, "KUMA_MULTIZONE_ZONE_NAME=east"));
     east.apply(&[json!({"type": "Mesh", "name": "shop"})]);
-    east.sh("kumactl export >../global/east.yaml");
+    let export = east.sh("kumactl export");
+    let new: Vec<_> = export.split("\n---").filter(|document| !document.contains("\nname: default\n")).collect();
+    global.write("east.yaml", &new.join("\n---"));
     east.stop("cp");
     assert_refused(&east, &global.sh("kumactl generate join-token --zone west"), "has run as zone \"east\"");
     let join = global.sh("kumactl generate join-token --zone east");
