@@ -13,7 +13,7 @@ async fn global(sandbox: &Sandbox) -> Result<(ControlPlaneProcess, Kumactl, Cont
     let variables = vec![("KUMA_MODE", "global".to_owned())];
     let global = ControlPlaneProcess::start(sandbox, "global", ControlPlaneSettings { variables }).await?;
     let kumactl = Kumactl::of(sandbox, &global).await?;
-    let line = kumactl.ok(&["generate", "join-token", "--zone", "east", "--address", "127.0.0.1"], "").await?;
+    let (_, line, _) = kumactl.run(&["generate", "join-token", "--zone", "east", "--address", "127.0.0.1"], "").await?;
     Ok((global, kumactl, ControlPlaneSettings { variables: vec![("KUMA_MULTIZONE_ZONE_JOIN_TOKEN", line)] }))
 }
 
