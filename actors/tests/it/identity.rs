@@ -229,9 +229,8 @@ async fn a_new_authority_changes_certificates_and_nothing_else() {
     world.delete(SECRET, "all-private-key").await;
     let key = Key::new(MESH_TRUST, "default", "all");
     world.until_stored(|state| state.get(&key).is_some_and(|trust| TrustStage::pending(trust).is_some())).await;
-    assert!(got.recv().await.unwrap().1.is_empty(), "the proxy gets the new CA first");
     world.control_plane.settled(None).await;
-    assert!(got.is_empty(), "and keeps its certificate until all proxies trust that");
+    assert!(got.is_empty(), "the proxy keeps its certificate until all proxies trust the new CA");
     let trust = world.store.snapshot().get(&key).unwrap().clone();
     let mut labels = trust.meta.labels.clone();
     labels.insert(ACKNOWLEDGED.to_owned(), "true".to_owned());

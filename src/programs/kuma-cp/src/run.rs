@@ -166,6 +166,8 @@ fn api_state(
         let (refusing, serving) = (proxies.clone(), proxies.clone());
         state.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
         state.expiry_sources.push(Arc::new(move || serving.token_expiries()));
+        let stored = Arc::clone(store);
+        state.expiry_sources.push(Arc::new(move || controllers::identities::rotation::expiries(&stored.snapshot())));
         state.running = Some(Arc::new(proxies.clone()));
         state.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));
     }

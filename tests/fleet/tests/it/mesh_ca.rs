@@ -27,12 +27,10 @@ fn assert_lossless(calls: &[CallTraffic], since: Instant) {
 /// The CAs that a control plane has in its MeshTrusts.
 fn bundles(control_plane: &FleetMachine) -> Vec<Value> {
     let trusts = control_plane.api("/meshes/default/meshtrusts");
-    trusts["items"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .flat_map(|it| it["spec"]["caBundles"].as_array().unwrap().clone())
-        .collect()
+    let specs = trusts["items"].as_array().into_iter().flatten().map(|trust| &trust["spec"]);
+    let bundles: Vec<_> = specs.filter_map(|spec| spec["caBundles"].as_array()).flatten().cloned().collect();
+    assert!(!bundles.is_empty(), "{trusts}");
+    bundles
 }
 
 fn until_issued_by(fleet: &Fleet, identity: &str) {

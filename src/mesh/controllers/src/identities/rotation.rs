@@ -7,14 +7,14 @@
 
 use std::sync::Arc;
 
-use identity::x509::{CertificatePair, CertificateSubject, X509Error, generate_authority};
+use identity::x509::{CertificatePair, CertificateSubject, X509Error, generate_authority, validity_period};
 use model::kinds::mesh_identity::MeshTrustCreation;
 use model::kinds::mesh_trust::rollout::{ROTATING, ROTATION, TrustStage, is_published, time_label};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::kinds::references::{authority_secrets, takes_stored_authority};
 use model::kinds::secret::Secret;
 use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST};
-use model::{Key, Labels, Resource, Spec};
+use model::{Expiry, Key, Labels, Resource, Spec};
 use store::State;
 
 use super::mesh_ca::{self, next_authority, next_secret, trust_of};
@@ -55,6 +55,20 @@ pub fn check_rotatable(state: &State, identity: &Resource) -> Result<(), NotRota
         return Err(NotRotatable::Provided);
     }
     if bundled.mesh_trust_creation == Some(MeshTrustCreation::Disabled) { Err(NotRotatable::NoTrust) } else { Ok(()) }
+}
+
+/// The lifetimes of the newest published CA of each MeshIdentity of a zone.
+pub fn expiries(state: &State) -> Vec<Expiry> {
+    let expiry = |identity: &Arc<Resource>| {
+        mesh_ca::bundled(identity)?;
+        let (issued, expires) = validity_period(trust_of(state, identity)?.spec::<MeshTrust>()?.pems().last()?)?;
+        let remedy = match check_rotatable(state, identity) {
+            Ok(()) => "run kumactl rotate mesh-ca",
+            Err(_) => "apply a MeshIdentity with another name and a new CA, and then delete this one",
+        };
+        Some(Expiry { key: identity.key.clone(), credential: "mesh CA", issued, expires, remedy })
+    };
+    state.of_kind(MESH_IDENTITY).filter_map(expiry).collect()
 }
 
 /// The last rotation that was requested for a mesh; 0 if there is none.
