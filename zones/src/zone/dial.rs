@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use credential_files::CredentialFileError;
-use failover::{AddressList, ByteStream, ConnectError, Unreachable, connect_stream};
+use failover::{AddressList, ByteStream, ConnectFailure, Unreachable, connect_stream};
 use futures::FutureExt;
 use hyper_util::rt::TokioIo;
 use identity::client_tls::{ClientTlsError, Trust, client_config};
@@ -42,12 +42,12 @@ pub(super) enum DialError {
     Connect(#[from] Unreachable),
     /// HTTP/2 could not be started.
     #[error("could not connect: {0}")]
-    Http2(ConnectError),
+    Http2(ConnectFailure),
 }
 
-fn remedy(cause: &ConnectError) -> String {
+fn remedy(cause: &ConnectFailure) -> String {
     match cause {
-        ConnectError::NotTls | ConnectError::WrongProtocol => {
+        ConnectFailure::NotTls | ConnectFailure::WrongProtocol => {
             "Use the port for zones (multizone.global.kds.grpcPort) in multizone.zone.globalAddress, with grpc:// if it has no TLS"
                 .to_owned()
         }
@@ -96,7 +96,7 @@ pub(super) async fn dial(
 ///
 /// # Errors
 /// If the connection is already closed.
-pub async fn grpc_channel(stream: Box<dyn ByteStream>, ping: Duration) -> Result<Channel, ConnectError> {
+pub async fn grpc_channel(stream: Box<dyn ByteStream>, ping: Duration) -> Result<Channel, ConnectFailure> {
     let mut stream = Some(TokioIo::new(stream));
     let connect = tower::service_fn(move |_: Uri| {
         std::future::ready(stream.take().ok_or_else(|| io::Error::other("the connection was closed")))
@@ -108,7 +108,7 @@ pub async fn grpc_channel(stream: Box<dyn ByteStream>, ping: Duration) -> Result
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW);
-    endpoint.connect_with_connector(connect).boxed().await.map_err(|error| ConnectError::of(&error))
+    endpoint.connect_with_connector(connect).boxed().await.map_err(|error| ConnectFailure::of(&error))
 }
 
 async fn tls(store: &dyn Store, trust: &GlobalTrust) -> Result<ClientConfig, DialError> {

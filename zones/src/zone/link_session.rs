@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use failover::ConnectError;
+use failover::ConnectFailure;
 use futures::stream::{self, StreamExt};
 use model::Key;
 use store::{Event, KindFilter, Store, Watch};
@@ -71,7 +71,7 @@ impl LinkError {
     pub(super) fn public_cause(&self) -> String {
         match self {
             Self::Dial(DialError::Connect(all)) => match all.cause() {
-                ConnectError::WrongName(_) => "its certificate is for other names".to_owned(),
+                ConnectFailure::WrongName(_) => "its certificate is for other names".to_owned(),
                 cause => cause.to_string(),
             },
             Self::Refused(_) | Self::NotForZones | Self::Dial(DialError::ExpectsTls) => self.to_string(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use reqwest::Url;
 
-use crate::error::{ConnectError, Unreachable};
+use crate::error::{ConnectFailure, Unreachable};
 
 /// The resolver needs 10 s to skip two dead name servers. A name that takes longer is left out of this attempt.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
@@ -88,7 +88,7 @@ impl AddressList {
         for (url, result) in self.urls.iter().zip(results) {
             match result {
                 Ok(Ok(sockets)) => targets.extend(sockets.map(|socket| Target { url: url.clone(), socket })),
-                _ => failures.add(host_and_port(url).0, ConnectError::Lookup),
+                _ => failures.add(host_and_port(url).0, ConnectFailure::Lookup),
             }
         }
         let first = self.attempt.checked_rem(targets.len()).unwrap_or(0);

@@ -8,7 +8,7 @@ use rustls::{AlertDescription, CertificateError};
 
 /// Why one address failed. Causes that the operator must fix sort first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum ConnectError {
+pub enum ConnectFailure {
     /// No trusted CA has signed the certificate.
     #[error("its certificate is not trusted")]
     UnknownCa,
@@ -35,7 +35,7 @@ pub enum ConnectError {
     Timeout,
 }
 
-impl ConnectError {
+impl ConnectFailure {
     /// Finds the cause in a chain of errors.
     pub fn of(error: &(dyn Error + 'static)) -> Self {
         if let Some(tls) = error.downcast_ref() {
@@ -83,16 +83,16 @@ impl ConnectError {
 
 /// No address has answered. It has the addresses for each cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, thiserror::Error)]
-pub struct Unreachable(BTreeMap<ConnectError, BTreeSet<String>>);
+pub struct Unreachable(BTreeMap<ConnectFailure, BTreeSet<String>>);
 
 impl Unreachable {
-    pub(crate) fn add(&mut self, address: impl ToString, cause: ConnectError) {
+    pub(crate) fn add(&mut self, address: impl ToString, cause: ConnectFailure) {
         self.0.entry(cause).or_default().insert(address.to_string());
     }
 
     /// The cause that says the most.
-    pub fn cause(&self) -> &ConnectError {
-        self.0.keys().next().unwrap_or(&ConnectError::Lookup)
+    pub fn cause(&self) -> &ConnectFailure {
+        self.0.keys().next().unwrap_or(&ConnectFailure::Lookup)
     }
 }
 
@@ -115,13 +115,13 @@ pub enum SendError {
         /// The replica that it was sent to.
         address: String,
         /// Why it failed.
-        cause: ConnectError,
+        cause: ConnectFailure,
     },
 }
 
 impl SendError {
     /// The cause that says the most.
-    pub fn cause(&self) -> &ConnectError {
+    pub fn cause(&self) -> &ConnectFailure {
         match self {
             Self::Unreachable(all) => all.cause(),
             Self::Interrupted { cause, .. } => cause,
@@ -137,9 +137,9 @@ mod tests {
     fn a_wrapped_certificate_error_is_found_and_named_first() {
         let tls = rustls::Error::InvalidCertificate(CertificateError::NotValidYet);
         let mut all = Unreachable::default();
-        all.add("b", ConnectError::Timeout);
-        all.add("a", ConnectError::Timeout);
-        all.add("c", ConnectError::of(&io::Error::other(io::Error::other(tls))));
+        all.add("b", ConnectFailure::Timeout);
+        all.add("a", ConnectFailure::Timeout);
+        all.add("c", ConnectFailure::of(&io::Error::other(io::Error::other(tls))));
         let expected = "c: its certificate is not valid yet, or the clock of this machine is wrong; a, b: timed out";
         assert_eq!(all.to_string(), expected);
     }

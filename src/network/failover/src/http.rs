@@ -8,7 +8,7 @@ use reqwest::{Method, RequestBuilder, Response};
 use rustls::ClientConfig;
 
 use crate::addresses::{AddressList, Target};
-use crate::error::{ConnectError, SendError, Unreachable};
+use crate::error::{ConnectFailure, SendError, Unreachable};
 use crate::race::{CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, KEEPALIVE_PROBES, Reached, race};
 
 /// A replica that cannot reach a quorum of its group sets this header in its responses.
@@ -85,7 +85,7 @@ impl Connector {
             if std::mem::take(&mut is_first) && replica.has_alternative && (is_unsent || method == Method::GET) {
                 continue;
             }
-            let cause = ConnectError::of(&error);
+            let cause = ConnectFailure::of(&error);
             if !is_unsent {
                 return Err(SendError::Interrupted { address: replica.target.to_string(), cause });
             }
@@ -101,8 +101,9 @@ impl Connector {
         }
         let (targets, failures) = self.addresses.resolve().await;
         let has_alternative = targets.len() > 1;
-        let probe =
-            |target| async move { self.probe(target, has_alternative).await.map_err(|error| ConnectError::of(&error)) };
+        let probe = |target| async move {
+            self.probe(target, has_alternative).await.map_err(|error| ConnectFailure::of(&error))
+        };
         let replica = race(targets, failures, probe).await?;
         *self.chosen() = Some(replica.clone());
         Ok(replica)

@@ -7,6 +7,6 @@ mod race;
 mod stream;
 
 pub use addresses::{AddressList, AddressListError};
-pub use error::{ConnectError, SendError, Unreachable};
+pub use error::{ConnectFailure, SendError, Unreachable};
 pub use http::{Connector, NO_QUORUM_HEADER};
 pub use stream::{ByteStream, connect_stream};

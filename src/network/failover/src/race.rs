@@ -6,7 +6,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::addresses::Target;
-use crate::error::{ConnectError, Unreachable};
+use crate::error::{ConnectFailure, Unreachable};
 
 /// How long one address may take for TCP, TLS and a first response. It can be long, because the others do not wait for it.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ pub(crate) enum Reached<T> {
 }
 
 /// The first healthy result of `connect`, which must have no side effects. Errors are added to `failures`.
-pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectError>>>(
+pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectFailure>>>(
     targets: Vec<Target>,
     mut failures: Unreachable,
     connect: impl Fn(Target) -> F,
@@ -37,7 +37,7 @@ pub(crate) async fn race<T, F: Future<Output = Result<Reached<T>, ConnectError>>
     loop {
         if let Some(target) = waiting.next() {
             let attempt = timeout(CONNECT_TIMEOUT, connect(target.clone()));
-            running.push(async move { (target, attempt.await.unwrap_or(Err(ConnectError::Timeout))) });
+            running.push(async move { (target, attempt.await.unwrap_or(Err(ConnectFailure::Timeout))) });
             deadline = Instant::now() + DEGRADED_DELAY;
         }
         tokio::select! {
@@ -72,7 +72,7 @@ mod tests {
                 match replicas[usize::from(socket.port())] {
                     "healthy" => Ok(Reached::Healthy(socket.port())),
                     "degraded" => Ok(Reached::Degraded(socket.port())),
-                    "refuses" => Err(ConnectError::UnknownCa),
+                    "refuses" => Err(ConnectFailure::UnknownCa),
                     _ => std::future::pending().await,
                 }
             };

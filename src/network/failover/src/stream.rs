@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::addresses::{AddressList, Target};
-use crate::error::{ConnectError, Unreachable};
+use crate::error::{ConnectFailure, Unreachable};
 use crate::race::{KEEPALIVE_INTERVAL, KEEPALIVE_PROBES, Reached, race};
 
 /// A connection with or without TLS.
@@ -30,7 +30,7 @@ pub async fn connect_stream(
     let tls = &tls.map(|config| TlsConnector::from(Arc::new(config)));
     let (targets, failures) = addresses.resolve().await;
     let connect = |target| async move {
-        open(target, tls.as_ref()).await.map(Reached::Healthy).map_err(|error| ConnectError::of(&error))
+        open(target, tls.as_ref()).await.map(Reached::Healthy).map_err(|error| ConnectFailure::of(&error))
     };
     Ok(race(targets, failures, connect).await?.0)
 }

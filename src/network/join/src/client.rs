@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use failover::{AddressList, ConnectError, Connector};
+use failover::{AddressList, ConnectFailure, Connector};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use identity::client_tls::{Trust, client_config};
@@ -171,7 +171,7 @@ async fn post<A: DeserializeOwned>(
         Box::pin(connector.send(Method::POST, path, |request| request.json(body).timeout(REQUEST_TIMEOUT))).await;
     let mut response = sent.map_err(|error| match error.cause() {
         // It has shown the pinned CA, which is public, but has no certificate from it.
-        ConnectError::UnknownCa if path == REDEEM_PATH => JoinError::WrongPin(addresses.join(", ")),
+        ConnectFailure::UnknownCa if path == REDEEM_PATH => JoinError::WrongPin(addresses.join(", ")),
         _ => JoinError::Unreachable(error.to_string()),
     })?;
     let (status, url, mut json) = (response.status(), response.url(), Vec::new());

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
-use failover::{AddressList, ConnectError, Connector, SendError};
+use failover::{AddressList, ConnectFailure, Connector, SendError};
 use identity::client_tls::{Trust, client_config};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
@@ -205,7 +205,7 @@ impl Answer {
 
 /// Returns only the innermost cause, because the outer ones say nothing more.
 fn explain(error: reqwest::Error) -> anyhow::Error {
-    anyhow!("the response of the control plane is incomplete: {}", ConnectError::of(&error))
+    anyhow!("the response of the control plane is incomplete: {}", ConnectFailure::of(&error))
 }
 
 /// Parses the URLs of an API server.
