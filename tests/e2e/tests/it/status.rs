@@ -100,11 +100,15 @@ async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<(
     let world = World::permitted("24h").await?;
     let control_plane = &world.control_plane;
     let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    control_plane.until("/meshes/default/meshservices/backend", SOON, |it| it["spec"]["state"] == "Available").await?;
+    // A proxy that dies with unread responses resets its connection. Then it counts as offline, and its Dataplane stays.
+    control_plane.get("/propagation?wait=10s").await?;
     drop(world.backend);
     let is_unavailable = |service: &Value| service["spec"]["state"] == "Unavailable";
     control_plane.until("/meshes/default/meshservices/backend", 2 * SOON, is_unavailable).await?;
     expect(&kumactl, &["check"], &Value::Null, 0, "no ready instance:\n           default/backend").await?;
 
+    control_plane.get("/propagation?wait=10s").await?;
     drop(world.client);
     control_plane.until("/meshes/default/dataplanes", 2 * SOON, |list| list["total"] == 0).await?;
     expect(&kumactl, &["check"], &Value::Null, 1, "but no connected proxy").await?;
