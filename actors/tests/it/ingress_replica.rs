@@ -7,8 +7,9 @@ use actors::{ControlPlane, GroupDialer, IngressReplica, IngressReplicaError};
 use envoy_types::pb::envoy::config::core::v3::Node;
 use futures::StreamExt;
 use identity::token::{DataplaneClaims, secret_spec};
+use identity::x509::{CertificateSubject, generate_authority};
 use model::labels::LISTENER_ZONE_INGRESS;
-use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_HEALTH_CHECK, MESH_PROXY_PATCH, SECRET};
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_HEALTH_CHECK, MESH_PROXY_PATCH, MESH_TRUST, SECRET};
 use model::{Key, UnappliedReason};
 use serde_json::{Value, json};
 use store::{Atomicity, MemoryStore, Store};
@@ -109,6 +110,11 @@ async fn a_replica_gets_no_secret_and_no_policy_of_others() {
     let status = (DATAPLANE.codec.restore_status)(r#"{"tokenId": "hidden", "agentId": "hidden"}"#).unwrap();
     let txn = store::Txn::new().put_status(Key::new(DATAPLANE, "default", "web"), status);
     let txn = txn.put(Key::new(DATAPLANE, "other", "hidden"), Default::default(), DATAPLANE.codec.admit(spec).unwrap());
+    let ca = generate_authority(CertificateSubject::Named("corp"), model::Timestamp::now()).unwrap();
+    let bundles = [format!("{}{}", ca.certificate_pem, ca.key_pem), ca.certificate_pem];
+    let bundles = bundles.map(|pem| json!({"type": "Pem", "pem": {"value": pem}}));
+    let trust = (MESH_TRUST.codec.decode)(json!({"trustDomain": "corp", "caBundles": bundles})).unwrap();
+    let txn = txn.put(Key::new(MESH_TRUST, "default", "of-kuma"), Default::default(), trust);
     world.store.commit(txn).await.unwrap();
     world.service("web", 80).await;
     put_ingress(&world, json!({})).await;
@@ -117,7 +123,7 @@ async fn a_replica_gets_no_secret_and_no_policy_of_others() {
     world.until(has_answered).await;
     assert!(!is_degraded(&world.control_plane));
     let log = std::fs::read_to_string(dir.path().join("log")).unwrap();
-    assert!(log.contains("192.0.2.7"));
+    assert!(["192.0.2.7", "of-kuma", "BEGIN CERTIFICATE"].iter().all(|public| log.contains(public)));
     for secret in ["hidden", "PRIVATE KEY", "MeshIdentity", "Secret"] {
         assert!(!log.contains(secret), "{secret}");
     }

@@ -25,6 +25,7 @@ use crate::flow::{self, Direction, ResourceCopy, SigningKeys, ZoneIdentity, Zone
 use crate::link::{Inbox, Receiver, RefusedResource, Sender, UnreadableResource};
 
 mod first_response;
+mod own_fields;
 
 /// The longest message that receivers take.
 const LEN_MAX: usize = 16 << 10;

@@ -64,7 +64,7 @@ pub(super) fn trusted_cas(trusts: &OrdMap<Arc<str>, Arc<Trust>>) -> BTreeMap<Str
 
 /// The certificates and revocation lists of a bundle, encoded again; `None` without a certificate, or if it has anything that
 /// is neither.
-fn certificates(bundle: &CaBundle) -> Option<String> {
+pub(super) fn certificates(bundle: &CaBundle) -> Option<String> {
     const CERTIFICATE: &str = "CERTIFICATE";
     // The parser takes an empty line for the end of headers.
     let lines: Vec<_> = bundle.pem.as_ref()?.value.lines().filter(|line| !line.trim().is_empty()).collect();

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking, Presence, Registration};
+use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::labels::LISTENER_ZONE_INGRESS;
 use model::{Key, Kind, Resource, Spec, registry};
 use policy::selection::{Selection, select};
 
+use super::identities::certificates;
 use super::{DataplaneEntry, Details, MeshView};
 
 /// Kinds that have no field for a credential. MeshIdentity and MeshExternalService can have private keys inline.
@@ -72,6 +74,12 @@ impl MeshView {
 /// A resource as an ingress replica gets it. Of a Dataplane that is where it listens and whether it runs: not whom it calls, nor who
 /// has registered it. `None` if the resource is invalid, and so has no effect.
 pub fn as_replicated(resource: &Resource) -> Option<Resource> {
+    // Only what Envoy gets: a MeshTrust that Kuma wrote may have the key of the CA after its certificate.
+    if let Some(MeshTrust { ca_bundles, trust_domain }) = resource.spec() {
+        let ca_bundles = ca_bundles.iter().filter_map(certificates).map(CaBundle::pem).collect();
+        let spec = Spec::of(MeshTrust { ca_bundles, trust_domain: trust_domain.clone() }).ok()?;
+        return Some(Resource { spec, ..resource.clone() });
+    }
     if resource.key.kind != registry::DATAPLANE {
         return (resource.key.kind.codec.restore)(resource.spec.json()).is_ok().then(|| resource.clone());
     }
