@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{Expiry, Timestamp};
 use rand::Rng;
 use store::{Leadership, Store};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -100,7 +100,7 @@ async fn renew(settings: &ZoneSettings) {
         let addresses = urls.split(',').map(|url| url.trim().trim_start_matches("grpcs://").to_owned()).collect();
         std::future::ready(joined.membership().map(|stored| join::Membership { addresses, ..stored }))
     };
-    Box::pin(join::keep_renewed(load, |renewed| joined.save(renewed))).await;
+    Box::pin(join::keep_renewed(load, |renewed| joined.save(renewed), &Notify::new())).await;
 }
 
 async fn keep_connected(

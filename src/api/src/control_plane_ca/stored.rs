@@ -76,10 +76,12 @@ pub fn write(state: &State, ca: &ServerCa, is_global: bool) -> Result<Txn, serde
     let (name, config) = if is_global {
         (CA_UPDATE_FOR_ZONES, serde_json::to_string(&update)?)
     } else {
-        (CA_VERSION_FOR_PROXIES, update.version.to_string())
+        let hosts: Vec<_> = ca.replicas.values().filter_map(|replica| replica.host.as_deref()).collect();
+        (CA_VERSION_FOR_PROXIES, format!("{} {}", update.version, hosts.join(",")))
     };
     let (key, config) = (Key::global(CONFIG, name), Config { config });
-    if update.version == 0 || state.spec(&key) == Some(&config) {
+    let is_initial = update.version == 0 && (is_global || ca.replicas.len() < 2) && state.get(&key).is_none();
+    if is_initial || state.spec(&key) == Some(&config) {
         return Ok(txn);
     }
     Ok(txn.put(key, Labels::new(), Spec::of(config)?))

@@ -38,6 +38,8 @@ const CONFLICT_TIMEOUT: Duration = Duration::from_secs(5);
 const RENEWALS_PER_LIFETIME: u32 = 30;
 /// Members ask at least this often, in seconds, so that they learn of new keys, CAs and replicas.
 const ASK_INTERVAL_MAX_S: u32 = 3600;
+/// Zones are few, so they poll for new replicas, at this interval in seconds. Proxies are told when to ask.
+const ZONE_ASK_INTERVAL_S: u32 = 20;
 /// A member with a new token asks again after this many seconds, which shows that it has stored it.
 const CONFIRM_AFTER_S: u32 = 10;
 
@@ -115,7 +117,8 @@ async fn renew(api: Arc<ApiState>, proof: MemberProof) -> Result<MemberCredentia
     if age_s > i64::from(member.lifetime_s / RENEWALS_PER_LIFETIME) || key_id(&proof.token) != key.id {
         return credential(&api, &member, sign(&member, &key)?, CONFIRM_AFTER_S);
     }
-    credential(&api, &member, proof.token, ASK_INTERVAL_MAX_S)
+    let polls = member.follows_replicas && member.grant.zone().is_some();
+    credential(&api, &member, proof.token, if polls { ZONE_ASK_INTERVAL_S } else { ASK_INTERVAL_MAX_S })
 }
 
 /// The secret is enough, so a member with an expired token can leave too.

@@ -79,6 +79,11 @@ impl AddressList {
         self
     }
 
+    /// All IP addresses, each with its host. Names that do not resolve are left out.
+    pub async fn sockets(&self) -> Vec<(SocketAddr, String)> {
+        self.resolve().await.0.iter().map(|target| (target.socket, target.host().to_owned())).collect()
+    }
+
     /// All IP addresses, and the names that did not resolve.
     pub(crate) async fn resolve(&self) -> (Vec<Target>, Unreachable) {
         let lookup = |url| tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(host_and_port(url)));

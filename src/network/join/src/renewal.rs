@@ -2,16 +2,21 @@
 
 use std::time::Duration;
 
+use tokio::sync::Notify;
+
 use crate::client::Membership;
 
 /// The pause after a failure doubles from the first to the second of these.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
+/// Members that are notified together ask within this time: 500 per second for 10,000 proxies.
+const NOTIFIED_SPREAD: Duration = Duration::from_secs(20);
 
 /// Renews a membership at once, and then as often as the control plane asks. Never returns, and logs failures.
 ///
 /// `load` returns the stored membership, or `None` if there is nothing to renew for now. `save` stores one that has changed.
-pub async fn keep_renewed<L, S>(load: impl Fn() -> L, save: impl Fn(Membership) -> S)
+/// `outdated` brings the next renewal forward.
+pub async fn keep_renewed<L, S>(load: impl Fn() -> L, save: impl Fn(Membership) -> S, outdated: &Notify)
 where
     L: Future<Output = Option<Membership>>,
     S: Future<Output = Result<(), String>>,
@@ -41,6 +46,10 @@ where
             }
         };
         // Members that started together do not ask together.
-        tokio::time::sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
+        let notified = async {
+            outdated.notified().await;
+            tokio::time::sleep(NOTIFIED_SPREAD.mul_f64(rand::random())).await;
+        };
+        tokio::time::timeout(pause.mul_f64(rand::random_range(0.5..1.0)), notified).await.ok();
     }
 }

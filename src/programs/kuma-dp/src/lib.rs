@@ -65,7 +65,7 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
     match cli.command {
         Command::Run(flags) => match flags.state_dir.clone() {
             Some(directory) => runtime.block_on(joining::agent::run(&directory, *flags, &cli.log.log_level)),
-            None => runtime.block_on(run::run(*flags, &cli.log.log_level)),
+            None => runtime.block_on(run::run(*flags, &cli.log.log_level, run::RenewalLink::default())),
         },
         Command::Join(flags) => runtime.block_on(joining::join_command::run(*flags, &cli.log.log_level)),
         Command::Leave(flags) => runtime.block_on(joining::leave_command::run(&flags)),

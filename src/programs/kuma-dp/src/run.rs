@@ -8,11 +8,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use model::kinds::references::without_private_keys;
 use serde_json::{Map, json};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::bootstrap::{self, Bootstrap, Request};
-use crate::control_plane::{CaRotation, CaVersionHandler, ConnectionMonitor, ProxyClient, StopNotice, ads_cluster};
+use crate::control_plane::{
+    AdsEndpoints, AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, ads_cluster,
+};
 use crate::credentials::{CredentialSources, EnvoySecrets};
 use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
@@ -37,14 +40,23 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
+/// Connects a joined proxy to the renewal of its membership. The default is for other proxies.
+#[derive(Default)]
+pub(crate) struct RenewalLink {
+    /// The addresses of the membership, as for `--cp-address`.
+    pub(crate) url: Option<watch::Receiver<String>>,
+    /// Notified when the control plane announces other replicas.
+    pub(crate) replicas_changed: Arc<Notify>,
+}
+
 /// Runs the proxy until it is told to stop.
 ///
 /// # Errors
 /// Whatever keeps the proxy from running; the message says what to do.
-pub(crate) async fn run(flags: RunFlags, log_level: &str) -> Result<()> {
+pub(crate) async fn run(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Result<()> {
     let mut signals = Signals::listen()?;
     let proxy = tokio::select! {
-        prepared = prepare(flags, log_level) => prepared?,
+        prepared = prepare(flags, log_level, renewal) => prepared?,
         () = signals.stop() => anyhow::bail!("stopped while fetching the bootstrap configuration"),
     };
     proxy.run(signals).await
@@ -111,6 +123,8 @@ struct Proxy {
     envoy: PathBuf,
     bootstrap: Bootstrap,
     secrets: EnvoySecrets,
+    endpoints: Option<AdsEndpoints>,
+    replicas_changed: Arc<Notify>,
     replica: Option<LocalReplica>,
     dns: Option<(DnsTask, SharedRecords)>,
     client: ProxyClient,
@@ -119,9 +133,11 @@ struct Proxy {
     stop_notice: Option<StopNotice>,
 }
 
-async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
+async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Result<Proxy> {
     let has_replica = flags.replica;
     let mut settings = settle(flags, log_level, server::limits::raise_open_files())?;
+    // Other addresses are the choice of the operator.
+    settings.control_plane.learned_url = renewal.url.filter(|url| *url.borrow() == settings.control_plane.url);
     tracing::info!(settings = %serde_json::to_string(&settings)?, "effective configuration");
     let resource = dataplane::load(&settings)?;
     if let Some(resource) = &resource {
@@ -148,8 +164,8 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
     if let Some(limit) = settings.connection_limit() {
         connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
     }
-    let secrets = match replica {
-        Some(_) => EnvoySecrets::default(),
+    let (secrets, endpoints) = match replica {
+        Some(_) => (EnvoySecrets::default(), None),
         None => connect_directly(&mut bootstrap, &settings, &credentials, work_dir.path(), &envoy).await?,
     };
     // JSON is YAML as well.
@@ -172,6 +188,8 @@ async fn prepare(flags: RunFlags, log_level: &str) -> Result<Proxy> {
         envoy,
         bootstrap,
         secrets,
+        endpoints,
+        replicas_changed: renewal.replicas_changed,
         replica,
         dns,
         client,
@@ -187,16 +205,20 @@ async fn connect_directly(
     credentials: &CredentialSources,
     work_dir: &Path,
     envoy: &Path,
-) -> Result<EnvoySecrets> {
+) -> Result<(EnvoySecrets, Option<AdsEndpoints>)> {
     let is_outdated = binary::version(envoy).await?.is_outdated();
-    ads_cluster::add_failover(&mut bootstrap.value, &settings.control_plane, is_outdated)?;
-    let secrets = if is_outdated {
-        tracing::warn!("with this version of Envoy, a changed token or CA file needs a restart: upgrade Envoy");
-        EnvoySecrets::default()
-    } else {
-        EnvoySecrets::install(&mut bootstrap.value, credentials, work_dir).await?
-    };
-    Ok(secrets)
+    let control_plane = &settings.control_plane;
+    let has_own_addresses = ads_cluster::add_failover(&mut bootstrap.value, control_plane, is_outdated)?;
+    if is_outdated {
+        tracing::warn!("with this version of Envoy, a new token, CA or replica needs a restart: upgrade Envoy");
+        return Ok((EnvoySecrets::default(), None));
+    }
+    let mut secrets = EnvoySecrets::install(&mut bootstrap.value, credentials, work_dir).await?;
+    if !has_own_addresses || control_plane.learned_url.is_none() {
+        return Ok((secrets, None));
+    }
+    secrets.names_of = Some(control_plane.clone());
+    Ok((secrets, Some(AdsEndpoints::install(&mut bootstrap.value, control_plane, work_dir).await?)))
 }
 
 fn start_dns(settings: &Settings) -> Result<(DnsTask, SharedRecords)> {
@@ -234,7 +256,8 @@ async fn request(
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
     }
     // With the path, a control plane may choose Google's gRPC client for Envoy, which takes only one address.
-    let token_file = credentials.token_file.as_ref().filter(|_| !settings.control_plane.url.contains(','));
+    let has_one_address = !settings.control_plane.url.contains(',') && settings.control_plane.learned_url.is_none();
+    let token_file = credentials.token_file.as_ref().filter(|_| has_one_address);
     let token_path = token_file.map(|file| file.path().display().to_string());
     Ok(Request {
         mesh: settings.dataplane.mesh.clone(),
@@ -273,8 +296,11 @@ impl Proxy {
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
-        let Self { dns, stop_notice, secrets, .. } = self;
+        let Self { dns, stop_notice, secrets, endpoints, .. } = self;
         components.add("envoy-secrets", secrets.run(components.stop_token()));
+        if let Some(endpoints) = endpoints {
+            components.add("ads-endpoints", endpoints.run(components.stop_token()));
+        }
         if let Some((server, _)) = dns {
             let stop = components.stop_token();
             components.add("dns-server", async move { stop.run_until_cancelled(server).await.unwrap_or(Ok(Ok(())))? });
@@ -343,12 +369,19 @@ impl Proxy {
         Ok(())
     }
 
-    fn add_ca_rotation(&self, components: &mut Components, admin: Option<&AdminAddress>) -> Result<CaVersionHandler> {
+    fn add_ca_rotation(
+        &self,
+        components: &mut Components,
+        admin: Option<&AdminAddress>,
+    ) -> Result<AnnouncementHandler> {
         let envoy = admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?;
-        let (rotation, (version, announced)) =
-            (CaRotation { client: self.client.clone(), envoy }, tokio::sync::watch::channel(0));
+        let (rotation, (version, announced)) = (CaRotation { client: self.client.clone(), envoy }, watch::channel(0));
         components.add("ca-rotation", rotation.run(announced, components.stop_token()));
-        Ok(CaVersionHandler(version))
+        Ok(AnnouncementHandler {
+            version,
+            hosts: watch::Sender::default(),
+            replicas_changed: Arc::clone(&self.replicas_changed),
+        })
     }
 
     /// Serves probes of the workload when a port is set for that.

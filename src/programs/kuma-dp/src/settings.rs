@@ -36,6 +36,9 @@ pub(crate) struct Settings {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ControlPlane {
     pub(crate) url: String,
+    /// For a joined proxy, the current value of `url`.
+    #[serde(skip)]
+    pub(crate) learned_url: Option<tokio::sync::watch::Receiver<String>>,
     /// PEM text; wins over the file.
     pub(crate) ca_cert: String,
     pub(crate) ca_cert_file: String,
@@ -104,6 +107,7 @@ impl Default for Settings {
         Self {
             control_plane: ControlPlane {
                 url: "https://localhost:5678".to_owned(),
+                learned_url: None,
                 ca_cert: String::new(),
                 ca_cert_file: String::new(),
                 tls_skip_verify: false,

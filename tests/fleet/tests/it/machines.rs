@@ -32,14 +32,14 @@ fn standalone(fleet: &Fleet) -> Rc<FleetMachine> {
     control_plane
 }
 
-fn token(control_plane: &FleetMachine, flags: &str) -> String {
+pub(crate) fn token(control_plane: &FleetMachine, flags: &str) -> String {
     let printed = control_plane.sh(&format!("kumactl generate join-token {flags}"));
     printed.split_whitespace().find(|word| word.starts_with("kumajoin1.")).expect("a token is printed").to_owned()
 }
 
 /// Joins in the foreground, and returns the output once the proxy is ready.
 #[track_caller]
-fn join(machine: &FleetMachine, token: &str, flags: &str) -> String {
+pub(crate) fn join(machine: &FleetMachine, token: &str, flags: &str) -> String {
     machine.write("dp.log", "");
     machine.start("dp", &format!("kuma-dp join {token} {flags}"));
     until("the proxy is ready", || {

@@ -8,5 +8,7 @@ mod group_settings;
 mod ingress_replica;
 mod lockouts;
 mod machines;
+mod manual;
 mod mesh_ca;
+mod new_replicas;
 mod zone_join;

@@ -3,6 +3,8 @@
 use fleet::{Fleet, FleetMachine, until};
 use serde_json::json;
 
+use crate::new_replicas::add_two_replicas;
+
 /// Waits until a new mesh of the global control plane has arrived in the zone.
 #[track_caller]
 fn assert_connected(global: &FleetMachine, zone: &FleetMachine, mesh: &str) {
@@ -23,13 +25,7 @@ fn a_zone_outlives_its_first_token_and_the_replicas_that_made_it_until_it_is_rev
     let join = global.sh("kumactl generate join-token --zone east --credential-valid-for 40s");
     east.start("cp", &format!("KUMA_STORE_RAFT_LISTEN={}:5684 {join}", east.ip()));
     east.wait_for_control_plane();
-    for name in ["east2", "east3"] {
-        let replica = fleet.machine(name);
-        let printed = east.sh(&format!("kumactl raft add {}:5684; mv join-token ../{name}", replica.ip()));
-        replica.start("cp", &printed[printed.find("KUMA_").unwrap()..]);
-        replica.wait_for_control_plane();
-    }
-    until("all replicas vote", || sandbox::voters(&east.api("/raft")) == 3);
+    add_two_replicas(&fleet, &east);
     until("the first token has expired", || {
         east.log("cp").matches("connected to the global control plane").count() > 1
     });

@@ -8,7 +8,7 @@ use crate::codec::Codec;
 /// Name of the Config that lists the current and the recently replaced `ipam.*.cidr` ranges, separated by spaces.
 pub const VIRTUAL_RANGES: &str = "kuma-virtual-ranges";
 
-/// Name of the Config with a number that changes whenever proxies must update the CA of their control plane.
+/// Name of the Config that tells proxies when to update: the version of the control plane's CA, a space, and its hosts.
 pub const CA_VERSION_FOR_PROXIES: &str = "control-plane-ca-version";
 
 /// Name of the Config in which a global control plane sends the update of its CA to its zones.

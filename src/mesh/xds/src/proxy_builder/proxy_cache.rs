@@ -35,7 +35,7 @@ pub(super) struct Last {
     entry: Arc<DataplaneEntry>,
     vips: Weak<OnceLock<Outbounds>>,
     ports: PortsVersion,
-    ca_version: Option<u64>,
+    announcement: Option<Arc<str>>,
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
     reachable: Outbounds,
@@ -55,7 +55,7 @@ impl Last {
             trusted_cas: Arc::clone(proxy.view.trusted_cas()),
             vips: Arc::downgrade(proxy.view.vips()),
             ports: proxy.view.ports_version(),
-            ca_version: proxy.view.ca_version(),
+            announcement: proxy.view.announcement().cloned(),
             otel_backends: proxy.otel_backends,
             identity: proxy.identity,
             reachable: proxy.outbounds,
@@ -99,7 +99,7 @@ impl Last {
             && self.reachable(view).is_some()
             && Arc::ptr_eq(&self.trusted_cas, view.trusted_cas())
             && otel_backends.eq(self.otel_backends.iter().map(Arc::as_ptr))
-            && self.ca_version == view.ca_version()
+            && self.announcement.as_ref() == view.announcement()
             && !self.depends_on_others;
         if !is_unaffected {
             return None;

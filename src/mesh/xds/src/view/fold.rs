@@ -96,7 +96,7 @@ impl<'a> Fold<'a> {
             kind if kind == registry::MESH => self.mesh(after, stored.as_ref()),
             kind if kind == registry::CONFIG && *key.name == *VIRTUAL_RANGES => {}
             kind if kind == registry::CONFIG => {
-                self.view.ca_version = after.and_then(|stored| stored.spec::<Config>()?.config.parse().ok());
+                self.view.announcement = after.and_then(|stored| Some(stored.spec::<Config>()?.config.as_str().into()));
                 self.touched = Touched::All;
             }
             // An OpenTelemetry backend. Any policy may refer to it.

@@ -35,7 +35,7 @@ pub struct MeshView {
     pub(super) destinations: Destinations,
     pub(super) destination_endpoints: OrdMap<Key, DestinationEndpoints>,
     pub(super) versions: Versions,
-    pub(super) ca_version: Option<u64>,
+    pub(super) announcement: Option<Arc<str>>,
     pub(super) identities: Identities,
     pub(super) trusts: OrdMap<Arc<str>, Arc<Trust>>,
     pub(super) trusted_cas: Arc<BTreeMap<String, Vec<String>>>,
@@ -66,7 +66,7 @@ impl MeshView {
             destinations: Destinations::default(),
             destination_endpoints: OrdMap::new(),
             versions: Versions::default(),
-            ca_version: None,
+            announcement: None,
             identities: OrdMap::new(),
             trusts: OrdMap::new(),
             trusted_cas: Arc::default(),
@@ -127,9 +127,9 @@ impl MeshView {
         key.kind.scope == Scope::Mesh && *key.mesh == *mesh && (key.kind.is_policy || HELD_KINDS.contains(&key.kind))
     }
 
-    /// Changes when kuma-dp must fetch an update of the control plane's CA; `None` before the first rotation.
-    pub(crate) fn ca_version(&self) -> Option<u64> {
-        self.ca_version
+    /// The content of the Config [`CA_VERSION_FOR_PROXIES`].
+    pub(crate) fn announcement(&self) -> Option<&Arc<str>> {
+        self.announcement.as_ref()
     }
 
     pub fn mesh(&self) -> &Arc<str> {

@@ -1,6 +1,7 @@
 //! `kuma-cp ingress-replica`, the child process of `kuma-dp run --replica`. It opens no port, and reads no settings.
 //!
-//! It runs until its standard input closes. Each line of its output is the state of its stream: a gRPC code and a message.
+//! It runs until its standard input closes. Each line there replaces `--cp-address`.
+//! Each line of its output is the state of its stream: a gRPC code and a message.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,6 +13,7 @@ use credential_files::CredentialFile;
 use failover::AddressList;
 use identity::client_tls::{Trust, client_config};
 use tokio::net::UnixListener;
+use tokio::sync::watch;
 use tonic::transport::{Channel, Server};
 
 use crate::cli::IngressReplicaFlags;
@@ -22,9 +24,12 @@ const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// # Errors
 /// The data directory is unusable, or the control plane serves no replica to this proxy.
 pub(crate) async fn run(flags: IngressReplicaFlags) -> Result<()> {
-    // The log is consistent at any moment.
-    std::thread::spawn(|| {
-        drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
+    let (learned, addresses) = watch::channel(flags.cp_address);
+    std::thread::spawn(move || {
+        for list in std::io::stdin().lines().map_while(Result::ok).filter_map(|line| line.parse().ok()) {
+            learned.send_replace(list);
+        }
+        // The log is consistent at any moment.
         std::process::exit(0)
     });
     let directory = &flags.data_dir;
@@ -42,7 +47,7 @@ pub(crate) async fn run(flags: IngressReplicaFlags) -> Result<()> {
         futures::stream::poll_fn(move |cx| listener.poll_accept(cx).map_ok(|(stream, _)| stream).map(Some));
     tokio::spawn(Server::builder().add_service(replica.ads()).serve_with_incoming(connections));
     let dialer = Dialer {
-        addresses: flags.cp_address,
+        addresses,
         ca: flags.ca_cert_file.map(CredentialFile::authorities),
         token: flags.token_file.map(CredentialFile::token),
         skip_verify: flags.skip_verify,
@@ -52,7 +57,7 @@ pub(crate) async fn run(flags: IngressReplicaFlags) -> Result<()> {
 }
 
 struct Dialer {
-    addresses: AddressList,
+    addresses: watch::Receiver<AddressList>,
     ca: Option<CredentialFile>,
     token: Option<CredentialFile>,
     skip_verify: bool,
@@ -68,7 +73,7 @@ impl Dialer {
         };
         let mut tls = client_config(&trust, None)?;
         tls.alpn_protocols = vec![b"h2".to_vec()];
-        let addresses = self.addresses.clone().for_attempt(self.attempts.fetch_add(1, Ordering::Relaxed));
+        let addresses = self.addresses.borrow().clone().for_attempt(self.attempts.fetch_add(1, Ordering::Relaxed));
         let stream =
             failover::connect_stream(&addresses, Some(tls)).await.map_err(|e| anyhow!("could not connect to {e}"))?;
         Ok((zones::zone::grpc_channel(stream, PING_INTERVAL).await?, read(self.token.as_ref()).await?))

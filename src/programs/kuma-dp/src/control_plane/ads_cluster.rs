@@ -5,6 +5,7 @@
 use std::net::IpAddr;
 
 use anyhow::Result;
+use failover::AddressList;
 use serde_json::{Value, json};
 
 use super::client::addresses;
@@ -16,11 +17,15 @@ const PING_S: u32 = 8;
 
 const FIRST_HOST: &str = "/loadAssignment/endpoints/0/lbEndpoints/0/endpoint/address/socketAddress/address";
 
-/// Changes the connection of ADS and HDS.
+/// Changes the connection of ADS and HDS. Returns whether it has replaced the host of the bootstrap.
 ///
 /// # Errors
 /// If an address is invalid.
-pub(crate) fn add_failover(bootstrap: &mut Value, control_plane: &ControlPlane, is_envoy_outdated: bool) -> Result<()> {
+pub(crate) fn add_failover(
+    bootstrap: &mut Value,
+    control_plane: &ControlPlane,
+    is_envoy_outdated: bool,
+) -> Result<bool> {
     for service in [ADS_SERVICE, HDS_SERVICE] {
         if let Some(arguments) = bootstrap.pointer_mut(&format!("{service}/googleGrpc/channelArgs/args")) {
             for name in ["grpc.keepalive_timeout_ms", "grpc.http2.ping_timeout_ms"] {
@@ -28,7 +33,7 @@ pub(crate) fn add_failover(bootstrap: &mut Value, control_plane: &ControlPlane, 
             }
         }
     }
-    let Some(cluster) = ads_cluster(bootstrap) else { return Ok(()) };
+    let Some(cluster) = ads_cluster(bootstrap) else { return Ok(false) };
     if let Some(options) = cluster.pointer_mut(HTTP_OPTIONS) {
         let ping = json!({"interval": format!("{PING_S}s"), "timeout": format!("{PING_S}s")});
         options["explicitHttpConfig"]["http2ProtocolOptions"]["connectionKeepalive"] = ping;
@@ -40,10 +45,11 @@ pub(crate) fn add_failover(bootstrap: &mut Value, control_plane: &ControlPlane, 
     let addresses = addresses(control_plane)?;
     // Another host is the choice of the operator (`bootstrapServer.params.xdsHost`).
     let named = cluster.pointer(FIRST_HOST).and_then(Value::as_str);
-    if addresses.hosts().len() == 1 || !addresses.hosts().any(|(host, _)| Some(host) == named) {
-        return Ok(());
+    let initial: AddressList = control_plane.url.parse()?;
+    let is_only_host = addresses.hosts().len() == 1 && control_plane.learned_url.is_none();
+    if is_only_host || !addresses.hosts().chain(initial.hosts()).any(|(host, _)| Some(host) == named) {
+        return Ok(false);
     }
-    let endpoint = |(host, port): (&str, u16)| json!({"endpoint": {"address": {"socketAddress": {"address": host, "portValue": port}}}});
     cluster["loadAssignment"]["endpoints"][0]["lbEndpoints"] = addresses.hosts().map(endpoint).collect();
     if addresses.hosts().any(|(host, _)| host.parse::<IpAddr>().is_err()) {
         cluster["type"] = json!("STRICT_DNS");
@@ -54,8 +60,18 @@ pub(crate) fn add_failover(bootstrap: &mut Value, control_plane: &ControlPlane, 
     }
     let names = bootstrap.pointer_mut("/staticResources/secrets/0/validationContext/matchTypedSubjectAltNames");
     if let Some(names) = names {
-        let exact = |host| ["DNS", "IP_ADDRESS"].map(|kind| json!({"sanType": kind, "matcher": {"exact": host}}));
-        *names = addresses.hosts().flat_map(|(host, _)| exact(host)).collect();
+        *names = server_names(&addresses);
     }
-    Ok(())
+    Ok(true)
+}
+
+/// An `LbEndpoint` of Envoy.
+pub(super) fn endpoint((host, port): (&str, u16)) -> Value {
+    json!({"endpoint": {"address": {"socketAddress": {"address": host, "portValue": port}}}})
+}
+
+/// The matchers for the names of which the certificate of a replica must have one.
+pub(crate) fn server_names(addresses: &AddressList) -> Value {
+    let exact = |host| ["DNS", "IP_ADDRESS"].map(|kind| json!({"sanType": kind, "matcher": {"exact": host}}));
+    addresses.hosts().flat_map(|(host, _)| exact(host)).collect()
 }

@@ -3,6 +3,7 @@
 //! The dynamic configuration only announces the version of an update, because policies can edit it. The update itself is
 //! fetched from the control plane, whose certificate is verified.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -10,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use identity::x509::CaUpdate;
 use serde_json::Value;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -25,17 +26,26 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// An Envoy that takes longer to load the file is reported, and checked again.
 const ENVOY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Receives the announced version.
-pub(crate) struct CaVersionHandler(pub(crate) watch::Sender<u64>);
+/// Receives the announced version of the CA, and the hosts of the replicas.
+pub(crate) struct AnnouncementHandler {
+    pub(crate) version: watch::Sender<u64>,
+    /// Only compared: a renewal fetches the addresses from the control plane.
+    pub(crate) hosts: watch::Sender<String>,
+    pub(crate) replicas_changed: Arc<Notify>,
+}
 
-impl Handler for CaVersionHandler {
+impl Handler for AnnouncementHandler {
     fn path(&self) -> &'static str {
         PATH
     }
 
     fn changed(&self, body: Option<&[u8]>) -> Result<()> {
-        if let Some(body) = body {
-            self.0.send_replace(serde_json::from_slice(body)?);
+        let Some(text) = body.map(str::from_utf8).transpose()? else { return Ok(()) };
+        let (version, hosts) = text.split_once(' ').unwrap_or((text, ""));
+        let version: u64 = version.parse()?;
+        self.version.send_if_modified(|known| std::mem::replace(known, version) != version);
+        if self.hosts.send_replace(hosts.to_owned()) != hosts {
+            self.replicas_changed.notify_one();
         }
         Ok(())
     }

@@ -25,9 +25,10 @@ pub(crate) fn connector(control_plane: &ControlPlane, ca_cert: &str) -> Result<C
     Ok(Connector::new(addresses(control_plane)?, client_config(&trust, None)?))
 }
 
-/// The addresses without their paths, which Kuma ignores too.
-pub(super) fn addresses(control_plane: &ControlPlane) -> Result<AddressList> {
-    let addresses: AddressList = control_plane.url.parse().context("--cp-address")?;
+/// The current addresses without their paths, which Kuma ignores too.
+pub(crate) fn addresses(control_plane: &ControlPlane) -> Result<AddressList> {
+    let learned = control_plane.learned_url.as_ref().map(|url| url.borrow().clone());
+    let addresses: AddressList = learned.as_ref().unwrap_or(&control_plane.url).parse().context("--cp-address")?;
     if !matches!(addresses.scheme(), "http" | "https") {
         bail!("unsupported URL scheme {:?}, must be http or https", addresses.scheme());
     }

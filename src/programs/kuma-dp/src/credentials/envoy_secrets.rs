@@ -13,18 +13,26 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::sources::CredentialSources;
+use crate::control_plane::addresses;
+use crate::control_plane::ads_cluster::server_names;
 use crate::machine::private_files;
+use crate::settings::ControlPlane;
 
 pub(crate) const ADS_SERVICE: &str = "/dynamicResources/adsConfig/grpcServices/0";
 pub(crate) const HDS_SERVICE: &str = "/hdsConfig/grpcServices/0";
 pub(crate) const HTTP_OPTIONS: &str =
     "/typedExtensionProtocolOptions/envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CA_REFERENCE: &str = "/transportSocket/typedConfig/commonTlsContext/validationContextSdsSecretConfig";
+const SERVER_NAMES: &str = "/validationContext/matchTypedSubjectAltNames";
 const TOKEN_SECRET: &str = "dataplane_token";
 
 /// The secrets of Envoy that follow a file of the operator.
 #[derive(Default)]
-pub(crate) struct EnvoySecrets(Vec<SdsFile>);
+pub(crate) struct EnvoySecrets {
+    files: Vec<SdsFile>,
+    /// If set, the names that Envoy accepts in a certificate follow its addresses.
+    pub(crate) names_of: Option<ControlPlane>,
+}
 
 /// One secret, and the file in which Envoy finds it.
 struct SdsFile {
@@ -52,7 +60,7 @@ impl EnvoySecrets {
                  dpServer.authn.enableReloadableTokens on the control plane"
             );
         }
-        let mut secrets = Self(token.into_iter().chain(ca).collect());
+        let mut secrets = Self { files: token.into_iter().chain(ca).collect(), names_of: None };
         secrets.update().await?;
         Ok(secrets)
     }
@@ -71,7 +79,14 @@ impl EnvoySecrets {
     }
 
     async fn update(&mut self) -> Result<()> {
-        for file in &mut self.0 {
+        let names = self.names_of.as_ref().map(addresses).transpose()?.as_ref().map(server_names);
+        for file in &mut self.files {
+            if let (Some(names), Some(known)) = (&names, file.secret.pointer_mut(SERVER_NAMES))
+                && *known != *names
+            {
+                known.clone_from(names);
+                file.written = None;
+            }
             file.update().await?;
         }
         Ok(())
@@ -138,7 +153,8 @@ pub(crate) fn ads_cluster(bootstrap: &mut Value) -> Option<&mut Value> {
     clusters.iter_mut().find(|cluster| cluster["name"] == name)
 }
 
-fn config_source(path: &Path) -> Value {
+/// Makes Envoy watch a file.
+pub(crate) fn config_source(path: &Path) -> Value {
     json!({"pathConfigSource": {"path": path.display().to_string()}, "resourceApiVersion": "V3"})
 }
 

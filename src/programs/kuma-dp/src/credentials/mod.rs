@@ -5,5 +5,5 @@ mod envoy_secrets;
 mod sources;
 mod token;
 
-pub(crate) use envoy_secrets::{ADS_SERVICE, EnvoySecrets, HDS_SERVICE, HTTP_OPTIONS, ads_cluster};
+pub(crate) use envoy_secrets::{ADS_SERVICE, EnvoySecrets, HDS_SERVICE, HTTP_OPTIONS, ads_cluster, config_source};
 pub(crate) use sources::CredentialSources;

@@ -61,7 +61,7 @@ impl Invocation {
         arguments
     }
 
-    /// Starts Envoy in a process group of its own. It is started through `kuma-dp exec-envoy`, which
+    /// Starts Envoy in a session of its own. It is started through `kuma-dp exec-envoy`, which
     /// ties its life to ours and then becomes Envoy.
     ///
     /// # Errors
@@ -76,8 +76,9 @@ impl Invocation {
             .args(self.arguments())
             .env_clear()
             .envs(environment::for_envoy(std::env::vars_os(), &self.further_variables))
+            // Ours may be a file with a join token.
+            .stdin(Stdio::null())
             .stderr(Stdio::piped())
-            .process_group(0)
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("could not start {}", self.binary.display()))?;
@@ -149,6 +150,10 @@ pub(crate) fn exec_tied_to_parent(parent: i32, command: &[OsString]) -> anyhow::
     }
     if nix::unistd::getppid().as_raw() != parent {
         return anyhow::anyhow!("kuma-dp is gone");
+    }
+    // Policies can run code in Envoy, and a process can type into its controlling terminal, which may be that of root.
+    if let Err(error) = nix::unistd::setsid() {
+        return anyhow::anyhow!("could not leave the terminal: {error}");
     }
     let own = umask(Mode::empty());
     umask(own | Mode::S_IWGRP | Mode::S_IWOTH);

@@ -8,10 +8,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use model::kinds::dataplane_insight::FEATURE_REPLICA;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::binary;
 use super::stream_log::{REFUSAL_CODES, StreamClosed};
@@ -37,6 +38,7 @@ pub(crate) struct LocalReplica {
     pub(crate) is_following: watch::Sender<bool>,
     program: PathBuf,
     arguments: Vec<OsString>,
+    learned_url: Option<watch::Receiver<String>>,
     /// Has the log, the bootstrap and the socket. Only this user can enter it.
     directory: PathBuf,
 }
@@ -81,7 +83,13 @@ impl LocalReplica {
         let given =
             options.into_iter().filter(|(_, value)| !value.is_empty()).flat_map(|(flag, value)| [flag.into(), value]);
         let arguments = given.chain(control_plane.tls_skip_verify.then(|| "--skip-verify".into())).collect();
-        Ok(Self { is_following: watch::Sender::new(false), program, arguments, directory })
+        Ok(Self {
+            is_following: watch::Sender::new(false),
+            program,
+            arguments,
+            learned_url: control_plane.learned_url.clone(),
+            directory,
+        })
     }
 
     /// The bootstrap from `fetch`, or that of the last start if that takes long. It names the replica as Envoy's control plane.
@@ -136,7 +144,8 @@ impl LocalReplica {
                 let mut child =
                     command.spawn().with_context(|| format!("could not start {}", self.program.display()))?;
                 // It exits when this pipe closes, so also when kuma-dp is killed.
-                let _input = child.stdin.take();
+                let input = child.stdin.take().context("the replica has no input")?;
+                let _input = AbortOnDropHandle::new(tokio::spawn(send_addresses(input, self.learned_url.clone())));
                 let mut states = BufReader::new(child.stdout.take().context("the replica has no output")?).lines();
                 while let Ok(Some(line)) = states.next_line().await {
                     let (code, message) = line.split_once(' ').unwrap_or_default();
@@ -159,6 +168,17 @@ impl LocalReplica {
         };
         stop.run_until_cancelled(supervise).await.unwrap_or(Ok(()))
     }
+}
+
+/// Writes a line for each change of the addresses. It never returns, so the pipe stays open.
+async fn send_addresses(mut input: ChildStdin, mut learned_url: Option<watch::Receiver<String>>) {
+    while let Some(url) = &mut learned_url {
+        let line = format!("{}\n", *url.borrow_and_update());
+        if input.write_all(line.as_bytes()).await.is_err() || url.changed().await.is_err() {
+            break;
+        }
+    }
+    std::future::pending::<()>().await;
 }
 
 /// A saved bootstrap with what this process would register; `None` if it is that of another proxy or directory.

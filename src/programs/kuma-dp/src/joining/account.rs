@@ -1,5 +1,7 @@
 //! The user that runs a joined proxy.
 
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -36,6 +38,23 @@ pub(super) fn remove(name: &str) -> Result<()> {
     Ok(())
 }
 
+/// Refuses a program that root will run, if `user` could replace it. Policies can run code as that user.
+pub(super) fn check_cannot_replace(user: &User, program: &Path) -> Result<()> {
+    for path in program.canonicalize()?.ancestors() {
+        let metadata = path.metadata()?;
+        let write_bit = if metadata.gid() == user.gid.as_raw() { 0o020 } else { 0o002 };
+        let is_sticky = metadata.is_dir() && metadata.mode() & 0o1000 != 0;
+        ensure!(
+            metadata.uid() != user.uid.as_raw() && (is_sticky || metadata.mode() & write_bit == 0),
+            "root runs {} at each start, but the user {} can change {}; install the program as root in /usr/local/bin",
+            program.display(),
+            user.name,
+            path.display()
+        );
+    }
+    Ok(())
+}
+
 /// Runs `task` with the rights of `user`, in all threads. Its connections are not redirected, so it reaches the control
 /// plane even while a transparent proxy is down.
 pub(super) async fn act_as<T>(user: Option<&User>, task: impl Future<Output = Result<T>>) -> Result<T> {
@@ -56,4 +75,25 @@ pub(super) fn switch_to(user: &User) -> Result<()> {
 
 fn needs_root(user: &User) -> String {
     format!("could not switch to the user {}; run this command as root", user.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{Permissions, set_permissions};
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn root_runs_no_program_that_the_proxy_can_replace() {
+        let directory = tempfile::tempdir().unwrap();
+        let program = tempfile::NamedTempFile::new_in(&directory).unwrap();
+        let root = User::from_uid(0.into()).unwrap().unwrap();
+        let other = User { uid: 54321.into(), gid: 54321.into(), ..root.clone() };
+        assert!(check_cannot_replace(&User { uid: geteuid(), ..root }, program.path()).is_err());
+        for (mode, is_safe) in [(0o775, true), (0o1777, true), (0o777, false)] {
+            set_permissions(&directory, Permissions::from_mode(mode)).unwrap();
+            assert_eq!(check_cannot_replace(&other, program.path()).is_ok(), is_safe, "{mode:o}");
+        }
+    }
 }

@@ -1,18 +1,21 @@
 //! Runs and stops a joined proxy: `kuma-dp run` with the settings of a state directory, and the renewal of its token.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use join::Membership;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::proxy::JoinedProxy;
 use super::state::StateDir;
 use super::systemd::SystemdUnit;
 use super::{account, network, redirect};
+use crate::run::RenewalLink;
 use crate::settings::flags::RunFlags;
 
 const INCOMPLETE: &str = "the join was not completed: run `kuma-dp join` again";
@@ -46,20 +49,23 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
         // Envoy's start alone would fill several screens.
         flags.envoy_log_level.get_or_insert("warn".to_owned());
     }
-    let (state, in_use) = (&state, &membership.addresses);
+    let (state, url) = (&state, &watch::Sender::new(membership.urls("https")));
+    let link = RenewalLink { url: Some(url.subscribe()), replicas_changed: Arc::default() };
+    let outdated = Arc::clone(&link.replicas_changed);
     let load = || async move {
         let log = |error: &anyhow::Error| tracing::error!(error = format!("{error:#}"), "could not renew the token");
         state.membership().inspect_err(log).ok().flatten()
     };
     let save = |renewed: Membership| async move {
-        if renewed.addresses.iter().any(|address| !in_use.contains(address)) {
-            tracing::warn!(addresses = ?renewed.addresses, "the control plane has new replicas: restart the proxy to use them");
+        // First, so that a full disk does not keep the proxy from using them.
+        if url.send_replace(renewed.urls("https")) != renewed.urls("https") {
+            tracing::info!(addresses = ?renewed.addresses, "the addresses of the control plane have changed");
         }
         state.save_membership(&renewed).map_err(|error| format!("{error:#}"))
     };
     tokio::select! {
-        ended = Box::pin(crate::run::run(flags, log_level)) => ended,
-        () = join::keep_renewed(load, save) => anyhow::bail!("the renewal of the token has ended"),
+        ended = Box::pin(crate::run::run(flags, log_level, link)) => ended,
+        () = join::keep_renewed(load, save, &outdated) => anyhow::bail!("the renewal of the token has ended"),
     }
 }
 

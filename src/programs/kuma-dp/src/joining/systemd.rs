@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use nix::unistd::{User, geteuid};
 
+use super::account;
 use super::proxy::JoinedProxy;
 use super::state::StateDir;
 use crate::machine::private_files::write_public;
@@ -87,6 +88,7 @@ pub(super) fn unit_text(state: &StateDir, proxy: &JoinedProxy, user: &User) -> R
     let (program, directory) = (quoted(&std::env::current_exe()?)?, quoted(state.path())?);
     let mut optional = String::new();
     if proxy.flags.transparent_proxy {
+        account::check_cannot_replace(user, &std::env::current_exe()?)?;
         optional.push_str(&format!("ExecStartPre=+{program} redirect --state-dir {directory}\n"));
     }
     if proxy.readiness_port < 1024 || proxy.sockets().iter().any(|(socket, _)| socket.port() < 1024) {

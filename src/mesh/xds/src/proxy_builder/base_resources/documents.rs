@@ -32,7 +32,7 @@ impl ProxyContext<'_> {
         let metadata = &self.inputs.metadata;
         let machine = (self.documents_work_dir(), metadata.ipv6_enabled, &metadata.otel_env_inventory);
         let role = (self.inbounds.is_empty(), &self.zone_origins);
-        self.key(Part::Documents, (self.records_key(), labels, machine, role, self.ca_version()))
+        self.key(Part::Documents, (self.records_key(), labels, machine, role, self.announcement()))
     }
 
     pub(crate) fn documents_part(&self) -> DocumentsPart {
@@ -48,15 +48,15 @@ impl ProxyContext<'_> {
         let traits = ProxyTraits { labels: &labels, metadata: &metadata, ..self.traits() };
         let mut set = ResourceSet::new();
         let records = self.add_dns(&traits, &mut set);
-        if let Some(version) = self.ca_version() {
+        if let Some(announcement) = self.announcement() {
             let place = ListenerLocation { work_dir: &metadata.work_dir, ipv6: metadata.ipv6_enabled };
-            dynamic_config::add(&mut set, place, "control-plane-ca", version.to_string());
+            dynamic_config::add(&mut set, place, "control-plane-ca", announcement.to_string());
         }
         DocumentsPart { encoded: self.finish(Part::Documents, &traits, set), _records: records }
     }
 
-    fn ca_version(&self) -> Option<u64> {
-        self.view.ca_version().filter(|_| self.has(Feature::CaUpdates))
+    fn announcement(&self) -> Option<&Arc<str>> {
+        self.view.announcement().filter(|_| self.has(Feature::CaUpdates))
     }
 
     /// Usually a placeholder, because kuma-dp chooses a random directory.
