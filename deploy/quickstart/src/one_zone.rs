@@ -90,7 +90,7 @@ async fn join(sandbox: &Sandbox, control_plane: ControlPlaneProcess, steps: &Ste
     steps.say("joining the services backend and orders through kuma-dp");
     let backend = Proxy::start(sandbox, &control_plane, &backend).await?;
     let port = backend.inbound_port();
-    let outbounds = vec![Upstream { kind: "MeshService", name: "backend".to_owned(), zone: None, port }];
+    let outbounds = vec![Upstream { kind: "MeshService", name: "backend".to_owned(), port }];
     let orders = ProxySettings {
         outbounds: outbounds.clone(),
         ..ProxySettings::service(MESH, "orders-1", "orders", workloads[1].port())

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use crate::Sandbox;
@@ -48,10 +48,39 @@ impl ControlPlaneProcess {
     /// # Errors
     /// When it does not become ready; with the end of its log.
     pub async fn start(sandbox: &Sandbox, name: &str, settings: ControlPlaneSettings) -> Result<Self> {
-        let mut control_plane = Self::launch(sandbox, name, settings, &[])?;
-        control_plane.ready(READY_LIMIT).await?;
-        control_plane.until("/meshes/default", READY_LIMIT, |_| true).await?;
-        Ok(control_plane)
+        Self::launch(sandbox, name, settings, &[])?.with_default_mesh().await
+    }
+
+    /// Starts the zone `name` with `kuma-cp join`, and waits until it is ready. `port` leads to the global control plane.
+    ///
+    /// # Errors
+    /// When it is refused or does not become ready; with the end of its log.
+    pub async fn join(sandbox: &Sandbox, name: &str, global: &Self, port: u16) -> Result<Self> {
+        let token = global.join_token(sandbox, &format!("--zone={name}"), port).await?;
+        let command = vec![sandbox.bin("kuma-cp").into(), "join".into(), token.into()];
+        Self::launch_command(sandbox, name, ControlPlaneSettings::default(), command)?.with_default_mesh().await
+    }
+
+    async fn with_default_mesh(mut self) -> Result<Self> {
+        self.ready(READY_LIMIT).await?;
+        self.until("/meshes/default", READY_LIMIT, |_| true).await?;
+        Ok(self)
+    }
+
+    /// Runs `kumactl generate join-token` with the flag `grant`, for a client that connects to `port` of loopback.
+    pub(crate) async fn join_token(&self, sandbox: &Sandbox, grant: &str, port: u16) -> Result<String> {
+        // Joins run concurrently, so each has its own configuration file.
+        let home = tempfile::tempdir_in(sandbox.dir()).context("could not make a directory")?;
+        let kumactl = async |arguments: &[&str]| {
+            let mut command = tokio::process::Command::new(sandbox.bin("kumactl"));
+            let output = command.arg("--config-file").arg(home.path().join("config")).args(arguments).output().await?;
+            ensure!(output.status.success(), "kumactl {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+            Ok(String::from_utf8(output.stdout)?)
+        };
+        kumactl(&["config", "control-planes", "add", "--name=sandbox", "--address", &self.api()]).await?;
+        let command = kumactl(&["generate", "join-token", grant, &format!("--address=127.0.0.1:{port}")]).await?;
+        let token = command.split_whitespace().skip_while(|word| *word != "join").nth(1);
+        token.map(str::to_owned).context("kumactl printed no join command")
     }
 
     /// Starts a control plane without waiting; `by` is a program with its arguments that starts it.

@@ -27,7 +27,7 @@ pub use control_plane::{ControlPlaneProcess, ControlPlaneSettings};
 pub use load_balancer::TcpLoadBalancer;
 pub use ports::{free_port, free_ports};
 pub use process::Process;
-pub use proxy::{HandshakeCounts, INBOUND, Proxy, ProxySettings, Upstream, ZoneProxyKind, call};
+pub use proxy::{HandshakeCounts, INBOUND, JoinRole, Proxy, ProxySettings, Upstream, call};
 pub use replicas::{Place, Replica, ReplicaSettings, Replicas, voters};
 pub use two_zones::TwoZones;
 pub use workload::RunningWorkload;

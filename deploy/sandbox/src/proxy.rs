@@ -1,6 +1,8 @@
 //! A dataplane of the sandbox: an agent and its Envoy.
 
-use std::path::PathBuf;
+mod join;
+
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -10,6 +12,8 @@ use crate::Sandbox;
 use crate::control_plane::ControlPlaneProcess;
 use crate::ports::{free_port, free_ports};
 use crate::process::Process;
+
+pub use join::JoinRole;
 
 /// How long a proxy may take to be ready.
 const READY_LIMIT: Duration = Duration::from_secs(60);
@@ -27,8 +31,6 @@ pub struct Upstream {
     pub kind: &'static str,
     /// Its name.
     pub name: String,
-    /// The zone that it runs in; `None` for the own one, if it is there.
-    pub zone: Option<&'static str>,
     /// Its port.
     pub port: u16,
 }
@@ -50,8 +52,6 @@ pub struct ProxySettings {
     pub protocol: &'static str,
     /// Port of the workload behind its inbound; `None` for a client without inbound.
     pub workload_port: Option<u16>,
-    /// Whether it takes requests only while its workload is found to answer.
-    pub is_probed: bool,
     /// What it calls.
     pub outbounds: Vec<Upstream>,
 }
@@ -67,7 +67,6 @@ impl ProxySettings {
             labels: Vec::new(),
             protocol: "http",
             workload_port: Some(workload_port),
-            is_probed: false,
             outbounds: Vec::new(),
         }
     }
@@ -76,15 +75,6 @@ impl ProxySettings {
     pub fn client(mesh: &str, name: &str, workload: &str, outbounds: Vec<Upstream>) -> Self {
         Self { workload_port: None, outbounds, ..Self::service(mesh, name, workload, 0) }
     }
-}
-
-/// What a zone proxy is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ZoneProxyKind {
-    /// Requests from other zones.
-    Ingress,
-    /// Requests to external services.
-    Egress,
 }
 
 /// Counts of the TLS handshakes of a proxy with the services that it calls.
@@ -106,14 +96,20 @@ struct Agent {
     variables: Vec<(&'static str, String)>,
 }
 
+/// The ports on which a proxy listens.
+#[derive(Debug)]
+struct Ports {
+    inbound: u16,
+    outbounds: Vec<u16>,
+    readiness: u16,
+}
+
 /// A running dataplane.
 #[derive(Debug)]
 pub struct Proxy {
     process: Process,
     name: String,
-    inbound_port: u16,
-    outbound_ports: Vec<u16>,
-    readiness_port: u16,
+    ports: Ports,
     admin_socket: PathBuf,
     http: reqwest::Client,
 }
@@ -173,23 +169,18 @@ impl Proxy {
         Self::run(sandbox, control_plane, agent, readiness_port)
     }
 
-    /// Starts the agent of a zone ingress or zone egress without waiting. Its inbound port is that of the listener.
+    /// Starts the agent of a zone ingress without waiting. Its inbound port is that of the listener.
     ///
     /// # Errors
     /// When it cannot be started.
-    pub async fn launch_zone_proxy(
+    pub async fn launch_ingress(
         sandbox: &Sandbox,
         control_plane: &ControlPlaneProcess,
         mesh: &str,
         name: &str,
-        listener: ZoneProxyKind,
         variables: Vec<(&'static str, String)>,
     ) -> Result<Self> {
         let [inbound_port, readiness_port] = free_ports()?;
-        let (kind, label) = match listener {
-            ZoneProxyKind::Ingress => ("ZoneIngress", "kuma.io/listener-zoneingress"),
-            ZoneProxyKind::Egress => ("ZoneEgress", "kuma.io/listener-zoneegress"),
-        };
         let resource = json!({
             "type": "Dataplane",
             "mesh": mesh,
@@ -197,12 +188,11 @@ impl Proxy {
             "labels": {"kuma.io/workload": name},
             "networking": {
                 "address": "127.0.0.1",
-                "listeners": [{"type": kind, "address": "127.0.0.1", "port": inbound_port}],
+                "listeners": [{"type": "ZoneIngress", "address": "127.0.0.1", "port": inbound_port}],
             },
         });
-        let wanted = json!({
-            "mesh": mesh, "name": name, "workload": name, "tags": {label: ["enabled"]}, "validFor": "24h",
-        });
+        let tags = json!({"kuma.io/listener-zoneingress": ["enabled"]});
+        let wanted = json!({"mesh": mesh, "name": name, "workload": name, "tags": tags, "validFor": "24h"});
         let token = control_plane.token("dataplane", &wanted).await?;
         let agent =
             Agent { name: name.to_owned(), resource, token, inbound_port, outbound_ports: Vec::new(), variables };
@@ -210,7 +200,7 @@ impl Proxy {
     }
 
     fn run(sandbox: &Sandbox, control_plane: &ControlPlaneProcess, agent: Agent, readiness_port: u16) -> Result<Self> {
-        let Agent { name, resource, token, inbound_port, outbound_ports, mut variables } = agent;
+        let Agent { name, resource, token, inbound_port, outbound_ports, variables } = agent;
         let work_dir = sandbox.dir().join(&name);
         std::fs::create_dir_all(&work_dir).context("could not make a work directory")?;
         let resource_file = work_dir.join("dataplane.json");
@@ -224,24 +214,36 @@ impl Proxy {
             format!("--dataplane-token-file={}", token_file.display()),
             format!("--dataplane-file={}", resource_file.display()),
             format!("--work-dir={}", work_dir.display()),
-            format!("--binary-path={}", sandbox.envoy().display()),
             "--dns-enabled=false".to_owned(),
         ];
+        let ports = Ports { inbound: inbound_port, outbounds: outbound_ports, readiness: readiness_port };
+        Self::spawn(sandbox, &name, &arguments, variables, ports, &work_dir)
+    }
+
+    fn spawn(
+        sandbox: &Sandbox,
+        name: &str,
+        arguments: &[String],
+        mut variables: Vec<(&'static str, String)>,
+        ports: Ports,
+        work_dir: &Path,
+    ) -> Result<Self> {
         variables.insert(0, ("KUMA_DATAPLANE_RUNTIME_CONCURRENCY", "1".to_owned()));
         variables.insert(0, ("KUMA_DATAPLANE_DRAIN_TIME", "1s".to_owned()));
         variables.extend([
-            ("KUMA_READINESS_PORT", readiness_port.to_string()),
+            ("KUMA_READINESS_PORT", ports.readiness.to_string()),
+            ("KUMA_DATAPLANE_RUNTIME_BINARY_PATH", sandbox.envoy().display().to_string()),
             ("KUMA_CONTROL_PLANE_RETRY_BACKOFF", "200ms".to_owned()),
         ]);
         let log = sandbox.dir().join(format!("{name}.log"));
-        let process = Process::start(&name, &sandbox.bin("kuma-dp"), &arguments, &variables, log)?;
+        let process = Process::start(name, &sandbox.bin("kuma-dp"), arguments, &variables, log)?;
         let http = reqwest::Client::builder()
             .no_proxy()
             .timeout(ANSWER_LIMIT)
             .build()
             .context("could not make an HTTP client")?;
         let admin_socket = work_dir.join("kuma-envoy-admin.sock");
-        Ok(Self { process, name, inbound_port, outbound_ports, readiness_port, admin_socket, http })
+        Ok(Self { process, name: name.to_owned(), ports, admin_socket, http })
     }
 
     /// Waits until Envoy says that it is ready.
@@ -249,7 +251,7 @@ impl Proxy {
     /// # Errors
     /// When it does not; with the end of its log.
     pub async fn ready(&mut self) -> Result<()> {
-        let url = format!("http://127.0.0.1:{}/ready", self.readiness_port);
+        let url = format!("http://127.0.0.1:{}/ready", self.ports.readiness);
         let http = self.http.clone();
         let is_ready = async || http.get(&url).send().await.is_ok_and(|answer| answer.status().is_success());
         self.process.wait_until("being ready", READY_LIMIT, is_ready).await
@@ -267,12 +269,12 @@ impl Proxy {
 
     /// The port of its inbound, which is the port of its service.
     pub fn inbound_port(&self) -> u16 {
-        self.inbound_port
+        self.ports.inbound
     }
 
     /// The port of an outbound, by its place in the settings.
     pub fn outbound_port(&self, at: usize) -> Option<u16> {
-        self.outbound_ports.get(at).copied()
+        self.ports.outbounds.get(at).copied()
     }
 
     /// Calls its first outbound: status and body.
@@ -359,9 +361,6 @@ fn dataplane(settings: &ProxySettings, inbound_port: u16, outbound_ports: &[u16]
             let protocol = settings.protocol;
             let mut inbound = json!({"name": INBOUND, "port": inbound_port, "servicePort": port, "protocol": protocol});
             inbound["serviceAddress"] = json!("127.0.0.1");
-            if settings.is_probed {
-                inbound["serviceProbe"] = json!({"tcp": {}, "interval": "200ms"});
-            }
             inbound
         })
         .into_iter()
@@ -370,7 +369,7 @@ fn dataplane(settings: &ProxySettings, inbound_port: u16, outbound_ports: &[u16]
         .outbounds
         .iter()
         .zip(outbound_ports)
-        .map(|(to, port)| json!({"port": port, "backendRef": backend_ref(to)}))
+        .map(|(to, port)| json!({"port": port, "backendRef": {"kind": to.kind, "name": to.name, "port": to.port}}))
         .collect();
     let labels: Value = settings.labels.iter().copied().chain([("kuma.io/workload", &*settings.workload)]).collect();
     json!({
@@ -380,16 +379,6 @@ fn dataplane(settings: &ProxySettings, inbound_port: u16, outbound_ports: &[u16]
         "labels": labels,
         "networking": {"address": settings.address, "inbound": inbound, "outbound": outbound},
     })
-}
-
-fn backend_ref(to: &Upstream) -> Value {
-    match to.zone {
-        None => json!({"kind": to.kind, "name": to.name, "port": to.port}),
-        Some(zone) => {
-            let labels = json!({"kuma.io/display-name": to.name, "kuma.io/zone": zone});
-            json!({"kind": to.kind, "labels": labels, "port": to.port})
-        }
-    }
 }
 
 /// Calls a path on a port of loopback with a connection of its own: status and body.

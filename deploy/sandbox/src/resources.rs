@@ -43,7 +43,7 @@ pub fn multi_zone_service(name: &str, port: u16) -> Value {
         "name": name,
         "spec": {
             "selector": {"meshService": {"matchLabels": {"kuma.io/display-name": name}}},
-            "ports": [{"name": crate::INBOUND, "port": port, "appProtocol": "http"}],
+            "ports": [{"port": port, "appProtocol": "http"}],
         },
     })
 }

@@ -4,15 +4,19 @@ use anyhow::Result;
 
 use crate::Sandbox;
 use crate::control_plane::ControlPlaneProcess;
-use crate::proxy::{Proxy, ProxySettings, Upstream};
+use crate::ports::free_port;
+use crate::proxy::{JoinRole, Proxy};
 use crate::resources::{identity, mesh_with_trust, multi_zone_service};
 use crate::workload::RunningWorkload;
 use crate::zone::SandboxZone;
 
-const MESH: &str = "default";
+/// The name, workload and address of each instance of a service. All have the same port.
+const INSTANCES: [(&str, &str, &str); 3] = [
+    ("east-backend", "backend", "127.0.0.2"),
+    ("west-backend", "backend", "127.0.0.3"),
+    ("west-orders", "orders", "127.0.0.4"),
+];
 
-/// The port of the service that runs in both zones.
-const BACKEND_PORT: u16 = 80;
 /// The port of the external service.
 const BANK_PORT: u16 = 443;
 
@@ -52,36 +56,33 @@ impl TwoZones {
         expiry: &str,
         step: impl Fn(&str),
     ) -> Result<Self> {
-        step("starting the zones east and west, each with its own control plane, zone ingress and zone egress");
-        let (mut east, mut west) = tokio::try_join!(
-            SandboxZone::start(sandbox, MESH, "east", global, port),
-            SandboxZone::start(sandbox, MESH, "west", global, port),
-        )?;
+        step("a MeshIdentity and a label on the Mesh: each zone will have its own CA, and trust those of the others");
         global.apply(&identity(expiry)).await?;
         global.apply(&mesh_with_trust()).await?;
-        step("a MeshIdentity on the global one: each zone has a certificate authority, and trusts that of the other");
+        step("joining the zones east and west, each with a zone ingress and a zone egress");
+        step("  kumactl generate join-token --zone east       prints: kuma-cp join TOKEN");
+        step("  kumactl generate join-token --zone-ingress    prints: kuma-dp join TOKEN");
+        let (east, west) = tokio::try_join!(
+            Box::pin(SandboxZone::start(sandbox, "east", global, port)),
+            Box::pin(SandboxZone::start(sandbox, "west", global, port)),
+        )?;
 
         step("joining the service backend in both zones, orders in west alone, and a client in each");
+        step("  kumactl generate join-token --workload orders, then: kuma-dp join TOKEN --service-port PORT");
         let workloads = [
             RunningWorkload::start("backend in east").await?,
             RunningWorkload::start("backend in west").await?,
             RunningWorkload::start("orders in west").await?,
         ];
-        let join = async |zone: &SandboxZone, settings: ProxySettings| {
-            Proxy::start(sandbox, &zone.control_plane, &settings).await
-        };
-        let service = |name: &str, service_name: &str, at: usize| service(name, service_name, &workloads[at]);
-        let (east_backend, west_backend, orders) = tokio::try_join!(
-            join(&east, service("east-backend", "backend", 0)),
-            join(&west, service("west-backend", "backend", 1)),
-            join(&west, service("west-orders", "orders", 2)),
-        )?;
-        global.apply(&multi_zone_service("backend", BACKEND_PORT)).await?;
+        let port = free_port()?;
+        let join = |zone, at| Box::pin(join_instance(sandbox, zone, &workloads, at, port));
+        let (east_backend, west_backend, orders) = tokio::try_join!(join(&east, 0), join(&west, 1), join(&west, 2))?;
+        global.apply(&multi_zone_service("backend", port)).await?;
+        let destinations = destinations(port);
         let (east_client, west_client) = tokio::try_join!(
-            join(&east, client("east-client", orders.inbound_port())),
-            join(&west, client("west-client", orders.inbound_port())),
+            Proxy::join(sandbox, &east.control_plane, "east-client", JoinRole::Client(&destinations)),
+            Proxy::join(sandbox, &west.control_plane, "west-client", JoinRole::Client(&destinations)),
         )?;
-        tokio::try_join!(east.ready(), west.ready())?;
         let (backends, clients) = ([east_backend, west_backend], [east_client, west_client]);
         Ok(Self { east, west, backends, orders, clients, workloads })
     }
@@ -91,7 +92,8 @@ impl TwoZones {
     /// # Errors
     /// When it does not become ready.
     pub async fn join_client(&self, sandbox: &Sandbox, zone: &SandboxZone, name: &str) -> Result<Proxy> {
-        Proxy::start(sandbox, &zone.control_plane, &client(name, self.orders.inbound_port())).await
+        let destinations = destinations(self.orders.inbound_port());
+        Proxy::join(sandbox, &zone.control_plane, name, JoinRole::Client(&destinations)).await
     }
 
     /// Starts the service `backend` in east again.
@@ -99,8 +101,7 @@ impl TwoZones {
     /// # Errors
     /// When it does not become ready.
     pub async fn restart_backend(&mut self, sandbox: &Sandbox) -> Result<()> {
-        let settings = service("east-backend", "backend", &self.workloads[0]);
-        self.backends[0] = Proxy::start(sandbox, &self.east.control_plane, &settings).await?;
+        self.backends[0] = join_instance(sandbox, &self.east, &self.workloads, 0, self.orders.inbound_port()).await?;
         Ok(())
     }
 
@@ -117,17 +118,18 @@ impl TwoZones {
     }
 }
 
-/// Probed, so that no request goes to a proxy that has just started.
-fn service(name: &str, service: &str, workload: &RunningWorkload) -> ProxySettings {
-    ProxySettings { is_probed: true, ..ProxySettings::service(MESH, name, service, workload.port()) }
+async fn join_instance(
+    sandbox: &Sandbox,
+    zone: &SandboxZone,
+    workloads: &[RunningWorkload; 3],
+    at: usize,
+    port: u16,
+) -> Result<Proxy> {
+    let (name, workload, address) = INSTANCES[at];
+    let role = JoinRole::Service { workload, address, port, service_port: workloads[at].port() };
+    Proxy::join(sandbox, &zone.control_plane, name, role).await
 }
 
-fn client(name: &str, orders_port: u16) -> ProxySettings {
-    let to = |kind, name: &str, zone, port| Upstream { kind, name: name.to_owned(), zone, port };
-    let outbounds = vec![
-        to("MeshMultiZoneService", "backend", None, BACKEND_PORT),
-        to("MeshService", "orders", Some("west"), orders_port),
-        to("MeshExternalService", "bank", None, BANK_PORT),
-    ];
-    ProxySettings::client(MESH, name, "client", outbounds)
+fn destinations(port: u16) -> [String; 3] {
+    [format!("backend@any:{port}"), format!("orders@west:{port}"), format!("bank@external:{BANK_PORT}")]
 }

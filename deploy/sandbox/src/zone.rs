@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::Sandbox;
 use crate::control_plane::{ControlPlaneProcess, ControlPlaneSettings};
-use crate::proxy::{Proxy, ZoneProxyKind};
+use crate::proxy::{JoinRole, Proxy};
 
 /// The variables of a global control plane.
 pub fn global_settings() -> ControlPlaneSettings {
@@ -50,44 +50,15 @@ pub struct SandboxZone {
 }
 
 impl SandboxZone {
-    /// Starts a zone that connects to a port of the global control plane: its own, or one that leads there.
+    /// Joins a zone and its proxies. It connects to a port of the global control plane: its own, or one that leads there.
     ///
     /// # Errors
     /// When it does not come up.
-    pub async fn start(
-        sandbox: &Sandbox,
-        mesh: &str,
-        name: &'static str,
-        global: &ControlPlaneProcess,
-        port: u16,
-    ) -> Result<Self> {
-        let settings = zone_settings(sandbox, name, global, port).await?;
-        let control_plane = ControlPlaneProcess::start(sandbox, name, settings).await?;
-        let proxy = |kind: &str, listener| {
-            let name = format!("{name}-{kind}");
-            let control_plane = &control_plane;
-            async move { Proxy::launch_zone_proxy(sandbox, control_plane, mesh, &name, listener, Vec::new()).await }
-        };
-        let ingress = proxy("ingress", ZoneProxyKind::Ingress).await?;
-        let egress = proxy("egress", ZoneProxyKind::Egress).await?;
-        let address = json!({
-            "type": "MeshZoneAddress",
-            "mesh": mesh,
-            "name": "ingress",
-            "labels": {"kuma.io/origin": "zone"},
-            "spec": {"address": "127.0.0.1", "port": ingress.inbound_port()},
-        });
-        control_plane.apply(&address).await?;
+    pub async fn start(sandbox: &Sandbox, name: &'static str, global: &ControlPlaneProcess, port: u16) -> Result<Self> {
+        let control_plane = ControlPlaneProcess::join(sandbox, name, global, port).await?;
+        let join = async |kind, role| Proxy::join(sandbox, &control_plane, &format!("{name}-{kind}"), role).await;
+        let (ingress, egress) = tokio::try_join!(join("ingress", JoinRole::Ingress), join("egress", JoinRole::Egress))?;
         Ok(Self { name, control_plane, ingress, egress })
-    }
-
-    /// Waits until both zone proxies are ready.
-    ///
-    /// # Errors
-    /// When one does not become ready.
-    pub async fn ready(&mut self) -> Result<()> {
-        self.ingress.ready().await?;
-        self.egress.ready().await
     }
 
     /// Stops its processes in order.

@@ -36,7 +36,7 @@ impl Fleet {
     /// Starts the control plane `global`, with mTLS, a permission for all calls and `orders` as a multi-zone service.
     pub fn global(&self, replicas: usize, variables: &str) -> Rc<FleetMachine> {
         let global = self.control_plane("global", replicas, &format!("KUMA_MODE=global {variables}"));
-        global.apply(&[identity("identity"), allow_all(), multi_zone_orders()]);
+        global.apply(&[sandbox::resources::mesh_with_trust(), identity("identity"), allow_all(), multi_zone_orders()]);
         global
     }
 
@@ -51,10 +51,9 @@ impl Fleet {
         );
         global.write(&format!("{name}.crt"), &global.read(".kuma/kuma-cp.crt"));
         let zone = self.control_plane(name, replicas, &variables);
-        until("the zone has a CA", || {
-            let trusts = global.api("/meshes/default/meshtrusts");
-            let own = trusts["items"].as_array().into_iter().flatten().find(|t| t["labels"]["kuma.io/zone"] == name);
-            own.inspect(|trust| global.apply(&[resource("MeshTrust", name, trust["spec"].clone())])).is_some()
+        until("the zone is trusted", || {
+            let trusts = zone.api("/meshes/default/meshtrusts");
+            trusts["items"].as_array().into_iter().flatten().any(|trust| trust["labels"]["trust.kuma.io/zone"] == name)
         });
         zone
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use rustls::{ClientConfig, RootCertStore};
-use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, Upstream, ZoneProxyKind};
+use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, Upstream};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -105,9 +105,8 @@ async fn only_permitted_clients_are_connected_to_a_tcp_workload() -> Result<()> 
 async fn an_address_that_leads_back_to_a_zone_ingress_keeps_no_connections() -> Result<()> {
     let application = Application::start("app", None).await?;
     let mesh = Services::start(&[("app", &application)]).await?;
-    let (kind, limit) = (ZoneProxyKind::Ingress, vec![("KUMA_DATAPLANE_RUNTIME_MAX_CONNECTIONS", "100".to_owned())]);
-    let mut ingress =
-        Proxy::launch_zone_proxy(&mesh.sandbox, &mesh.control_plane, "default", "in", kind, limit).await?;
+    let limit = vec![("KUMA_DATAPLANE_RUNTIME_MAX_CONNECTIONS", "100".to_owned())];
+    let mut ingress = Proxy::launch_ingress(&mesh.sandbox, &mesh.control_plane, "default", "in", limit).await?;
     ingress.ready().await?;
     // The control plane leaves out the addresses that it knows. A patch stands for one behind NAT.
     let address = json!({"socketAddress": {"address": "127.0.0.1", "portValue": ingress.inbound_port()}});
@@ -145,10 +144,12 @@ async fn a_cluster_without_tls_sends_no_request_to_an_endpoint_of_another_zone()
     let application = Application::start("app", None).await?;
     let sandbox = Sandbox::new().await?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    control_plane.apply(&sandbox::resources::multi_zone_service("app", 80)).await?;
+    let mut service = sandbox::resources::multi_zone_service("app", 80);
+    service["spec"]["ports"][0]["name"] = sandbox::INBOUND.into();
+    control_plane.apply(&service).await?;
     let settings = ProxySettings::service("default", "app", "app", application.port());
     let server = Proxy::start(&sandbox, &control_plane, &settings).await?;
-    let to_all = Upstream { kind: "MeshMultiZoneService", name: "app".to_owned(), zone: None, port: 80 };
+    let to_all = Upstream { kind: "MeshMultiZoneService", name: "app".to_owned(), port: 80 };
     let settings = ProxySettings::client("default", "client", "client", vec![to_all]);
     let client = Proxy::start(&sandbox, &control_plane, &settings).await?;
     client.call_until(SOON, |status, _| status == 200).await?;

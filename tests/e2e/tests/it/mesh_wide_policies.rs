@@ -132,7 +132,7 @@ impl Mesh {
         let has_mtls = |service: &Value| service["status"]["tls"]["status"] == "Ready";
         mesh.control_plane.until("/meshes/default/meshservices/orders", SOON, has_mtls).await?;
         for caller in &CALLERS {
-            let outbounds = vec![Upstream { kind: "MeshService", name: "orders".to_owned(), zone: None, port: 80 }];
+            let outbounds = vec![Upstream { kind: "MeshService", name: "orders".to_owned(), port: 80 }];
             let settings = ProxySettings { outbounds, ..caller.settings() };
             let proxy = Proxy::start(&mesh.sandbox, &mesh.control_plane, &settings).await?;
             proxy.call_until(SOON, |status, _| status == 200).await?;

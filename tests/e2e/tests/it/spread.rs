@@ -46,7 +46,7 @@ impl Crowd {
         let clients = (1..PROXIES).map(|n| {
             let settings = ProxySettings {
                 workload_port: None,
-                outbounds: vec![Upstream { kind: "MeshService", name: "backend".to_owned(), zone: None, port }],
+                outbounds: vec![Upstream { kind: "MeshService", name: "backend".to_owned(), port }],
                 ..ProxySettings::service("default", &format!("client-{n}"), "client", 0)
             };
             let sandbox = &sandbox;

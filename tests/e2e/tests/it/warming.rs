@@ -112,7 +112,7 @@ async fn point(control_plane: &ControlPlaneProcess, outbounds: &[(u16, &str, u16
 async fn local_ports_can_be_pointed_at_other_services_given_up_and_swapped() -> Result<()> {
     let world = World::permitted("24h").await?;
     let (_other_workload, other) = service(&world, "other").await?;
-    let to = |port: u16| Upstream { kind: "MeshService", name: "backend".to_owned(), zone: None, port };
+    let to = |port: u16| Upstream { kind: "MeshService", name: "backend".to_owned(), port };
     let settings = ProxySettings { outbounds: vec![to(world.backend.inbound_port())], ..client("client-2") };
     let client = Proxy::start(&world.sandbox, &world.control_plane, &settings).await?;
     let first = client.outbound_port(0).context("no outbound")?;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use sandbox::{
-    Call, Calls, ControlPlaneProcess, Proxy, Replicas, RunningWorkload, Sandbox, TcpLoadBalancer, TwoZones,
-    ZoneProxyKind, global_settings,
+    Call, Calls, ControlPlaneProcess, JoinRole, Proxy, Replicas, RunningWorkload, Sandbox, TcpLoadBalancer, TwoZones,
+    global_settings,
 };
 use serde_json::{Value, json};
 
@@ -165,18 +165,11 @@ async fn localities_are_followed(zones: &mut TwoZones, global: &ControlPlaneProc
 /// West gets another zone ingress, and the former one is stopped.
 async fn an_ingress_moves(zones: &mut TwoZones, sandbox: &Sandbox) -> Result<()> {
     let mut orders = calls(&zones.clients[0], TwoZones::ORDERS)?;
-    let control_plane = &zones.west.control_plane;
-    let name = "west-ingress-2";
-    let mut next =
-        Proxy::launch_zone_proxy(sandbox, control_plane, "default", name, ZoneProxyKind::Ingress, Vec::new()).await?;
-    next.ready().await?;
-    let mut address = control_plane.get("/meshes/default/meshzoneaddresses/ingress").await?;
-    address["spec"]["port"] = next.inbound_port().into();
-    control_plane.apply(&address).await?;
-    let former = format!("127.0.0.1:{}", zones.west.ingress.inbound_port());
+    let next = Proxy::join(sandbox, &zones.west.control_plane, "west-ingress-2", JoinRole::Ingress).await?;
+    let address = format!("127.0.0.1:{}", next.inbound_port());
     let deadline = tokio::time::Instant::now() + SOON;
-    while zones.clients[0].admin("/clusters").await?.contains(&former) {
-        ensure!(tokio::time::Instant::now() < deadline, "the client still knows {former}");
+    while !zones.clients[0].admin("/clusters").await?.contains(&address) {
+        ensure!(tokio::time::Instant::now() < deadline, "the client does not know {address}");
         orders.more(1, SOON).await?;
     }
     zones.west.ingress.process().stop().await?;

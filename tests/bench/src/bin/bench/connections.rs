@@ -104,7 +104,7 @@ impl Mesh {
             control_plane.apply(&resources::service(name, "tcp", &json!({label: value}))).await?;
             let has_mtls = |service: &Value| service["status"]["tls"]["status"] == "Ready";
             control_plane.until(&format!("/meshes/default/meshservices/{name}"), TIMEOUT, has_mtls).await?;
-            client.outbounds.push(Upstream { kind: "MeshService", name: name.to_owned(), zone: None, port: 80 });
+            client.outbounds.push(Upstream { kind: "MeshService", name: name.to_owned(), port: 80 });
         }
         let mut client = Proxy::start(&sandbox, &control_plane, &client).await?;
         for outbound in 0..SERVICES.len() {

@@ -80,7 +80,7 @@ impl Mesh {
                 MESH,
                 &format!("client-{number}"),
                 "client",
-                vec![Upstream { kind: "MeshService", name: SERVICES[0].to_owned(), zone: None, port: ports[0] }],
+                vec![Upstream { kind: "MeshService", name: SERVICES[0].to_owned(), port: ports[0] }],
             );
             Proxy::start(sandbox, &control_plane, &settings).await.map(Arc::new)
         };

@@ -1,0 +1,73 @@
+//! Starts a proxy with `kumactl generate join-token` and `kuma-dp join`.
+
+use anyhow::Result;
+
+use super::{Ports, Proxy, READY_LIMIT};
+use crate::Sandbox;
+use crate::control_plane::ControlPlaneProcess;
+use crate::ports::{free_port, free_ports};
+
+/// What a machine joins as.
+#[derive(Clone, Copy, Debug)]
+pub enum JoinRole<'a> {
+    /// A zone ingress, which publishes its address.
+    Ingress,
+    /// A zone egress.
+    Egress,
+    /// An instance of an HTTP service.
+    Service {
+        /// The name of the service.
+        workload: &'a str,
+        /// A loopback address. Instances of a service have the same port, so each needs its own.
+        address: &'a str,
+        /// The port that other proxies call.
+        port: u16,
+        /// The port of the application.
+        service_port: u16,
+    },
+    /// The workload `client`, with an outbound for each `SERVICE[@ZONE]:PORT`.
+    Client(&'a [String]),
+}
+
+impl Proxy {
+    /// Joins the mesh `default`, and waits until `kuma-dp join` reports that the proxy is ready. The state directory is
+    /// `name` in the sandbox, so a proxy that has stopped can join again.
+    ///
+    /// # Errors
+    /// When it is refused or does not become ready; with the end of its log.
+    pub async fn join(
+        sandbox: &Sandbox,
+        control_plane: &ControlPlaneProcess,
+        name: &str,
+        role: JoinRole<'_>,
+    ) -> Result<Self> {
+        let [inbound, readiness] = free_ports()?;
+        let mut ports = Ports { inbound, outbounds: Vec::new(), readiness };
+        let (grant, flags) = match role {
+            JoinRole::Ingress => ("--zone-ingress".to_owned(), format!("--address=127.0.0.1 --port={inbound}")),
+            JoinRole::Egress => ("--zone-egress".to_owned(), format!("--address=127.0.0.1 --port={inbound}")),
+            JoinRole::Service { workload, address, port, service_port } => {
+                ports.inbound = port;
+                let flags = format!("--address={address} --port={port} --service-port={service_port} --protocol=http");
+                (format!("--workload={workload}"), flags)
+            }
+            JoinRole::Client(services) => {
+                ports.outbounds = services.iter().map(|_| free_port()).collect::<Result<_>>()?;
+                let outbounds = ports.outbounds.iter().zip(services);
+                let flags: String = outbounds.map(|(port, service)| format!(" --outbound={port}={service}")).collect();
+                ("--workload=client".to_owned(), format!("--address=127.0.0.1{flags}"))
+            }
+        };
+        let state_dir = sandbox.dir().join(name);
+        let token = control_plane.join_token(sandbox, &grant, control_plane.dp_port()).await?;
+        let mut arguments = vec!["join".to_owned(), token, format!("--state-dir={}", state_dir.display())];
+        arguments.extend(format!("--foreground --name={name} {flags}").split(' ').map(str::to_owned));
+
+        let log = sandbox.dir().join(format!("{name}.log"));
+        let reports = || std::fs::read_to_string(&log).unwrap_or_default().matches("\nReady").count();
+        let reports_before = reports();
+        let mut proxy = Self::spawn(sandbox, name, &arguments, Vec::new(), ports, &state_dir.join("work"))?;
+        proxy.process.wait_until("joining", READY_LIMIT, async || reports() > reports_before).await?;
+        Ok(proxy)
+    }
+}
