@@ -36,12 +36,7 @@ impl Traffic {
         let backend = launch(group, &backend).await?;
         let client = ProxySettings {
             workload_port: None,
-            outbounds: vec![Upstream {
-                kind: "MeshService",
-                name: "backend".to_owned(),
-                zone: None,
-                port: backend.inbound_port(),
-            }],
+            outbounds: vec![Upstream { kind: "MeshService", name: "backend".to_owned(), port: backend.inbound_port() }],
             ..ProxySettings::service("default", "client-1", "client", 0)
         };
         let client = launch(group, &client).await?;

@@ -52,7 +52,6 @@ impl Services {
         let outbounds = applications.iter().zip(&proxies).map(|((name, _), proxy)| Upstream {
             kind: "MeshService",
             name: (*name).to_owned(),
-            zone: None,
             port: proxy.inbound_port(),
         });
         let client = ProxySettings::client("default", "client", "client", outbounds.collect());

@@ -49,12 +49,7 @@ impl World {
             "default",
             "client-1",
             "client",
-            vec![Upstream {
-                kind: "MeshService",
-                name: "backend".to_owned(),
-                zone: None,
-                port: backend.inbound_port(),
-            }],
+            vec![Upstream { kind: "MeshService", name: "backend".to_owned(), port: backend.inbound_port() }],
         );
         let client = Proxy::start(&sandbox, &control_plane, &client_settings).await?;
         let world = Self { client, client_settings, backend, control_plane, sandbox, _workload: workload };
