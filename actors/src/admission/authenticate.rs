@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use identity::token::PublicKeyEntry;
+use identity::token::{JoinedMember, PublicKeyEntry};
 use store::State;
 
 use super::error::AdmissionError;
-use super::grants::{Claimant, Grants, NotGranted, Proof};
+use super::grants::{Claimant, Grants, NotGranted, Proof, TokenProof};
 use super::presented_token::PresentedToken;
 use super::service_account::{ReviewedAccount, TokenReviewer};
 use crate::settings::ActorSettings;
@@ -65,5 +65,6 @@ fn prove(
     }
     let claims = credential.token.claims(settings, state, &claimant.id.mesh);
     let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
-    Ok(claims.map_or(Proof::Unneeded, Proof::Token))
+    let is_of_member = JoinedMember::key_of_token(&credential.token.id()).is_some();
+    Ok(claims.map_or(Proof::Unneeded, |claims| Proof::Token(TokenProof { claims, is_of_member })))
 }

@@ -90,13 +90,21 @@ impl<'a> Claimant<'a> {
     }
 }
 
+/// A valid dataplane token.
+#[derive(Clone, Debug)]
+pub(crate) struct TokenProof {
+    pub(super) claims: Arc<DataplaneClaims>,
+    /// Whether it was issued by joining. The machine has then chosen the name in it.
+    pub(super) is_of_member: bool,
+}
+
 /// A valid credential.
 #[derive(Clone, Debug)]
 pub(crate) enum Proof {
     /// Proxies need none.
     Unneeded,
-    /// The claims of a dataplane token.
-    Token(Arc<DataplaneClaims>),
+    /// A dataplane token.
+    Token(TokenProof),
     /// The account of a Pod, and when the Dataplane of this Pod was made. A later Pod can have its name.
     Account(ReviewedAccount, Option<Timestamp>),
 }
@@ -146,19 +154,19 @@ impl Grants {
         checked.map_err(|why| AdmissionError::Changed(id.clone(), why.to_string()))
     }
 
-    /// The claims of the token, if only they count.
-    fn claims(&self) -> Option<&DataplaneClaims> {
-        if let Proof::Token(claims) = &self.proof { Some(&**claims).filter(|_| !self.as_kuma) } else { None }
+    /// The token, if only its claims count.
+    fn token(&self) -> Option<&TokenProof> {
+        if let Proof::Token(token) = &self.proof { Some(token).filter(|_| !self.as_kuma) } else { None }
     }
 
     /// Whether the credential is a dataplane token, and the proxy is trusted no further than that.
     pub(crate) fn is_limited_by_token(&self) -> bool {
-        self.claims().is_some()
+        self.token().is_some()
     }
 
     /// Whether the credential is a token without a name.
     pub(crate) fn is_for_any_name(&self) -> bool {
-        self.claims().is_some_and(|claims| claims.name.is_empty())
+        self.token().is_some_and(|token| token.claims.name.is_empty())
     }
 
     /// The labels of a Dataplane that are not granted. A MeshIdentity that is written later may use them.
@@ -168,8 +176,8 @@ impl Grants {
         settings: &ActorSettings,
         claimant: Claimant<'_>,
     ) -> BTreeSet<String> {
-        let Some(claims) = self.claims() else { return BTreeSet::new() };
-        let granted = granted(claims, state, settings, claimant);
+        let Some(token) = self.token() else { return BTreeSet::new() };
+        let granted = granted(token, state, settings, claimant);
         claimant.labels.keys().filter(|key| !granted.contains_key(*key)).cloned().collect()
     }
 
@@ -208,7 +216,7 @@ impl Grants {
         let Claimant { id, labels, created, .. } = claimant;
         match &self.proof {
             Proof::Unneeded => Ok(()),
-            Proof::Token(claims) => {
+            Proof::Token(TokenProof { claims, .. }) => {
                 let from_workload = self.as_kuma
                     && mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, &id.mesh), labels)
                         .is_some_and(|identity| derives_from_workload(path_template(identity, labels)));
@@ -227,11 +235,11 @@ impl Grants {
     }
 
     fn check_roles(&self, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Result<(), NotGranted> {
-        let Some(claims) = self.claims() else { return Ok(()) };
+        let Some(token) = self.token() else { return Ok(()) };
         if ROLES.iter().all(|(label, _)| !claimant.labels.contains_key(*label)) {
             return Ok(());
         }
-        let granted = granted(claims, state, settings, claimant);
+        let granted = granted(token, state, settings, claimant);
         for (label, role) in ROLES {
             if claimant.labels.contains_key(label) && !granted.contains_key(label) {
                 return Err(NotGranted::Role { role, label });
@@ -249,13 +257,13 @@ impl Grants {
         claimant: Claimant<'_>,
     ) -> Result<(), NotGranted> {
         let is_called = claimant.has_inbounds() || claimant.labels.contains_key(LISTENER_ZONE_EGRESS);
-        let Some(claims) = self.claims().filter(|_| is_called) else { return Ok(()) };
+        let Some(token) = self.token().filter(|_| is_called) else { return Ok(()) };
         let identities = || state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
         let issuing = mesh_identity::best_match(identities(), claimant.labels)
             .filter(|best| mesh_ca::bundled(best).is_some())
             .map(|best| &best.key);
         let granted_ids = LazyCell::new(|| -> BTreeSet<String> {
-            let granted = granted(claims, state, settings, claimant);
+            let granted = granted(token, state, settings, claimant);
             identities().filter_map(|identity| mesh_identity::granted_id(identity, &granted, &settings.zone)).collect()
         });
         for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
@@ -278,16 +286,16 @@ impl Grants {
         settings: &ActorSettings,
         claimant: Claimant<'_>,
     ) -> Result<(), NotGranted> {
-        let Some(claims) = self.claims() else { return Ok(()) };
+        let Some(token) = self.token() else { return Ok(()) };
         let (mesh, zone) = (&*claimant.id.mesh, &*settings.zone);
         let Some(claimed) = spiffe_id(state, mesh, zone, claimant.labels) else {
-            return check_workload(claims, state, settings, claimant);
+            return check_workload(token, state, settings, claimant);
         };
-        let granted = granted(claims, state, settings, claimant);
+        let granted = granted(token, state, settings, claimant);
         if spiffe_id(state, mesh, zone, &granted).is_some_and(|id| id == claimed) {
             let identity = mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, mesh), claimant.labels);
             let is_issued = identity.is_some_and(|identity| mesh_ca::bundled(identity).is_some());
-            return if is_issued { Ok(()) } else { check_workload(claims, state, settings, claimant) };
+            return if is_issued { Ok(()) } else { check_workload(token, state, settings, claimant) };
         }
         let decides = |label: &&String| {
             let others = claimant.labels.iter().filter(|(key, _)| key != label);
@@ -298,7 +306,7 @@ impl Grants {
             claimant.labels.keys().filter(|label| !granted.contains_key(*label)).filter(decides).collect();
         // Kuma's message would not say that the labels differ from the stored ones.
         let is_of_user = state.get(&claimant.id.dataplane()).is_some_and(|stored| stored.meta.owner.is_none());
-        match claimant.labels.get(WORKLOAD).filter(|_| !is_of_user || claims.name.is_empty()) {
+        match claimant.labels.get(WORKLOAD).filter(|_| !is_of_user || token.claims.name.is_empty()) {
             Some(workload) if missing.iter().any(|label| *label == WORKLOAD) => {
                 Err(NotGranted::Workload(DataplaneRefusal::UnboundWorkload(workload.clone())))
             }
@@ -310,16 +318,18 @@ impl Grants {
 /// For a proxy that gets no certificate from us. It can arrange that with its labels. Where workloads are identities, it
 /// must not join their services that way: it would keep their callers in plain text.
 fn check_workload(
-    claims: &DataplaneClaims,
+    token: &TokenProof,
     state: &State,
     settings: &ActorSettings,
     claimant: Claimant<'_>,
 ) -> Result<(), NotGranted> {
-    let Some(workload) = claimant.labels.get(WORKLOAD).filter(|_| claims.workload.is_empty()) else { return Ok(()) };
+    let Some(workload) = claimant.labels.get(WORKLOAD).filter(|_| token.claims.workload.is_empty()) else {
+        return Ok(());
+    };
     let mut identities = state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
     if claimant.has_inbounds()
         && identities.any(|identity| may_use_workload(identity))
-        && !granted(claims, state, settings, claimant).contains_key(WORKLOAD)
+        && !granted(token, state, settings, claimant).contains_key(WORKLOAD)
     {
         return Err(NotGranted::Service(workload.clone()));
     }
@@ -338,11 +348,12 @@ fn may_use_workload(identity: &Resource) -> bool {
 
 /// The labels of a Dataplane that are granted by the control plane, by the token, or by the user who stored the
 /// Dataplane.
-fn granted(claims: &DataplaneClaims, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Labels {
+fn granted(token: &TokenProof, state: &State, settings: &ActorSettings, claimant: Claimant<'_>) -> Labels {
     let subject = LabelSubject::new(DATAPLANE, claimant.spec, &claimant.id.mesh, &claimant.id.name);
     let mut granted = labels::compute(&Labels::new(), &subject, &settings.site()).unwrap_or_default();
     granted.retain(|label, _| ROLES.iter().all(|(role, _)| label != role));
-    if claims.name.is_empty() {
+    let claims = &token.claims;
+    if claims.name.is_empty() || token.is_of_member {
         granted.remove(DISPLAY_NAME);
     }
     let is_same = |label: &str, value: &String| claimant.labels.get(label) == Some(value);

@@ -1,6 +1,7 @@
 //! What changes while a stream waits counts as well. The tests keep the slot of the proxy and advance the admission by
 //! hand, so nothing depends on time.
 
+mod members;
 mod stream_token;
 
 use std::pin::pin;

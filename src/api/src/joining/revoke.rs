@@ -3,9 +3,10 @@
 use identity::Action;
 use identity::token::{JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
 use join::messages::{RevokeRequest, RevokeResponse};
+use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_managed_copy};
 use model::kinds::secret::Secret;
 use model::labels::{self, LabelSubject};
-use model::registry::{CONFIG, GLOBAL_SECRET, MESH};
+use model::registry::{CONFIG, GLOBAL_SECRET, MESH, MESH_TRUST};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
@@ -68,8 +69,17 @@ fn member(state: &State, member: &JoinedMember) -> Revocation {
     let record = state.get(&JoinTokenRecord::key(id)).and_then(|record| JoinTokenRecord::read(record));
     let is_usable = record.is_some_and(|record| record.used < record.uses && record.expires > Timestamp::now());
     let warning = is_usable.then(|| format!("it can join again until you run `kumactl revoke join-token {id}`"));
+    let is_trusted = |zone: &&str| {
+        state.of_kind(MESH_TRUST).any(|trust| is_managed_copy(trust) && trust.label(TRUSTED_ZONE) == Some(*zone))
+    };
+    let trusted = member.grant.zone().filter(is_trusted).map(|zone| {
+        format!("other zones trust the CAs that it has published until you run `kumactl delete zone {zone}`")
+    });
     let revoked = describe(member.grant.mesh(), &member.name);
-    Ok((RevokeResponse { revoked, warnings: Vec::from_iter(warning) }, records::removal(state, member)))
+    Ok((
+        RevokeResponse { revoked, warnings: warning.into_iter().chain(trusted).collect() },
+        records::removal(state, member),
+    ))
 }
 
 fn join_token(state: &State, id: &str) -> Revocation {
