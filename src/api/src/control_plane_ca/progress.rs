@@ -7,7 +7,7 @@ use identity::x509::{CaStage, ServerCa};
 use model::kinds::config::CA_UPDATE_FOR_ZONES;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::zone_insight::ZoneInsight;
-use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, ZONE};
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, MESH, ZONE};
 use model::{Key, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
@@ -66,6 +66,7 @@ fn proxies(state: &State, version: u64) -> Vec<(String, Outcome)> {
     // A machine that was shut down has no Dataplane, but it may have joined.
     let joined = state.of_kind(CONFIG).filter_map(|record| JoinedMember::read(record));
     let joined = joined.filter(|member| member.expires > Timestamp::now());
+    let joined = joined.filter(|member| state.get(&Key::global(MESH, member.grant.mesh())).is_some());
     let joined = joined.map(|member| Key::new(DATAPLANE, member.grant.mesh(), &member.name));
     let keys: BTreeSet<_> = state.of_kind(DATAPLANE).map(|dataplane| dataplane.key.clone()).chain(joined).collect();
     keys.iter().map(|key| (format!("proxy {}/{}", key.mesh, key.name), proxy(state, key, version))).collect()
@@ -77,9 +78,7 @@ fn proxy(state: &State, key: &Key, version: u64) -> Outcome {
     }
     let insight = state.spec::<DataplaneInsight>(&Key::new(DATAPLANE_INSIGHT, &key.mesh, &key.name));
     let insight = insight.filter(|insight| insight.is_online()).ok_or(OFFLINE)?;
-    let features = insight.metadata.as_ref().and_then(|metadata| metadata.get("features")?.as_array());
-    let follows = features.is_some_and(|features| features.iter().any(|flag| flag == Feature::CaUpdates.flag()));
-    if follows { Ok(false) } else { Err(UNSUPPORTED.to_owned()) }
+    if insight.has_feature(Feature::CaUpdates.flag()) { Ok(false) } else { Err(UNSUPPORTED.to_owned()) }
 }
 
 async fn zones(api: &ApiState, state: &State) -> Vec<(String, Outcome)> {

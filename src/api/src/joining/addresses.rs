@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use join::JoinRefusal;
-use model::names::{is_host, is_ip, is_unspecified};
+use model::names::{is_unspecified, split_host_port};
 
 use crate::control_plane::JoinServer;
 use crate::control_plane_ca::{add_names, replica_hosts};
@@ -75,12 +75,8 @@ pub(super) async fn chosen(
 
 fn parse(text: &str) -> Option<(String, Option<u16>)> {
     let text = text.strip_prefix("https://").or(text.strip_prefix("grpcs://")).unwrap_or(text).trim_end_matches('/');
-    let (host, port) = match text.rsplit_once(':').filter(|_| !is_ip(text.trim_matches(['[', ']']))) {
-        Some((host, port)) => (host, Some(port.parse().ok().filter(|port| *port != 0)?)),
-        None => (text, None),
-    };
-    let host = host.trim_matches(['[', ']']).to_ascii_lowercase();
-    (is_host(&host) && !is_unspecified(&host)).then_some((host, port))
+    let (host, port) = split_host_port(text).filter(|(host, _)| !is_unspecified(host))?;
+    Some((host, port.map(u16::from)))
 }
 
 fn with_port(host: &str, port: u16) -> String {

@@ -1,7 +1,7 @@
 //! `POST /tokens/revoke`: revokes a member, a join token, or any other token.
 
 use identity::Action;
-use identity::token::{JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
+use identity::token::{JoinGrant, JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
 use join::messages::{RevokeRequest, RevokeResponse};
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_managed_copy};
 use model::kinds::secret::Secret;
@@ -35,6 +35,9 @@ pub(crate) async fn revoke(call: Call) -> Answer {
         let (response, txn) = match &request {
             RevokeRequest::Zone(zone) => by_name(&state, "", zone),
             RevokeRequest::Machine { mesh, .. } if mesh.is_empty() => Err(Problem::mesh_missing(TITLE, mesh)),
+            RevokeRequest::Machine { .. } if call.settings().zone().is_none() => {
+                Err(Problem::invalid_because(TITLE, "run the command on the control plane of the machine's zone"))
+            }
             RevokeRequest::Machine { mesh, name } => by_name(&state, mesh, name),
             RevokeRequest::JoinToken(id) => join_token(&state, id),
             RevokeRequest::Token(text) => token(call.settings(), &state, text.trim()),
@@ -75,9 +78,12 @@ fn member(state: &State, member: &JoinedMember) -> Revocation {
     let trusted = member.grant.zone().filter(is_trusted).map(|zone| {
         format!("other zones trust the CAs that it has published until you run `kumactl delete zone {zone}`")
     });
+    let certified = matches!(member.grant, JoinGrant::Workload { .. }).then(|| {
+        "it can make calls until its certificate expires: if it was stolen, deny its SPIFFE ID too".to_owned()
+    });
     let revoked = describe(member.grant.mesh(), &member.name);
     Ok((
-        RevokeResponse { revoked, warnings: warning.into_iter().chain(trusted).collect() },
+        RevokeResponse { revoked, warnings: warning.into_iter().chain(trusted).chain(certified).collect() },
         records::removal(state, member),
     ))
 }

@@ -20,8 +20,8 @@ pub(super) fn list(state: &State) -> Vec<IngressReplicaStatus<'_>> {
     let found = state.of_kind(DATAPLANE).filter_map(|resource| {
         let dataplane = resource.spec::<Dataplane>().filter(|it| it.has_listener(ListenerType::ZoneIngress))?;
         let Key { mesh, name, .. } = &resource.key;
-        let insight = state.spec::<DataplaneInsight>(&Key::new(DATAPLANE_INSIGHT, mesh, name))?;
-        insight.metadata.as_ref()?.get("features")?.as_array()?.iter().find(|feature| *feature == FEATURE_REPLICA)?;
+        let insight = state.spec::<DataplaneInsight>(&Key::new(DATAPLANE_INSIGHT, mesh, name));
+        let insight = insight.filter(|insight| insight.has_feature(FEATURE_REPLICA))?;
         let follows = insight.last_subscription().filter(|it| it.is_online()).map(|it| &*it.control_plane_instance_id);
         Some(IngressReplicaStatus { mesh, name, address: dataplane.address(), follows })
     });

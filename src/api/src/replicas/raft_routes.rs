@@ -69,7 +69,12 @@ async fn join_token(call: Call) -> Answer {
     struct Body {
         token: String,
     }
-    let none = || Problem::not_implemented("this replica has no listener for others (store.raft.listen)");
+    let none = || {
+        Problem::not_implemented(
+            "this replica has no listener for others: restart it with KUMA_STORE_RAFT_LISTEN=<its IP address>:5684 \
+             (store.raft.listen)",
+        )
+    };
     let token = group(&call)?.join_token().ok_or_else(none)?;
     call.confirm_token().await?;
     Ok(json::response(&Body { token }))

@@ -37,6 +37,9 @@ impl UnappliedList {
             resources.extend(api.trust_waits.borrow().iter().cloned());
         }
         resources.extend(api.zones.iter().flat_map(|_| zone_trust::missing(&api.store.snapshot())));
+        if api.settings.is_federated_zone() {
+            resources.extend(super::zone_ingresses::missing(&api.store.snapshot()));
+        }
         let of_proxies = api.running.iter().flat_map(|running| reports::unapplied(&running.proxies()));
         let of_zones = api.zones.iter().flat_map(|zones| zones.vitals()).flat_map(refused_copies);
         let all = resources.iter().map(UnappliedStatus::from).chain(of_proxies).chain(of_zones);

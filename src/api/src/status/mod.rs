@@ -6,3 +6,4 @@ mod outages;
 pub(crate) mod replicas;
 pub(crate) mod routes;
 pub(crate) mod written;
+mod zone_ingresses;

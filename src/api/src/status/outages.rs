@@ -34,6 +34,9 @@ pub(crate) struct Outage {
     /// The name of the service in its zone.
     #[serde(skip_serializing_if = "String::is_empty")]
     name: String,
+    /// Whether the service has instances. Then it is not scaled to zero.
+    #[serde(rename = "hasInstances", skip_serializing_if = "std::ops::Not::not")]
+    has_instances: bool,
 }
 
 impl Outages {
@@ -41,13 +44,16 @@ impl Outages {
     pub(super) fn of(state: &State, online: &BTreeSet<&str>, keys: &[Key]) -> Self {
         let mut outages = Self::default();
         for mesh in state.of_kind(MESH).map(|mesh| &*mesh.key.name) {
-            let outage = |name: &str| Outage { zone: String::new(), mesh: mesh.to_owned(), name: name.to_owned() };
+            let outage = |name: &str| Outage { mesh: mesh.to_owned(), name: name.to_owned(), ..Outage::default() };
             let services = || state.in_mesh(MESH_SERVICE, mesh).filter(|service| service.is_local());
             if !online.contains(mesh) && services().any(|service| had_proxies(service)) {
                 outages.offline_meshes.insert(outage(""));
             }
             let unavailable = services().filter(|service| is_unavailable(service));
-            outages.unavailable_services.extend(unavailable.map(|service| outage(&service.key.name)));
+            outages.unavailable_services.extend(
+                unavailable
+                    .map(|service| Outage { has_instances: has_instances(service), ..outage(&service.key.name) }),
+            );
         }
         outages.narrow_to(keys);
         outages
@@ -76,8 +82,11 @@ impl Outages {
 
 /// A generated service outlives its Dataplanes for the deletion grace period.
 fn had_proxies(service: &Resource) -> bool {
-    service.label(MANAGED_BY) == Some(GENERATOR)
-        || service.status::<MeshServiceStatus>().is_some_and(|status| status.dataplane_proxies.total > 0)
+    service.label(MANAGED_BY) == Some(GENERATOR) || has_instances(service)
+}
+
+fn has_instances(service: &Resource) -> bool {
+    service.status::<MeshServiceStatus>().is_some_and(|status| status.dataplane_proxies.total > 0)
 }
 
 fn is_unavailable(service: &Resource) -> bool {

@@ -14,7 +14,7 @@ pub use anchor::{authority_key, constrained_anchor};
 pub use authority::{Authority, CertificateSubject, generate_authority};
 pub use bundle::{append_to_bundle, first_certificate};
 pub use ca_update::CaUpdate;
-pub use inspect::{leading_chain, validity_period};
+pub use inspect::{hosts_of, leading_chain, validity_period};
 pub use renewal::RenewableCertificate;
 pub use server::{
     GeneratedServer, KeyAlgorithm, Purpose, generate_for_hosts, generate_server, issue_for_hosts, proxy_host,

@@ -46,20 +46,15 @@ pub fn mesh_policies(mesh_name: &str, skip: &[String]) -> Vec<(Kind, String, Spe
 
 /// Whether a resource is a default policy that nobody has edited. All other policies take precedence over it.
 pub fn is_default_policy(resource: &Resource) -> bool {
-    current_default_spec(resource).is_some()
-}
-
-/// For a default policy that nobody has edited, the spec that applies: that of this version, even if an earlier one created it.
-pub fn current_default_spec(resource: &Resource) -> Option<&'static Spec> {
-    let (_, prefix, spec) = POLICIES.iter().find(|(kind, prefix, _)| {
+    POLICIES.iter().any(|(kind, prefix, spec)| {
         resource.key.kind == *kind
             && crate::kri::display_name(resource).strip_prefix(prefix) == Some(&*resource.key.mesh)
             && matches!(resource.label(labels::POLICY_ROLE), None | Some("system"))
-    })?;
-    (resource.spec == *spec || former_spec(prefix).is_some_and(|former| resource.spec == former)).then_some(spec)
+            && (resource.spec == *spec || former_spec(prefix).is_some_and(|former| resource.spec == former))
+    })
 }
 
-/// Earlier versions also stated two defaults of Envoy, which keep calls from leaving a dead endpoint.
+/// Earlier versions also stated two defaults of Envoy. Their policies must not gain precedence by an upgrade.
 fn former_spec(prefix: &str) -> Option<Spec> {
     let (kind, mut raw, parent, field, value) = match prefix {
         OUTBOUND_TIMEOUTS => (registry::MESH_TIMEOUT, outbound_timeouts(), "", "connectionTimeout", "5s".into()),

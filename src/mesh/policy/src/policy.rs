@@ -100,8 +100,7 @@ impl Policy {
     /// # Errors
     /// If its spec is invalid.
     pub fn read(resource: &Arc<Resource>) -> Result<Self, PolicySpecError> {
-        let effective = model::defaults::current_default_spec(resource).unwrap_or(&resource.spec);
-        let spec = PolicySpec::decode(resource.key.kind, effective.json())?;
+        let spec = PolicySpec::decode(resource.key.kind, resource.spec.json())?;
         Ok(Self::with_spec(resource, spec))
     }
 

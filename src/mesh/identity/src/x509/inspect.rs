@@ -51,7 +51,7 @@ pub(super) fn issuer_name(pem: &str) -> Option<String> {
 }
 
 /// The DNS names and IP addresses of a certificate.
-pub(super) fn hosts_of(pem: &str) -> BTreeSet<String> {
+pub fn hosts_of(pem: &str) -> BTreeSet<String> {
     let text = |name: &GeneralName<'_>| match name {
         GeneralName::DNSName(name) => Some((*name).to_owned()),
         GeneralName::IPAddress(bytes) => {

@@ -99,6 +99,16 @@ pub fn is_host(text: &str) -> bool {
     is_ip(text) || is_dns_name(text)
 }
 
+/// Splits `HOST` or `HOST:PORT`. An IPv6 address needs brackets before a port. The host is returned in lower case, without them.
+pub fn split_host_port(text: &str) -> Option<(String, Option<std::num::NonZeroU16>)> {
+    let (host, port) = match text.rsplit_once(':').filter(|_| !is_ip(text.trim_matches(['[', ']']))) {
+        Some((host, port)) => (host, Some(port.parse().ok()?)),
+        None => (text, None),
+    };
+    let host = host.trim_matches(['[', ']']).to_ascii_lowercase();
+    is_host(&host).then_some((host, port))
+}
+
 /// The violations of a resource's name, field `name`.
 pub fn check_name(name: &str) -> Violations {
     check_identifier("name", name, is_subdomain, RESOURCE_NAME)

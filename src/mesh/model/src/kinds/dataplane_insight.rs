@@ -38,6 +38,12 @@ pub struct DataplaneInsight {
 }
 
 impl DataplaneInsight {
+    /// Whether the proxy has announced this feature in its node metadata.
+    pub fn has_feature(&self, flag: &str) -> bool {
+        let features = self.metadata.as_ref().and_then(|metadata| metadata.get("features")?.as_array());
+        features.is_some_and(|features| features.iter().any(|feature| feature == flag))
+    }
+
     /// Whether some subscription is connected.
     pub fn is_online(&self) -> bool {
         self.subscriptions.iter().any(DiscoverySubscription::is_online)

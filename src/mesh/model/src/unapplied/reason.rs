@@ -55,6 +55,8 @@ reasons! {
     NoHostname,
     /// An external service cannot be called, because the zone has no ready egress.
     NoZoneEgress,
+    /// Other zones call a mesh in this zone, but none of its ingresses is connected.
+    NoZoneIngress,
     /// The host name of a Dataplane or zone ingress does not resolve.
     UnresolvedHostname,
     /// A resource cannot be generated for a workload, Pod or Service.

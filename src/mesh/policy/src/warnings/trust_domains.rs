@@ -7,6 +7,7 @@ use model::kinds::matches::{SpiffeIdMatch, SpiffeMatchType};
 use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus, ProviderType};
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use model::kinds::mesh_trust::MeshTrust;
+use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::{Kind, Resource, VIOLATIONS_MAX, registry, shortened};
 
 use crate::policy::Policy;
@@ -49,7 +50,8 @@ impl<'a> KnownTrustDomains<'a> {
                 let id = &matched.spiffe_id.as_ref().filter(|id| !self.can_match(id))?.value;
                 let known = self.0.iter().copied().collect::<Vec<_>>().join(", ");
                 Some(shortened(format!(
-                    "spec.rules[{i}].{field}[{j}].spiffeID {id:?} matches no client: use a trust domain of the mesh: {known}"
+                    "spec.rules[{i}].{field}[{j}].spiffeID {id:?} matches no client: let its zone be trusted (Mesh label \
+                     {TRUST_ZONES}), or use a trust domain of the mesh: {known}"
                 )))
             })
         });

@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
+use identity::x509::hosts_of;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The subject alternative names of a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,14 +19,10 @@ impl ServerNames {
     /// The names in the first certificate of a PEM text; empty if it cannot be read.
     pub(crate) fn of_pem(pem: &str) -> Self {
         let mut found = Self::default();
-        let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) else { return found };
-        let Ok((_, certificate)) = X509Certificate::from_der(&der) else { return found };
-        let Ok(Some(extension)) = certificate.subject_alternative_name() else { return found };
-        for name in &extension.value.general_names {
-            match name {
-                GeneralName::DNSName(name) => found.names.push((*name).to_owned()),
-                GeneralName::IPAddress(bytes) => found.ips.extend(ip(bytes)),
-                _ => {}
+        for host in hosts_of(pem) {
+            match host.parse() {
+                Ok(ip) => found.ips.push(ip),
+                Err(_) => found.names.push(host),
             }
         }
         found
@@ -50,14 +47,6 @@ impl ServerNames {
         let ips = self.ips.iter().map(|ip| format!("{:?}", ip.to_string()));
         let names = self.names.iter().map(|name| format!("{name:?}"));
         format!("[{}]", ips.chain(names).collect::<Vec<_>>().join(" "))
-    }
-}
-
-fn ip(bytes: &[u8]) -> Option<IpAddr> {
-    match bytes.len() {
-        4 => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),
-        16 => <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from),
-        _ => None,
     }
 }
 

@@ -3,12 +3,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use api::{ApiState, control_plane_ca};
-use identity::x509::{leading_chain, validity_period};
+use identity::x509::{CaStage, ServerCa, leading_chain, validity_period};
 use model::kinds::secret::CONTROL_PLANE_CA;
 use model::registry::GLOBAL_SECRET;
 use model::{Expiry, Key, Unapplied, UnappliedReason};
 use server::tls_files::ServedCertificate;
-use store::State;
 
 /// How a certificate of the group is replaced.
 pub(super) const ROTATE: &str = "run `kumactl rotate control-plane-ca`";
@@ -30,7 +29,10 @@ impl CertificateStatus {
     pub(crate) fn report_to(&self, api: &mut ApiState) {
         let (own, store) = (self.clone(), Arc::clone(&api.store));
         api.expiry_sources.push(Arc::new(move || own.expiries()));
-        api.unapplied_sources.push(Arc::new(move || not_shared(&store.snapshot())));
+        api.unapplied_sources.push(Arc::new(move || {
+            let Ok(Some(ca)) = control_plane_ca::read(&store.snapshot()) else { return Vec::new() };
+            unfinished_rotation(&ca).into_iter().chain(not_shared(&ca)).collect()
+        }));
     }
 
     fn expiries(&self) -> Vec<Expiry> {
@@ -48,9 +50,13 @@ impl CertificateStatus {
     }
 }
 
-fn not_shared(state: &State) -> Vec<Unapplied> {
-    let ca = control_plane_ca::read(state).ok().flatten().filter(|ca| ca.replicas.len() > 1);
-    let inherited = ca.into_iter().flat_map(|ca| ca.replicas).filter(|(_, replica)| replica.inherited);
+fn unfinished_rotation(ca: &ServerCa) -> Option<Unapplied> {
+    let message = format!("the rotation of this CA is not complete: {ROTATE} to resume it");
+    (ca.step.stage != CaStage::Done).then(|| Unapplied::new(&key(), UnappliedReason::WaitingForTrust, message))
+}
+
+fn not_shared(ca: &ServerCa) -> Vec<Unapplied> {
+    let inherited = ca.replicas.iter().filter(|(_, replica)| replica.inherited && ca.replicas.len() > 1);
     let warning = |(id, _)| {
         let message = format!(
             "replica {id} serves a certificate from before the group had a CA, so its clients may not trust the other \

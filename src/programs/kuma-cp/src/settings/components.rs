@@ -23,10 +23,10 @@ use crate::version::VERSION;
 impl Settings {
     /// After how long without a heartbeat the proxies of a replica count as disconnected.
     fn dataplane_idle_timeout(&self) -> std::time::Duration {
-        /// On Universal, dead machines of a lost replica stay endpoints for this long. So a longer setting has no effect there.
-        const UNIVERSAL_MAX: std::time::Duration = std::time::Duration::from_secs(30);
-        let timeout = self.tree.time("metrics.dataplane.idleTimeout").to_std();
-        if self.kubernetes { timeout } else { timeout.min(UNIVERSAL_MAX) }
+        /// On Universal, dead machines of a lost replica stay endpoints for this long. Kuma's default is 5 minutes.
+        const UNIVERSAL_DEFAULT: std::time::Duration = std::time::Duration::from_secs(30);
+        let path = "metrics.dataplane.idleTimeout";
+        if self.kubernetes || self.tree.is_configured(path) { self.tree.time(path).to_std() } else { UNIVERSAL_DEFAULT }
     }
 
     /// Port of the admin API of Dataplanes that do not set one.

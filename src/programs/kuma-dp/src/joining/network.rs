@@ -40,12 +40,7 @@ fn source_for(target: SocketAddr) -> Option<IpAddr> {
 
 /// Whether an interface of this machine has the address.
 pub(super) fn is_own(address: IpAddr) -> bool {
-    let mut all = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| interface.address);
-    address.is_loopback()
-        || all.any(|own| {
-            own.as_sockaddr_in().is_some_and(|v4| v4.ip() == address)
-                || own.as_sockaddr_in6().is_some_and(|v6| v6.ip() == address)
-        })
+    address.is_loopback() || crate::machine::own_addresses().any(|own| own == address)
 }
 
 /// Whether something accepts connections there.

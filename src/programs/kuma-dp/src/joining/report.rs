@@ -111,6 +111,7 @@ async fn describe_application(proxy: &JoinedProxy, application: SocketAddr, port
     }
     let by_name = format!("{workload}.svc.mesh.local:{port}");
     line("Callers use", &format!("--outbound 20001={workload}:{port}, or {by_name} with --transparent-proxy"));
+    line("Other zones", &format!("--outbound 20001={workload}@ZONE:{port}"));
     (!is_up).then(|| format!("it gets no calls until the application listens on {application}"))
 }
 

@@ -22,12 +22,14 @@ pub(crate) fn system_ca_path() -> String {
 
 /// Whether any interface but loopback has an IPv6 address.
 pub(crate) fn has_ipv6() -> bool {
-    let Ok(addresses) = nix::ifaddrs::getifaddrs() else { return false };
-    addresses.into_iter().any(|interface| {
-        interface
-            .address
-            .and_then(|address| address.as_sockaddr_in6().map(|v6| v6.ip()))
-            .is_some_and(|ip| !ip.is_loopback())
+    own_addresses().any(|ip| ip.is_ipv6() && !ip.is_loopback())
+}
+
+/// The addresses of all interfaces.
+pub(crate) fn own_addresses() -> impl Iterator<Item = std::net::IpAddr> {
+    nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
+        let address = interface.address?;
+        address.as_sockaddr_in().map(|v4| v4.ip().into()).or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
     })
 }
 

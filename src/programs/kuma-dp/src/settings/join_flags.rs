@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use model::names::{check_name, is_host, is_ip};
+use model::names::{check_name, split_host_port};
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
@@ -124,13 +124,8 @@ impl FromStr for AdvertisedAddress {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const EXPECTED: &str = "expected HOST or HOST:PORT, such as east.example:10001";
-        let (host, port) = match text.rsplit_once(':').filter(|_| !is_ip(text) && !text.ends_with(']')) {
-            Some((host, port)) => (host, Some(port.parse().map_err(|_| EXPECTED)?)),
-            None => (text, None),
-        };
-        let host = host.trim_matches(['[', ']']);
-        is_host(host).then(|| Self { host: host.to_owned(), port }).ok_or(EXPECTED)
+        let (host, port) = split_host_port(text).ok_or("expected HOST or HOST:PORT, such as east.example:10001")?;
+        Ok(Self { host, port })
     }
 }
 

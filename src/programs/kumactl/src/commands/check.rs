@@ -236,11 +236,15 @@ fn meshes(facts: &Facts) -> Option<Finding> {
 }
 
 fn services(facts: &Facts) -> Option<Finding> {
-    let remedy = "requests to them fail; unless they are scaled to zero, see 'kumactl inspect dataplanes'";
-    match list(facts.propagation.as_ref()?.as_ref().ok()?, "unavailableServices") {
-        [] => None,
-        services => warning(format!("these services have no ready instance:\n{}", lines(services)), remedy),
+    let services = list(facts.propagation.as_ref()?.as_ref().ok()?, "unavailableServices");
+    let (failing, empty): (Vec<_>, Vec<_>) = services.iter().cloned().partition(|it| it["hasInstances"] == true);
+    let what = format!("these services have no ready instance:\n{}", lines(&[&failing[..], &empty].concat()));
+    if !failing.is_empty() {
+        let remedy = "their applications do not answer, or their proxies are offline; see 'kumactl inspect dataplanes'";
+        return Some(Finding::Error { what, remedy });
     }
+    let remedy = "requests to them fail; unless they are scaled to zero, see 'kumactl inspect dataplanes'";
+    warning(what, remedy).filter(|_| !empty.is_empty())
 }
 
 fn proxies(facts: &Facts) -> Option<Finding> {

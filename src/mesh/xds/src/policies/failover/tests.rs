@@ -85,15 +85,15 @@ fn a_patch_replaces_the_outlier_detection() {
 }
 
 #[test]
-fn default_policies_of_earlier_versions_apply_as_the_current_ones_until_they_are_edited() {
-    for (requests, retries) in [(1024, 1024), (2000, 3)] {
+fn default_policies_of_earlier_versions_apply_as_they_are_stored() {
+    for requests in [1024, 2000] {
         let limits = json!({"connectionLimits":
             {"maxConnections": 1024, "maxPendingRequests": 1024, "maxRetries": 3, "maxRequests": requests}});
         let cluster = cluster_with(policy("MeshCircuitBreaker", "mesh-circuit-breaker-all-m", &limits));
-        assert_eq!(cluster["circuitBreakers"]["thresholds"][0]["maxRetries"], retries);
+        assert_eq!(cluster["circuitBreakers"]["thresholds"][0]["maxRetries"], 3);
     }
     let timeouts = json!({"connectionTimeout": "5s", "idleTimeout": "1h0m0s", "http": {"requestTimeout": "15s"}});
-    assert_eq!(cluster_with(policy("MeshTimeout", "mesh-timeout-to-all-m", &timeouts))["connectTimeout"], "3s");
+    assert_eq!(cluster_with(policy("MeshTimeout", "mesh-timeout-to-all-m", &timeouts))["connectTimeout"], "5s");
 }
 
 #[test]

@@ -17,6 +17,8 @@ use model::labels::MANAGED_BY;
 use model::spiffe::SpiffeId;
 use model::{Resource, Unapplied, sni};
 
+use crate::protocol::Protocol;
+use crate::view::destinations::protocol_or_tcp;
 use crate::view::endpoints::secrets_of;
 use crate::view::vips::is_headless;
 use crate::view::{Destination, Details, MeshView};
@@ -27,6 +29,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         found.extend(missing_hostname(view, service));
         found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
         found.extend(instance_with_other_ports(view, service));
+        found.extend(instance_without_http(view, service));
         found.extend(offline_endpoints(view, service));
         let mut report = |reason, message: &str| found.push(Unapplied::new(&service.key, reason, message));
         // A headless service has the address of its Pod, while that runs.
@@ -80,6 +83,25 @@ fn instance_with_other_ports(view: &MeshView, service: &Destination) -> Option<U
         instance.name()
     );
     Some(Unapplied::new(&service.key, NoMatch, message))
+}
+
+/// Callers use HTTP/2 for an HTTP service. Only an HTTP inbound converts that for its application.
+fn instance_without_http(view: &MeshView, service: &Destination) -> Option<Unapplied> {
+    let Details::Service { selector, .. } = &service.details else { return None };
+    let is_generated = service.is_local && service.labels.get(MANAGED_BY).is_some_and(|by| by == GENERATOR);
+    let ports = service.ports.iter().filter(|port| is_generated && port.protocol == Protocol::Http);
+    let instance = ports.filter_map(|port| port.target.as_ref()).find_map(|target| {
+        view.selected_dataplanes(selector).into_iter().find(|instance| {
+            let mut inbounds = instance.spec.inbounds().iter();
+            inbounds.any(|inbound| inbound.is_target_port(target) && !protocol_or_tcp(&inbound.protocol).is_http())
+        })
+    })?;
+    let message = format!(
+        "calls to the instance {:?} fail, because the service has the protocol http and its inbound does not; give all \
+         instances of a workload the same protocol (--protocol of kuma-dp join)",
+        instance.name()
+    );
+    Some(Unapplied::new(&service.key, InvalidResource, message))
 }
 
 fn offline_endpoints(view: &MeshView, service: &Destination) -> Option<Unapplied> {
