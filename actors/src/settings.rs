@@ -99,7 +99,7 @@ impl Default for ActorSettings {
             expired_token_grace_period: Some(Duration::from_hours(7 * 24)),
             deregistration_delay: Duration::from_secs(10),
             status_flush_interval: Duration::from_secs(10),
-            idle_timeout: Duration::from_secs(300),
+            idle_timeout: Duration::from_secs(30),
             backoff_base: Duration::from_secs(5),
             backoff_max: Duration::from_secs(300),
             health: Some(HealthSettings::default()),

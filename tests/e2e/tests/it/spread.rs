@@ -120,7 +120,8 @@ async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_b
     let before = crowd.until(0, |numbers| all(numbers) && even(numbers) && numbers.len() == 3).await?;
     settled(&crowd.replicas.get(1)?.control_plane).await?;
     let sent = crowd.sent(&[0, 1]).await?;
-    let sent_to_some = crowd.sent(&[2]).await?;
+    // The average of a replica: its proxies may have got their first configuration from another one.
+    let sent_to_some = crowd.sent(&[0, 1, 2]).await? / 3.0;
     let (stop, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let port = crowd.proxies[0].outbound_port(0).context("a client has an outbound")?;
     let calls = tokio::spawn(call_until(port, Arc::clone(&stop), Arc::clone(&answered)));

@@ -92,7 +92,7 @@ async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
     let revision = control_plane.write(&timeout(json!({"kind": "Mesh"}))).await?;
     expect(&kumactl, &["wait", "--revision", &revision], &Value::Null, 0, "(2); these are offline:\n  default/down-1")
         .await?;
-    expect(&kumactl, &["check"], &Value::Null, 0, "default/down-1").await
+    expect(&kumactl, &["check"], &Value::Null, 1, "default/down-1").await
 }
 
 #[tokio::test]
@@ -104,7 +104,10 @@ async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<(
     // A proxy that dies with unread responses resets its connection. Then it counts as offline, and its Dataplane stays.
     control_plane.get("/propagation?wait=10s").await?;
     drop(world.backend);
-    let is_unavailable = |service: &Value| service["spec"]["state"] == "Unavailable";
+    let is_unavailable = |service: &Value| {
+        let instances = service["status"]["dataplaneProxies"]["total"].as_u64().unwrap_or(0);
+        service["spec"]["state"] == "Unavailable" && instances == 0
+    };
     control_plane.until("/meshes/default/meshservices/backend", 2 * SOON, is_unavailable).await?;
     expect(&kumactl, &["check"], &Value::Null, 0, "no ready instance:\n           default/backend").await?;
 

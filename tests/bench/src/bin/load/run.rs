@@ -53,7 +53,11 @@ pub(crate) async fn measure(plan: &Plan, profile: Profile) -> Result<Figures> {
 async fn run_scenario(target: &mut Target, fleet: &mut Fleet, plan: &Plan, scenario: Scenario) -> Result<Figures> {
     let count = usize::from(plan.rounds);
     match scenario {
-        Scenario::Connect => connect::connect(target, fleet, plan.stored).await,
+        Scenario::Connect => {
+            let figures = connect::connect(target, fleet, plan.stored).await?;
+            rounds::add_moving_pod(target, fleet).await?;
+            Ok(figures)
+        }
         Scenario::Idle => connect::idle(target, plan.seconds).await,
         Scenario::Endpoint => rounds::repeat(target, fleet, changes::endpoint, 3 * count).await,
         Scenario::Permission => rounds::repeat(target, fleet, changes::permission, 3 * count).await,

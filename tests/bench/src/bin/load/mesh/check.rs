@@ -29,6 +29,12 @@ impl Sample {
         for service in (0..mesh.services).filter(|service| mesh.reaches(pod, *service)) {
             self.check_listener(mesh, &outbound(service), own_address)?;
             self.check_service(mesh, service)?;
+            // A real sidecar is the only instance of its service that has a proxy, and so becomes its only endpoint.
+            if own_address == address(pod) || service != mesh.service(pod) {
+                for instance in (service..mesh.pods).step_by(mesh.services) {
+                    self.expect(Type::Endpoint, &outbound(service), &address(instance))?;
+                }
+            }
         }
         let services = self.names(Type::Listener).filter_map(service_of).count();
         // A route can add one service at each end of the permitted range.
@@ -50,9 +56,6 @@ impl Sample {
     fn check_service(&self, mesh: Mesh, service: usize) -> Result<()> {
         let name = &outbound(service);
         self.expect(Type::Cluster, name, "UpstreamTlsContext").context("mTLS is not in effect")?;
-        for pod in (service..mesh.pods).step_by(mesh.services) {
-            self.expect(Type::Endpoint, name, &address(pod))?;
-        }
         if mesh.has_route(service) {
             for text in [ROUTE_PATH, &format!("_{}_", workload(service + 1))] {
                 self.expect(Type::Listener, name, text).context("MeshHTTPRoute is not in effect")?;

@@ -42,6 +42,12 @@ impl Fleet {
         self.proxies.push(self.tasks.spawn(proxy.run(Arc::clone(&self.dialer), token)));
     }
 
+    /// Starts the proxy of a stored Dataplane that no figure or goal counts.
+    pub(crate) fn start_unmeasured(&mut self, pod: usize) {
+        let token = self.tokens_by_service[self.mesh.service(pod)].clone();
+        self.tasks.spawn(Proxy::new(self.mesh, pod, true, Arc::default()).run(Arc::clone(&self.dialer), token));
+    }
+
     /// Stops all proxies.
     pub(crate) async fn disconnect(mut self) {
         self.tasks.shutdown().await;

@@ -11,9 +11,6 @@ use crate::mesh::policies::{self, allow, resource, spiffe_id};
 use crate::mesh::{Mesh, Profile, address, outbound, workload};
 use crate::proxies::{Goal, Subject};
 
-/// The moving endpoint has the addresses of the Pods from this number on.
-const MOVING_POD: usize = 4_000_000;
-
 /// A write, and how its arrival is recognized.
 pub(crate) struct Change {
     pub(super) name: &'static str,
@@ -21,12 +18,16 @@ pub(crate) struct Change {
     pub(super) goals: Vec<Goal>,
 }
 
-/// An additional instance of the first service gets another address. It has no proxy.
+/// An additional instance of the first service, far beyond the Pods of any run.
+pub(crate) fn moving_pod(mesh: Mesh) -> usize {
+    1_000_000_usize.next_multiple_of(mesh.services)
+}
+
+/// That instance gets another address.
 pub(crate) fn endpoint(mesh: Mesh, round: usize) -> Change {
-    let mut resource = mesh.dataplane(0);
-    resource["name"] = json!("moving");
-    resource["networking"]["address"] = json!(address(MOVING_POD + round));
-    let goal = has_endpoint(mesh, 0, &address(MOVING_POD + round), |_| true);
+    let (mut resource, moved) = (mesh.dataplane(moving_pod(mesh)), address(moving_pod(mesh) + 1 + round));
+    resource["networking"]["address"] = json!(moved);
+    let goal = has_endpoint(mesh, 0, &moved, |_| true);
     Change { name: "endpoint moves", resource, goals: vec![goal] }
 }
 

@@ -9,12 +9,22 @@ use futures::future::try_join_all;
 use super::changes::{self, Change};
 use super::stopwatch::Stopwatch;
 use crate::figures::{Figures, ms};
-use crate::mesh::{MESH, Mesh};
+use crate::mesh::{MESH, Mesh, address};
 use crate::proxies::{Fleet, Goal, Subject};
 use crate::target::Target;
 
 /// Beyond the rounds of [`repeat`], so that each write changes something.
 const FIRST_OVERLAP_ROUND: usize = 1000;
+
+/// Starts the instance that [`changes::endpoint`] moves. Without a proxy it would not be an endpoint.
+pub(crate) async fn add_moving_pod(target: &Target, fleet: &mut Fleet) -> Result<()> {
+    let (pod, board) = (changes::moving_pod(target.mesh), std::sync::Arc::clone(&fleet.board));
+    let is_endpoint = board.track(changes::has_endpoint(target.mesh, 0, &address(pod), |_| true));
+    target.control_plane.apply(&target.mesh.dataplane(pod)).await?;
+    fleet.start_unmeasured(pod);
+    is_endpoint.await?;
+    target.until_idle(|| board.responses()).await.map(drop)
+}
 
 /// Measures a change several times, each time on an idle control plane.
 pub(crate) async fn repeat(
