@@ -106,7 +106,7 @@ where
     };
     match admitted {
         Ok(mut admitted) => {
-            admitted.slot.departure.peer = Some(client.address());
+            admitted.slot.departure.peer = Some(client.peer());
             let counted = StreamCounts { _token: token, _authenticated: client.authenticated_stream() };
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
             let delivery = peer.delivery(&shared, &admitted.slot.id, &first, &out);

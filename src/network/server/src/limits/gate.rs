@@ -211,7 +211,7 @@ impl Gate {
         let ticket = connections.anonymous.add(source, 1, close.clone());
         metrics.accepted.increment(1);
         self.update_gauges(&connections);
-        Some(Client::new(self.clone(), source, ticket, close))
+        Some(Client::new(self.clone(), peer.to_canonical(), source, ticket, close))
     }
 
     fn closed(&self, why: Closed, connections: &Connections) {

@@ -21,6 +21,7 @@ pub struct Client(Arc<Connection>);
 #[derive(Debug)]
 struct Connection {
     gate: Gate,
+    peer: IpAddr,
     source: Source,
     ticket: Ticket,
     /// Cancelled when the connection must be closed.
@@ -39,14 +40,14 @@ impl Default for Client {
         let (gate, close) = (Gate::new("none", GateLimits::default()), CancellationToken::new());
         let source = Source::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let ticket = lock(&gate.0.connections).anonymous.add(source, 1, close.clone());
-        Self::new(gate, source, ticket, close)
+        Self::new(gate, source.0, source, ticket, close)
     }
 }
 
 impl Client {
-    pub(super) fn new(gate: Gate, source: Source, ticket: Ticket, close: CancellationToken) -> Self {
+    pub(super) fn new(gate: Gate, peer: IpAddr, source: Source, ticket: Ticket, close: CancellationToken) -> Self {
         let (credentials, requests, received) = Default::default();
-        Self(Arc::new(Connection { gate, source, ticket, close, credentials, requests, received }))
+        Self(Arc::new(Connection { gate, peer, source, ticket, close, credentials, requests, received }))
     }
 
     /// Marks the connection as authenticated until it closes. The limits no longer apply to it.
@@ -81,7 +82,12 @@ impl Client {
         self.0.credentials.load(Ordering::Acquire) > 0
     }
 
-    /// The address of the client. See [`GateLimits::groups_ipv6`] for IPv6.
+    /// The exact address of the client.
+    pub fn peer(&self) -> IpAddr {
+        self.0.peer
+    }
+
+    /// The address by which its limits are counted. See [`GateLimits::groups_ipv6`] for IPv6.
     pub fn address(&self) -> IpAddr {
         self.0.source.0
     }
@@ -208,5 +214,17 @@ impl Drop for AuthenticatedStream {
             connections.anonymous.insert(*ticket, 1, close.clone());
             gate.update_gauges(&connections);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_peer_of_an_ipv6_client_is_not_its_network() {
+        let peer = "2001:db8::7".parse().unwrap();
+        let client = Gate::new("test", GateLimits::default()).client(peer).unwrap();
+        assert_eq!((client.peer(), client.address()), (peer, "2001:db8::".parse().unwrap()));
     }
 }
