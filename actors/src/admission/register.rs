@@ -182,12 +182,13 @@ pub(crate) async fn deregister_later(
     // A replica that lags behind does not know that the proxy has connected to another one.
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
-        let Some(txn) = deregistration(&shared, &state, &id, &grants, &token) else { return };
         let is_final = shared.settings.kubernetes || token.fault(&shared.settings, &state, &id.mesh).is_some();
         let Some(dataplane) = state.get(&id.dataplane()).and_then(|stored| stored.spec::<Dataplane>()) else { return };
         if !is_final && !departure.has_stopped(dataplane).await {
             return;
         }
+        // Only now, because the proxy may have reconnected while its port was probed.
+        let Some(txn) = deregistration(&shared, &state, &id, &grants, &token) else { return };
         match shared.store.commit(txn).await {
             Ok(committed) => return info!(proxy = %id, revision = %committed.revision, "deregistered"),
             Err(CommitError::Guard(_)) => {}
