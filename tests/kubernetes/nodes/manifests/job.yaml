@@ -11,4 +11,4 @@ spec:
       containers:
         - name: order
           image: workload:test
-          args: [fetch, "http://server.shop/"]
+          args: [fetch, "http://server.shop/identity"]

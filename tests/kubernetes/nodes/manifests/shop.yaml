@@ -45,4 +45,4 @@ spec:
       containers:
         - name: client
           image: workload:test
-          args: [call, "http://server.shop/", "9000"]
+          args: [call, "http://server.shop/identity", "9000"]

@@ -1,65 +1,47 @@
-//! A Kubernetes cluster with a node on this machine, and the mesh on it with real Pods. See docs/testing.md.
+//! Tests with real Pods, on a Kubernetes cluster with one node on this machine. See docs/testing.md.
 
-mod host;
-mod machine;
-mod node;
-mod steps;
-mod story;
-mod tools;
+mod cases;
+mod cluster;
+mod harness;
 mod workload;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::Result;
-use clap::{Parser, Subcommand};
+use anyhow::{Result, ensure};
+use clap::Parser;
 
-use crate::node::Node;
-use crate::story::Story;
+use crate::cases::CASES;
+use crate::cluster::host;
+use crate::cluster::node::Node;
+use crate::harness::{CLUSTER_VARIABLE, Case, Cluster, run_cases};
 
-/// Starts a Kubernetes cluster with a node, in namespaces of its own: nothing is left of it at the end. Needs root.
+/// Runs tests with real Pods on temporary Kubernetes clusters. Needs root.
+///
+/// Inside a cluster that was kept (`DIRECTORY/enter kubernetes-nodes NAME`), it runs them on that cluster.
 #[derive(Debug, Parser)]
 #[command(name = "kubernetes-nodes")]
 struct Cli {
-    #[command(subcommand)]
-    part: Option<Part>,
-    /// Leave the cluster running until Ctrl-C
+    /// Run only the cases whose names start with one of these
+    names: Vec<String>,
+    /// Print the names of the cases
+    #[arg(long)]
+    list: bool,
+    /// Keep the Pods, and leave the cluster running until Ctrl-C
     #[arg(long)]
     keep: bool,
-}
-
-/// What this program is elsewhere than on the command line.
-#[derive(Debug, Subcommand)]
-enum Part {
-    /// The first process inside the namespaces
-    #[command(hide = true)]
-    Inside {
-        directory: PathBuf,
-        #[arg(long)]
-        keep: bool,
-    },
-    /// A server in a Pod
-    #[command(hide = true)]
-    Serve { port: u16 },
-    /// A client in a Pod, which tells at `port` how its requests went
-    #[command(hide = true)]
-    Call { url: String, port: u16 },
-    /// A client in a Pod that makes one request
-    #[command(hide = true)]
-    Fetch { url: String },
+    /// Start the cluster, as the first process of its Linux namespaces; `names` are exact
+    #[arg(long, hide = true)]
+    init: bool,
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let Cli { part, keep } = Cli::parse();
-    let done = match part {
-        None => Box::pin(host::run(keep)).await,
-        Some(Part::Inside { directory, keep }) => Box::pin(inside(directory, keep)).await,
-        Some(Part::Serve { port }) => workload::serve(port).await,
-        Some(Part::Call { url, port }) => workload::call(url, port).await,
-        Some(Part::Fetch { url }) => workload::fetch(&url).await,
-    };
-    match done {
+    // An error means that a provider is already installed.
+    rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
+    let is_workload = std::env::args_os().next().is_some_and(|name| Path::new(&name).ends_with("workload"));
+    let result = if is_workload { workload::run().await } else { Box::pin(run(Cli::parse())).await };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("\nError: {error:#}");
@@ -68,19 +50,47 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn inside(directory: PathBuf, keep: bool) -> Result<()> {
-    let story = Story::new();
-    machine::set_up(&directory).await?;
-    let node = Node::start(&directory).await?;
-    story.say("a cluster with one node is ready");
-    let shown = steps::all(&node, &story).await;
+async fn run(Cli { names, list, keep, init }: Cli) -> Result<()> {
+    let matches = |case: &Case, name: &str| if init { case.name == name } else { case.name.starts_with(name) };
+    for name in &names {
+        ensure!(CASES.iter().any(|case| matches(case, name)), "no case starts with {name:?}; --list shows all");
+    }
+    let is_selected = |case: &&Case| names.is_empty() || names.iter().any(|name| matches(case, name));
+    let cases: Vec<_> = CASES.iter().filter(is_selected).collect();
+    if list {
+        for case in cases {
+            println!("{}", case.name);
+        }
+        return Ok(());
+    }
+    match std::env::var_os(CLUSTER_VARIABLE).map(PathBuf::from) {
+        None => host::run(&cases, keep).await,
+        Some(directory) if init => start_and_run(&directory, &cases, keep).await,
+        Some(directory) => {
+            ensure!(!cases.iter().any(|case| case.needs_own_cluster()), "a case needs a new cluster: run it outside");
+            run_cases(&Cluster::connect(&directory).await?, &cases, keep).await
+        }
+    }
+}
+
+async fn start_and_run(directory: &Path, cases: &[&Case], keep: bool) -> Result<()> {
+    let (_node, cluster) = Node::start(directory).await?;
+    cluster.say("a cluster with one node is ready");
+    let run = async {
+        if !cases.iter().any(|case| case.needs_own_cluster()) {
+            cluster.install(&[]).await?;
+            cluster.enable_mtls().await?;
+        }
+        run_cases(&cluster, cases, keep).await
+    };
+    let result = run.await;
     if keep {
-        if let Err(error) = &shown {
+        if let Err(error) = &result {
             eprintln!("\nError: {error:#}");
         }
-        println!("\nThe cluster runs until Ctrl-C. {}/enter gets you in:", directory.display());
+        println!("\nThe cluster runs until Ctrl-C. To run a command in it:");
         println!("  {}/enter kubectl get pods --all-namespaces", directory.display());
         std::future::pending::<()>().await;
     }
-    shown
+    result
 }

@@ -1,15 +1,23 @@
-//! What runs in the Pods: a server that says who called it, and a client that never stops calling.
+//! The servers and clients that run in Pods, where this program has the name `workload`.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, HashMap};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::Router;
-use axum::extract::State;
-use axum::http::HeaderMap;
+use axum::extract::{Request, State};
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use clap::{Args, Parser};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 
 /// The header in which Envoy tells who the client is.
 const CLIENT_HEADER: &str = "x-forwarded-client-cert";
@@ -17,7 +25,34 @@ const CLIENT_HEADER: &str = "x-forwarded-client-cert";
 /// How long a client waits after each request.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// How the requests of a client went.
+#[derive(Debug, Parser)]
+enum Workload {
+    /// Serves HTTP/1 and h2c until SIGTERM
+    Serve { ports: Vec<u16> },
+    /// Sends requests continuously, and serves their tally on a port
+    Call {
+        #[command(flatten)]
+        requests: Requests,
+        port: u16,
+    },
+    /// Sends requests until its input is closed, and prints their tally for each line of input
+    Load(Requests),
+    /// Sends one request
+    Fetch(Requests),
+}
+
+#[derive(Debug, Args)]
+struct Requests {
+    url: String,
+    /// POST, which proxies do not retry
+    #[arg(long)]
+    post: bool,
+    /// Reuse connections
+    #[arg(long)]
+    keep_alive: bool,
+}
+
+/// The results of a client's requests.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tally {
     /// How many were answered with 200.
@@ -28,67 +63,104 @@ pub(crate) struct Tally {
     pub(crate) in_a_row: u64,
     /// The last answer, or why there was none.
     pub(crate) last: String,
-    /// Why the last one that failed did.
+    /// The reason of the last failure; empty if there was none.
     pub(crate) last_failure: String,
+    /// How often each answer or failure occurred.
+    pub(crate) counts: BTreeMap<String, u64>,
 }
 
-/// Answers `NAME saw CLIENT` until it is told to end; requests that it has taken are answered before.
-pub(crate) async fn serve(port: u16) -> Result<()> {
-    let name = std::env::var("HOSTNAME").unwrap_or_default();
-    let answer = async move |headers: HeaderMap| {
-        let client = headers.get(CLIENT_HEADER).and_then(|value| value.to_str().ok());
-        let id = client.and_then(|text| text.split(';').find_map(|part| part.strip_prefix("URI=")));
-        format!("{name} saw {}", id.unwrap_or("nobody"))
-    };
-    listen(port, Router::new().fallback(answer)).await
+impl Tally {
+    fn record(&mut self, answer: Result<String, String>) {
+        match answer {
+            Ok(text) => (self.answered, self.in_a_row, self.last) = (self.answered + 1, self.in_a_row + 1, text),
+            Err(text) => {
+                self.last_failure.clone_from(&text);
+                (self.failed, self.in_a_row, self.last) = (self.failed + 1, 0, text);
+            }
+        }
+        *self.counts.entry(self.last.clone()).or_default() += 1;
+    }
 }
 
-/// Makes one request and prints its answer.
-pub(crate) async fn fetch(url: &str) -> Result<()> {
-    let answer = answer(&client()?, url).await.map_err(anyhow::Error::msg)?;
-    println!("{answer}");
+pub(crate) async fn run() -> Result<()> {
+    match Workload::parse() {
+        Workload::Serve { ports } => {
+            let router = Router::new().fallback(respond).with_state(Arc::default());
+            futures::future::try_join_all(ports.into_iter().map(|port| listen(port, router.clone()))).await?;
+        }
+        Workload::Call { requests, port } => {
+            let tally = requests.repeat()?;
+            listen(port, Router::new().fallback(async move || json!(*tally.borrow()).to_string())).await?;
+        }
+        Workload::Load(requests) => {
+            let (tally, mut lines) = (requests.repeat()?, BufReader::new(tokio::io::stdin()).lines());
+            while lines.next_line().await?.is_some() {
+                println!("{}", json!(*tally.borrow()));
+            }
+        }
+        Workload::Fetch(requests) => {
+            println!("{}", requests.send(&requests.client()?).await.map_err(anyhow::Error::msg)?)
+        }
+    }
     Ok(())
 }
 
-/// Calls an address, and answers with the [`Tally`] of these calls.
-pub(crate) async fn call(url: String, port: u16) -> Result<()> {
-    let client = client()?;
-    let tally = Arc::new(Mutex::new(Tally::default()));
-    let calls = tally.clone();
-    tokio::spawn(async move {
-        loop {
-            let answer = answer(&client, &url).await;
-            {
-                let mut tally = calls.lock().unwrap_or_else(PoisonError::into_inner);
-                tally.in_a_row = if answer.is_ok() { tally.in_a_row + 1 } else { 0 };
-                match answer {
-                    Ok(text) => (tally.answered, tally.last) = (tally.answered + 1, text),
-                    Err(text) => {
-                        (tally.failed, tally.last, tally.last_failure) = (tally.failed + 1, text.clone(), text);
-                    }
-                }
-            }
-            tokio::time::sleep(PAUSE).await;
+/// Answers with the name of the Pod, unless the path asks for something else.
+async fn respond(State(counted): State<Arc<AtomicU64>>, request: Request) -> Response {
+    let name = std::env::var("HOSTNAME").unwrap_or_default();
+    let query = request.uri().query().unwrap_or_default().to_owned();
+    let headers = request.headers().iter().map(|(key, value)| (key.as_str(), value.to_str().unwrap_or_default()));
+    let headers: HashMap<_, _> = headers.collect();
+    match request.uri().path() {
+        "/identity" => {
+            let parts = headers.get(CLIENT_HEADER).into_iter().flat_map(|text| text.split(';'));
+            let id = parts.filter_map(|part| part.strip_prefix("URI=")).next_back();
+            format!("{name} saw {}", id.unwrap_or("nobody")).into_response()
         }
-    });
-    let tell = async |State(tally): State<Arc<Mutex<Tally>>>| {
-        serde_json::json!(*tally.lock().unwrap_or_else(PoisonError::into_inner)).to_string()
-    };
-    listen(port, Router::new().fallback(tell).with_state(tally)).await
+        "/ready" if Path::new("/tmp/unready").exists() => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+        "/status" => (query.parse().unwrap_or(StatusCode::BAD_REQUEST), name).into_response(),
+        "/redirect" => (StatusCode::FOUND, [("location", query)]).into_response(),
+        "/header" => headers.get(query.as_str()).copied().unwrap_or_default().to_owned().into_response(),
+        "/version" => format!("{:?}", request.version()).into_response(),
+        "/echo" => request.into_body().into_response(),
+        "/count" => counted.load(Ordering::Relaxed).to_string().into_response(),
+        "/counted" => {
+            counted.fetch_add(1, Ordering::Relaxed);
+            name.into_response()
+        }
+        "/sleep" => {
+            tokio::time::sleep(Duration::from_secs_f64(query.parse().unwrap_or_default())).await;
+            name.into_response()
+        }
+        _ => name.into_response(),
+    }
 }
 
-/// Each request gets a connection of its own.
-fn client() -> Result<reqwest::Client> {
-    rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-    let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(10)).pool_max_idle_per_host(0);
-    client.build().context("could not make an HTTP client")
-}
+impl Requests {
+    fn repeat(self) -> Result<watch::Receiver<Tally>> {
+        let (client, (sender, receiver)) = (self.client()?, watch::channel(Tally::default()));
+        tokio::spawn(async move {
+            loop {
+                let answer = self.send(&client).await;
+                sender.send_modify(|tally| tally.record(answer));
+                tokio::time::sleep(PAUSE).await;
+            }
+        });
+        Ok(receiver)
+    }
 
-async fn answer(client: &reqwest::Client, url: &str) -> Result<String, String> {
-    let answer = client.get(url).send().await.map_err(|error| format!("{error:?}"))?;
-    let status = answer.status();
-    let text = answer.text().await.map_err(|error| format!("{error:?}"))?;
-    if status.as_u16() == 200 { Ok(text) } else { Err(format!("{status}: {text}")) }
+    fn client(&self) -> Result<reqwest::Client> {
+        let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(10));
+        client.pool_max_idle_per_host(self.keep_alive.into()).build().context("could not create an HTTP client")
+    }
+
+    async fn send(&self, client: &reqwest::Client) -> Result<String, String> {
+        let method = if self.post { Method::POST } else { Method::GET };
+        let answer = client.request(method, &self.url).send().await.map_err(|error| format!("{error:?}"))?;
+        let status = answer.status();
+        let text = answer.text().await.map_err(|error| format!("{error:?}"))?;
+        if status == StatusCode::OK { Ok(text) } else { Err(format!("{status}: {text}")) }
+    }
 }
 
 async fn listen(port: u16, router: Router) -> Result<()> {

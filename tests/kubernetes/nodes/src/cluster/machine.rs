@@ -1,15 +1,11 @@
 //! The machine that the node sees: files, a network and kernel settings of its own.
 
 use std::fs;
-use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::tools::run;
-
-/// The address of the node.
-pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 10, 0, 2);
+use crate::harness::{CLUSTER_VARIABLE, NODE_ADDRESS, run};
 
 /// Directories that programs of a node write to, wherever they are told to keep their files.
 const OWN_DIRECTORIES: [&str; 3] = ["/run", "/var/lib", "/var/log"];
@@ -39,10 +35,11 @@ pub(crate) async fn set_up(directory: &Path) -> Result<()> {
         run(&format!("mount --bind {} /proc/sys/{name}", file.display())).await?;
     }
     for line in [
+        "mount --make-rshared /".to_owned(),
         "ip link set lo up".to_owned(),
         "ip link add node0 type veth peer name node1".to_owned(),
         "ip link set node1 up".to_owned(),
-        format!("ip address add {ADDRESS}/24 dev node0"),
+        format!("ip address add {NODE_ADDRESS}/24 dev node0"),
         "ip link set node0 up".to_owned(),
         // Addresses of services have no interface: a route is needed all the same, before they are translated.
         "ip route add default dev node0".to_owned(),
@@ -59,8 +56,8 @@ fn write_entrance(directory: &Path) -> Result<()> {
     let path = directory.join("enter");
     let (me, directory) = (me.display(), directory.display());
     let script = format!(
-        "#!/bin/sh\nexport KUBECONFIG={directory}/kubeconfig PATH={directory}/bin:$PATH\n\
-         exec nsenter --target {me} --mount --net --pid -- \"$@\"\n"
+        "#!/bin/sh\nexport {CLUSTER_VARIABLE}={directory} KUBECONFIG={directory}/kubeconfig PATH={directory}/bin:$PATH\n\
+         exec nsenter --target {me} --mount --net --pid --wdns=\"$PWD\" -- \"$@\"\n"
     );
     fs::write(&path, script).context("could not write a script")?;
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).context("could not make a script executable")

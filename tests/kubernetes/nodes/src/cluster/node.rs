@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use http::Method;
 use sandbox::Process;
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
 
-use crate::machine::ADDRESS;
-use crate::tools::{run, run_with};
+use super::machine;
+use crate::harness::{Cluster, NODE_ADDRESS, has_condition, run};
 
 /// The name of the node.
 const NAME: &str = "node";
@@ -27,8 +26,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 
 /// A cluster with one node. It ends with this process.
 pub(crate) struct Node {
-    /// Its API server.
-    pub(crate) api: TestCluster,
+    api: TestCluster,
     directory: PathBuf,
     _processes: Vec<Process>,
 }
@@ -38,8 +36,9 @@ impl Node {
     ///
     /// # Errors
     /// When a part does not start; with the end of its log.
-    pub(crate) async fn start(directory: &Path) -> Result<Self> {
-        let api = TestCluster::start_at(directory.join("bin"), ADDRESS).await?;
+    pub(crate) async fn start(directory: &Path) -> Result<(Self, Cluster)> {
+        machine::set_up(directory).await?;
+        let api = TestCluster::start_at(directory.join("bin"), NODE_ADDRESS).await?;
         let kubeconfig = directory.join("kubeconfig");
         fs::copy(api.kubeconfig()?, &kubeconfig).context("could not write the kubeconfig")?;
         let mut node = Self { api, directory: directory.to_owned(), _processes: Vec::new() };
@@ -53,6 +52,9 @@ impl Node {
                 &format!("--service-account-private-key-file={keys}/accounts.key"),
                 &format!("--root-ca-file={keys}/ca.crt"),
                 "--leader-elect=false",
+                "--use-service-account-credentials",
+                // A busy machine must not look like a lost node.
+                "--node-monitor-grace-period=10m",
             ],
         )?;
         node.run("kube-scheduler", &[&config, "--leader-elect=false"])?;
@@ -64,7 +66,7 @@ impl Node {
                 &config,
                 &format!("--config={settings}"),
                 &name,
-                &format!("--node-ip={ADDRESS}"),
+                &format!("--node-ip={NODE_ADDRESS}"),
                 &format!("--root-dir={}/kubelet", directory.display()),
             ],
         )?;
@@ -82,13 +84,16 @@ impl Node {
             ],
         )?;
         let names = format!(
-            ".:53 {{\n errors\n kubernetes cluster.local {{\n  kubeconfig {} test\n }}\n}}\n",
+            ".:53 {{\n errors\n kubernetes cluster.local in-addr.arpa {{\n  kubeconfig {} test\n }}\n}}\n",
             kubeconfig.display()
         );
         let names = node.write("Corefile", &names)?;
         node.run("coredns", &["-conf", &names])?;
-        node.until("the node is ready", &format!("/api/v1/nodes/{NAME}"), |node| is(node, "Ready")).await?;
-        Ok(node)
+        let cluster = Cluster::connect(directory).await?;
+        cluster
+            .until("the node is ready", &format!("/api/v1/nodes/{NAME}"), |node| has_condition(node, "Ready"))
+            .await?;
+        Ok((node, cluster))
     }
 
     /// Starts containerd and gives it the images.
@@ -143,7 +148,7 @@ conf_dir = "{directory}/cni"
             "containerRuntimeEndpoint": format!("unix://{CONTAINERD}"),
             "authentication": {"anonymous": {"enabled": true}, "webhook": {"enabled": false}},
             "authorization": {"mode": "AlwaysAllow"},
-            "clusterDNS": [ADDRESS],
+            "clusterDNS": [NODE_ADDRESS],
             "clusterDomain": "cluster.local",
             "resolvConf": "",
             "volumePluginDir": format!("{directory}/volume-plugins"),
@@ -169,51 +174,4 @@ conf_dir = "{directory}/cni"
         fs::write(&path, text).with_context(|| format!("could not write {name}"))?;
         Ok(path.display().to_string())
     }
-
-    /// Runs `kubectl` as the administrator, with `input`.
-    ///
-    /// # Errors
-    /// When it fails; with what it says.
-    pub(crate) async fn kubectl(&self, arguments: &[&str], input: &str) -> Result<String> {
-        let config = format!("--kubeconfig={}/kubeconfig", self.directory.display());
-        let arguments: Vec<_> = [config.as_str()].iter().chain(arguments).copied().collect();
-        run_with(&self.directory.join("bin/kubectl"), &arguments, input).await
-    }
-
-    /// Runs `helm` as the administrator.
-    ///
-    /// # Errors
-    /// When it fails; with what it says.
-    pub(crate) async fn helm(&self, arguments: &[&str]) -> Result<String> {
-        let config = format!("--kubeconfig={}/kubeconfig", self.directory.display());
-        let arguments: Vec<_> = [config.as_str()].iter().chain(arguments).copied().collect();
-        run_with(&self.directory.join("bin/helm"), &arguments, "").await
-    }
-
-    /// Waits until an object of the API server is as wanted, and gives it.
-    ///
-    /// # Errors
-    /// When it is not in time; with what it is like.
-    pub(crate) async fn until(&self, what: &str, path: &str, wanted: impl Fn(&Value) -> bool) -> Result<Value> {
-        let mut looks = tokio::time::interval(Duration::from_millis(50));
-        let deadline = tokio::time::Instant::now() + LIMIT;
-        loop {
-            looks.tick().await;
-            let object = self.api.request(Method::GET, path, &Value::Null).await;
-            if let Ok(object) = &object
-                && wanted(object)
-            {
-                return Ok(object.clone());
-            }
-            if tokio::time::Instant::now() > deadline {
-                anyhow::bail!("not in time: {what}; {path} is {object:#?}");
-            }
-        }
-    }
-}
-
-/// Whether an object has a condition.
-pub(crate) fn is(object: &Value, condition: &str) -> bool {
-    let conditions = object["status"]["conditions"].as_array();
-    conditions.into_iter().flatten().any(|found| found["type"] == condition && found["status"] == "True")
 }

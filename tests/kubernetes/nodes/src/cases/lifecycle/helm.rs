@@ -4,22 +4,21 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use crate::steps::shop::Shop;
-use crate::story::Story;
+use super::shop::Shop;
 
 /// The control plane is upgraded under traffic; before that, a Job of the chart updates the definitions. Then the
 /// injector has Pods of its own, and the mesh an egress.
-pub(super) async fn upgrade(shop: &Shop<'_>, story: &Story) -> Result<()> {
+pub(super) async fn upgrade(shop: &Shop<'_>) -> Result<()> {
     let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/charts/kuma").display().to_string();
     let before = shop.tally().await?;
     // What kubectl has written belongs to it as well.
     let common = ["kuma", &chart, "--namespace=kuma-system", "--force-conflicts", "--wait", "--timeout=180s"];
     let adopt = ["upgrade", "--install", "--take-ownership"];
-    shop.node.helm(&[&adopt[..], &common[..]].concat()).await?;
-    story.say("Helm has taken the installation over");
+    shop.cluster.helm(&[&adopt[..], &common[..]].concat()).await?;
+    shop.cluster.say("Helm has taken the installation over");
     let more = ["upgrade", "--set=injector.enabled=true", "--set=meshes[0].name=default,meshes[0].egress.enabled=true"];
-    shop.node.helm(&[&more[..], &common[..]].concat()).await?;
-    story.say(format!(
+    shop.cluster.helm(&[&more[..], &common[..]].concat()).await?;
+    shop.cluster.say(format!(
         "helm upgrade, after a Job has updated the definitions: {}",
         shop.failed_since(&before, 100).await?
     ));

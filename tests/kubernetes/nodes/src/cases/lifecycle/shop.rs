@@ -1,45 +1,35 @@
 //! A namespace with a server and a client that calls it all the time.
 
-use std::time::Duration;
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
 
-use anyhow::{Context, Result, bail, ensure};
-use http::Method;
-use serde_json::{Value, json};
-
-use crate::node::{Node, is};
-use crate::story::Story;
+use crate::harness::{Cluster, has_condition, until};
 use crate::workload::Tally;
-
-/// How long something may take that takes seconds.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// The namespace.
 pub(super) struct Shop<'a> {
-    pub(super) node: &'a Node,
+    pub(super) cluster: &'a Cluster,
     client: String,
 }
 
 impl<'a> Shop<'a> {
     /// Creates it, and waits until all of its Pods are ready.
-    pub(super) async fn open(node: &'a Node, story: &Story) -> Result<Self> {
-        let namespace = json!({"metadata": {"name": "shop", "labels": {"kuma.io/sidecar-injection": "enabled"}}});
-        node.api.request(Method::POST, "/api/v1/namespaces", &namespace).await?;
-        apply(node, include_str!("../../manifests/shop.yaml")).await?;
+    pub(super) async fn open(cluster: &'a Cluster) -> Result<Self> {
+        let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": {"kuma.io/sidecar-injection": "enabled"}}});
+        cluster.apply(&namespace.to_string()).await?;
+        cluster.apply(include_str!("../../../manifests/shop.yaml")).await?;
         for name in ["server", "client"] {
             let path = format!("/apis/apps/v1/namespaces/shop/deployments/{name}");
-            node.until("its Pods are ready", &path, |deployment| is(deployment, "Available")).await?;
+            cluster.until("its Pods are ready", &path, |deployment| has_condition(deployment, "Available")).await?;
         }
-        story.say("two Deployments with sidecars are available");
-        let pods = node
-            .api
-            .request(Method::GET, "/api/v1/namespaces/shop/pods?labelSelector=app%3Dclient", &Value::Null)
-            .await?;
+        cluster.say("two Deployments with sidecars are available");
+        let pods = cluster.get("/api/v1/namespaces/shop/pods?labelSelector=app%3Dclient").await?;
         let address = pods["items"][0]["status"]["podIP"].as_str().context("the client has no address")?;
-        Ok(Self { node, client: format!("http://{address}:9000/") })
+        Ok(Self { cluster, client: format!("http://{address}:9000/") })
     }
 
     pub(super) async fn apply(&self, manifests: &str) -> Result<()> {
-        apply(self.node, manifests).await
+        self.cluster.apply(manifests).await
     }
 
     /// How the requests of the client went until now.
@@ -49,18 +39,7 @@ impl<'a> Shop<'a> {
 
     /// Waits until the tally is as wanted, and gives it.
     pub(super) async fn until(&self, what: &str, wanted: impl Fn(&Tally) -> bool) -> Result<Tally> {
-        let deadline = tokio::time::Instant::now() + LIMIT;
-        let mut looks = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            looks.tick().await;
-            let tally = self.tally().await?;
-            if wanted(&tally) {
-                return Ok(tally);
-            }
-            if tokio::time::Instant::now() > deadline {
-                bail!("not in time: {what}; the client saw {tally:?}");
-            }
-        }
+        until(what, async || self.tally().await, wanted).await
     }
 
     /// Waits until a new permission holds on all connections. One that Envoy drains gets one more answer by the old rules.
@@ -76,8 +55,4 @@ impl<'a> Shop<'a> {
         ensure!(failed == 0, "{failed} of {} requests failed: {}", failed + answered, now.last_failure);
         Ok(format!("0 of {answered} requests failed"))
     }
-}
-
-async fn apply(node: &Node, manifests: &str) -> Result<()> {
-    node.kubectl(&["apply", "--filename=-"], manifests).await.map(drop)
 }
