@@ -10,6 +10,7 @@ use futures::{StreamExt, stream};
 use kubernetes_client::{Backoff, Collection, KubernetesApi};
 use kubernetes_convert::objects::ObjectMeta;
 use kubernetes_store::KubernetesStore;
+use model::Timestamp;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use serde_json::json;
 use server::limits::FairQueue;
@@ -83,7 +84,7 @@ async fn follow(
         }
         if cluster.is_known(served)
             && let Some(owner) = queue.pop()
-            && let Err(fault) = keep(api, store, settings, served, &cluster, &owner).await
+            && let Err(fault) = keep(api, store, settings, served, &cluster, &owner, failed.contains(&owner)).await
         {
             tracing::warn!(route = owner.0, %fault, "could not keep the resources of a route, will retry");
             failed.insert(owner);
@@ -96,6 +97,8 @@ async fn follow(
 
 /// Writes the MeshHTTPRoutes of a route, and then its status. One that cannot be written keeps no other back: its
 /// author could hold on to a backend whose ReferenceGrant is gone.
+///
+/// While it `awaits_retry`, another failure is not reported. Each new message would cause the next attempt at once.
 async fn keep(
     api: &KubernetesApi,
     store: &KubernetesStore,
@@ -103,25 +106,38 @@ async fn keep(
     served: &ServedKinds,
     cluster: &Cluster,
     owner: &Owner,
+    awaits_retry: bool,
 ) -> Result<(), WriteError> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
     let (inputs, owner, state, settings) =
         (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());
-    let RoutePlan { changes, status } =
+    let RoutePlan { changes, mut status } =
         tokio::task::spawn_blocking(move || plan(&owner, inputs, &state, &settings)).await?;
     let mut written = Ok(());
     for change in &changes {
-        written = written.and(write(api, change).await.map(drop));
+        let result = write(api, change).await;
+        if let (Err(error), Some((_, report))) = (&result, &mut status)
+            && let Some((name, _)) = change.key().name.rsplit_once('.')
+        {
+            report.not_stored(name, &error.to_string());
+        }
+        written = written.and(result.map(drop));
     }
-    written?;
-    if let Some((route, parents)) = status
+    let now = Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    if let Some((route, report)) = status.filter(|_| written.is_ok() || !awaits_retry)
+        && let Some(parents) = report.parents(&route, &now)
         && let Some(version) = served.routes.get(&route.kind)
     {
-        let ObjectMeta { namespace, name, .. } = &route.metadata;
+        let ObjectMeta { namespace, name, resource_version, .. } = &route.metadata;
         let plural = route.kind.plural();
         let path = format!("{version}/namespaces/{namespace}/{plural}/{name}/status");
-        let patch = json!({"status": {"parents": parents}});
-        api.merge::<serde::de::IgnoredAny>(&path, &patch).await?;
+        // The list also has the entries of other controllers. After a conflict, the watch brings the newer route.
+        let patch = json!({"metadata": {"resourceVersion": resource_version}, "status": {"parents": parents}});
+        if let Err(error) = api.merge::<serde::de::IgnoredAny>(&path, &patch).await
+            && !error.status().is_some_and(|status| status.is_conflict() || status.is_not_found())
+        {
+            return Err(error.into());
+        }
     }
-    Ok(())
+    written
 }

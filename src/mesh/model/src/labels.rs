@@ -1,6 +1,7 @@
 //! Labels: the keys that have a meaning, the computed ones, and what writers may set.
 
 mod reserved;
+pub mod topology;
 
 pub use reserved::{COMPUTED, check_known, check_owned, is_set_by_controller};
 
@@ -270,6 +271,14 @@ pub fn short_namespace(namespace: &str) -> String {
 /// The namespace of the HTTPRoute that a policy with the role `system` was made of. Other policies can have any such label.
 pub fn namespace_of_http_route(labels: &Labels) -> Option<&str> {
     labels.get(HTTP_ROUTE_OWNER)?.split('_').next()
+}
+
+/// `namespace_name` of the Gateway API route that a policy was made of, and whether it is a GRPCRoute. In
+/// [`HTTP_ROUTE_OWNER`], a separator for the kind and a hash of 8 digits follow the name.
+pub fn gateway_route(labels: &Labels) -> Option<(&str, bool)> {
+    let owner = labels.get(HTTP_ROUTE_OWNER)?;
+    let (name, suffix) = owner.split_at_checked(owner.len().checked_sub(9)?)?;
+    Some((name, suffix.starts_with('.')))
 }
 
 /// Checks the number and the size of labels. Those of a Dataplane are copied into each of its endpoints.

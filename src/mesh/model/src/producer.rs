@@ -163,6 +163,12 @@ mod tests {
             ),
             (MESH_HTTP_ROUTE, json!({"backendRefs": [own, foreign]}), "backendRefs[1]"),
             (MESH_HTTP_ROUTE, json!({"filters": [{"requestMirror": {"backendRef": foreign}}]}), "backendRef"),
+            (
+                MESH_HTTP_ROUTE,
+                json!({"backendRefs": [{"kind": "MeshService", "labels": own["labels"],
+                    "requestHeaderModifier": {"set": [{"name": "upgrade"}]}}]}),
+                "set[0].name",
+            ),
             (MESH_HEALTH_CHECK, json!({"eventLogPath": "/etc/hosts"}), "eventLogPath"),
             (MESH_ACCESS_LOG, json!({"backends": []}), "spec.to"),
         ] {

@@ -94,7 +94,8 @@ fn append<'a>(path: &[&str], confs: impl IntoIterator<Item = &'a Value>) -> Valu
 
 /// The list with the highest precedence comes first, and each list keeps its order. If a rule with the same
 /// matches occurs more than once, it stays at the position with the highest precedence, and the others add
-/// the fields that it does not set.
+/// the fields that it does not set. A rule with backends inherits only filters, as in Kuma, so a Gateway API rule, which
+/// sets both, inherits nothing.
 fn rules_by_matches<'a>(confs: impl IntoIterator<Item = &'a Value>) -> Value {
     let mut merged = Value::Object(Map::new());
     // By its matches: the last position of a rule, and the rule.
@@ -106,6 +107,11 @@ fn rules_by_matches<'a>(confs: impl IntoIterator<Item = &'a Value>) -> Value {
             position += 1;
             let combine = |(last, combined): &mut (usize, Value)| {
                 *last = position;
+                if rule["default"]["backendRefs"].is_array()
+                    && let Some(Value::Object(inherited)) = combined.get_mut("default")
+                {
+                    inherited.retain(|field, _| field == "filters");
+                }
                 patch(combined, rule);
             };
             by_matches.entry(rule.get("matches")).and_modify(combine).or_insert_with(|| (position, rule.clone()));
@@ -169,7 +175,7 @@ mod tests {
     fn route_rules_of_the_highest_precedence_come_first() {
         let low = json!({"rules": [
             rule("/b1", json!({})), rule("/s2", json!({"backendRefs": [1]})),
-            rule("/s1", json!({"filters": [1], "backendRefs": [2]})), rule("/b2", json!({}))]});
+            rule("/s1", json!({"filters": [1], "backendRefs": [2], "retry": {}})), rule("/b2", json!({}))]});
         let high = json!({"rules": [
             rule("/a1", json!({})), rule("/s1", json!({"backendRefs": [3]})), rule("/s2", json!({}))]});
         assert_eq!(

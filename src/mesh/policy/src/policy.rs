@@ -4,7 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
 use model::kinds::target_ref::RefKind;
-use model::labels::{ROUTE_CREATION_TIME, namespace_of_http_route};
+use model::labels::{ROUTE_CREATION_TIME, gateway_route, namespace_of_http_route};
 use model::{Key, Resource, producer, registry};
 
 use crate::policy_spec::{PolicySpec, PolicySpecError};
@@ -163,12 +163,13 @@ impl Policy {
     /// Identifier and key make the order total.
     fn tail(&self) -> (Reverse<Option<i64>>, Reverse<&str>, &Kri, &Key) {
         let created = self.resource.label(ROUTE_CREATION_TIME).and_then(|time| time.parse().ok());
-        (Reverse(created), Reverse(self.display_name()), &self.kri, &self.resource.key)
+        let name = gateway_route(&self.resource.meta.labels).map_or_else(|| self.display_name(), |(name, _)| name);
+        (Reverse(created), Reverse(name), &self.kri, &self.resource.key)
     }
 
     /// For the keys of caches: its names, its author, and what decides its precedence.
     pub fn cache_key(&self) -> impl std::hash::Hash {
-        (self.head(), self.tail(), self.author(), self.is_of_producer())
+        (self.head(), self.tail(), self.author(), self.is_of_producer(), gateway_route(&self.resource.meta.labels))
     }
 
     /// The same for an item of `to`, with its conf.

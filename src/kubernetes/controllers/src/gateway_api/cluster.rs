@@ -122,6 +122,13 @@ impl Cluster {
             self.by_owner.insert(owner(id), routes);
         }
         queue.extend([owner(id)]);
+        let [was, is] = [before, after].map(|route| route.as_ref().map(|route| route.accepting_parents()));
+        if kind == GatewayRouteKind::Grpc && was != is {
+            let (_, (own, _)) = id;
+            for parent in was.into_iter().chain(is).flatten() {
+                queue.extend(self.referring_to(&(parent.namespace.unwrap_or_else(|| own.clone()), parent.name)));
+            }
+        }
     }
 
     fn take_stored(&self, Change { key, before, after }: &Change, system_namespace: &str, queue: &mut RouteQueue) {
@@ -159,7 +166,10 @@ impl Cluster {
         let references = route.references();
         let services = references.iter().map(|(namespace, name)| ((*namespace).to_owned(), (*name).to_owned()));
         let others: BTreeSet<_> = references.iter().map(|(namespace, _)| *namespace).filter(|to| to != own).collect();
+        let grpc = self.routes.get(&GatewayRouteKind::Grpc).filter(|_| *kind == GatewayRouteKind::Http);
+        let grpc = grpc.into_iter().flat_map(|routes| routes.in_namespace(own));
         Some(RouteInputs {
+            grpc_parents: grpc.flat_map(|(_, route)| route.accepting_parents()).collect(),
             namespace: self.namespaces.get(&(String::new(), own.clone())).cloned(),
             services: services.filter_map(|id| self.services.get(&id).cloned()).collect(),
             grants: others

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kubernetes_convert::annotations::mesh_of;
 use kubernetes_convert::controllers::DataplaneSettings;
 use kubernetes_convert::controllers::gateway_api::{
-    HttpRouteOutcome, HttpRouteView, MeshServiceView, ReferenceGrantView, RouteFacts, http_route, read_by_routes,
+    HttpRouteOutcome, HttpRouteView, MeshServiceView, ParentObject, ReferenceGrantView, RouteFacts, RouteReport,
+    http_route, read_by_routes,
 };
 use kubernetes_convert::objects::{MetadataView, ObjectMeta, ServiceView};
 use model::kinds::mesh_service::MeshService;
 use model::labels::{DISPLAY_NAME, HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
-use model::{Key, Labels, Resource, Timestamp};
-use serde_json::Value;
+use model::{Key, Labels, Resource};
 use store::State;
 
 use crate::compare::Wanted;
@@ -24,34 +25,34 @@ pub(super) struct RouteInputs {
     pub(super) namespace: Option<Arc<MetadataView>>,
     pub(super) services: Vec<Arc<ServiceView>>,
     pub(super) grants: Vec<Arc<ReferenceGrantView>>,
+    pub(super) grpc_parents: Vec<ParentObject>,
 }
 
 /// What has to be written for a route.
 #[derive(Default)]
 pub(super) struct RoutePlan {
     pub(super) changes: Vec<Change>,
-    /// The route and its new `status.parents`, if these have changed.
-    pub(super) status: Option<(Arc<HttpRouteView>, Vec<Value>)>,
+    /// The route and its status, unless it is gone.
+    pub(super) status: Option<(Arc<HttpRouteView>, RouteReport)>,
 }
 
 /// The writes for the route with this owner label; without inputs it is gone.
 pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, settings: &DataplaneSettings) -> RoutePlan {
     let (mut plan, mut names) = (RoutePlan::default(), BTreeSet::new());
     if let Some(inputs) = inputs {
-        let HttpRouteOutcome { routes, parents } = inputs.convert(state, &settings.system_namespace);
+        let HttpRouteOutcome { routes, mut report } = inputs.convert(state, &settings.system_namespace);
         let route = inputs.route;
         for object in routes {
+            let name = object.name.clone();
             match Wanted::new(object, settings) {
                 Ok(wanted) => {
                     names.insert(Arc::clone(&wanted.key.name));
                     plan.changes.extend(Change::to(wanted, state));
                 }
-                Err(error) => {
-                    tracing::warn!(route = route.metadata.name, error, "an HTTPRoute cannot be a MeshHTTPRoute")
-                }
+                Err(error) => report.not_stored(&name, &error),
             }
         }
-        plan.status = (parents != route.status.parents).then_some((route, parents));
+        plan.status = Some((route, report));
     }
     let stored =
         state.of_kind(MESH_HTTP_ROUTE).filter(|stored| owner_of(stored, &settings.system_namespace) == Some(owner));
@@ -62,21 +63,20 @@ pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, sett
 
 impl RouteInputs {
     fn convert(&self, state: &State, system_namespace: &str) -> HttpRouteOutcome {
+        let none = Labels::new();
+        let labels = self.namespace.as_ref().map_or(&none, |namespace| &namespace.metadata.labels);
+        let mesh = mesh_of(&self.route.metadata.labels, labels);
         let mesh_service = |(namespace, name): (&str, &str)| {
-            let stored = |mesh: &Arc<Resource>| {
-                state.get(&Key::new(MESH_SERVICE, &mesh.key.name, &format!("{name}.{namespace}")))
-            };
-            mesh_service_view(state.of_kind(MESH).find_map(stored)?)
+            mesh_service_view(state.get(&Key::new(MESH_SERVICE, mesh, &format!("{name}.{namespace}")))?)
         };
         let facts = RouteFacts {
             services: &self.services.iter().filter_map(|service| read_by_routes(service)).collect::<Vec<_>>(),
             mesh_services: &self.route.references().into_iter().filter_map(mesh_service).collect::<Vec<_>>(),
             grants: &self.grants.iter().map(|grant| (**grant).clone()).collect::<Vec<_>>(),
             meshes: &state.of_kind(MESH).map(|mesh| &*mesh.key.name).collect::<Vec<_>>(),
+            grpc_parents: &self.grpc_parents,
         };
-        let (none, now) = (Labels::new(), Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string());
-        let labels = self.namespace.as_ref().map_or(&none, |namespace| &namespace.metadata.labels);
-        http_route(&self.route, labels, system_namespace, &facts, &now)
+        http_route(&self.route, mesh, system_namespace, &facts)
     }
 }
 
@@ -105,7 +105,7 @@ pub(super) fn mesh_service_view(service: &Resource) -> Option<MeshServiceView> {
 
 #[cfg(test)]
 mod tests {
-    use model::Meta;
+    use model::{Meta, Timestamp};
     use serde_json::json;
 
     use super::*;

@@ -28,7 +28,7 @@ async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
     let reason = |condition: u8| format!("/status/parents/0/conditions/{condition}/reason");
     until(&cluster, &path, &reason(0), json!("NoMatchingParent")).await;
 
-    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
     request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
     until(&cluster, &path, &reason(0), json!("Accepted")).await;
     until(&cluster, &path, &reason(1), json!("ResolvedRefs")).await;
@@ -45,8 +45,7 @@ async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back() {
     // Together they are too long for a name.
     let (name, services) = ("r".repeat(200), ["a".repeat(60), "web".to_owned()]);
     for name in &services {
-        let service =
-            json!({"metadata": {"name": name}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+        let service = json!({"metadata": {"name": name}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
         request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
     }
     let parents = services.map(|name| json!({"group": "", "kind": "Service", "name": name}));
@@ -55,6 +54,9 @@ async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back() {
     request(&cluster, Method::POST, "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes", route).await;
     let made = format!("/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/{name}-shop-web.shop");
     until(&cluster, &made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
+    let path = format!("/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes/{name}");
+    until(&cluster, &path, "/status/parents/0/conditions/0/reason", json!("Pending")).await;
+    until(&cluster, &path, "/status/parents/1/conditions/0/reason", json!("Accepted")).await;
 }
 
 #[tokio::test]
@@ -62,8 +64,7 @@ async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused() {
     let Some(cluster) = with_gateway_api().await else { return };
     let _running = start(&cluster).await;
     for namespace in ["shop", "default"] {
-        let service =
-            json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+        let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
         request(&cluster, Method::POST, &format!("/api/v1/namespaces/{namespace}/services"), service).await;
     }
     let (version, api) = ("gateway.networking.k8s.io/v1beta1", "/apis/gateway.networking.k8s.io/v1beta1/namespaces");
@@ -104,11 +105,11 @@ async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused() {
 async fn grpc_routes_need_no_other_crd_and_http_routes_can_be_installed_later() {
     let Some(cluster) = cluster().await else { return };
     create_mesh(&cluster).await;
-    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
     request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
     let api = "/apis/gateway.networking.k8s.io/v1/namespaces/shop";
     let mut running = None;
-    for (kind, plural) in [("GRPCRoute", "grpcroutes"), ("HTTPRoute", "httproutes")] {
+    for (kind, plural, reason) in [("GRPCRoute", "grpcroutes", "Accepted"), ("HTTPRoute", "httproutes", "Conflicted")] {
         define(&cluster, "gateway.networking.k8s.io", "v1", kind, plural).await;
         let route = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"name": "r"},
             "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
@@ -117,7 +118,7 @@ async fn grpc_routes_need_no_other_crd_and_http_routes_can_be_installed_later() 
         if running.is_none() {
             running = Some(start(&cluster).await);
         }
-        until(&cluster, &format!("{api}/{plural}/r"), "/status/parents/0/conditions/0/reason", json!("Accepted")).await;
+        until(&cluster, &format!("{api}/{plural}/r"), "/status/parents/0/conditions/0/reason", json!(reason)).await;
     }
     let made = "/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/r-shop-web.shop";
     let role = "/metadata/labels/kuma.io~1policy-role";

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::extensions::{RouteCors, RouteRetry, RouteTimeouts};
 pub use super::headers::{HeaderKeyValue, HeaderMatch, HeaderMatchType};
 use super::int_or_string::IntOrString;
 use super::registered::plain;
@@ -10,6 +11,7 @@ use super::target_ref::{BackendRef, TargetRef};
 use super::text_enum::text_enum;
 use crate::codec::Codec;
 
+mod extensions;
 mod rules;
 
 const HOSTNAME_PATTERN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
@@ -128,7 +130,38 @@ pub struct HttpRouteRuleConf {
     pub filters: Option<Vec<Filter>>,
     /// The destinations with their shares; absent means the original one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub backend_refs: Option<Vec<BackendRef>>,
+    pub backend_refs: Option<Vec<HttpBackendRef>>,
+    /// How long they may take. Not in Kuma.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeouts: Option<RouteTimeouts>,
+    /// When they are retried. Not in Kuma.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<RouteRetry>,
+    /// Which other origins may send them. Not in Kuma.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cors: Option<RouteCors>,
+}
+
+/// A destination of a rule, with changes that apply only to its share of the requests.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HttpBackendRef {
+    /// The destination and its share.
+    #[serde(flatten)]
+    pub backend: BackendRef,
+    /// Changes headers of requests, after the filters of the rule. Not in Kuma.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_header_modifier: Option<HeaderModifier>,
+    /// Changes headers of responses, after the filters of the rule. Not in Kuma.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response_header_modifier: Option<HeaderModifier>,
+}
+
+impl HttpBackendRef {
+    /// Whether it has a header modifier.
+    pub fn changes_headers(&self) -> bool {
+        self.request_header_modifier.is_some() || self.response_header_modifier.is_some()
+    }
 }
 
 text_enum! {

@@ -48,7 +48,7 @@ fn keep_logs(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
     }
 }
 
-/// The backends of a producer stay in his namespace, and his filters change no request that others lead elsewhere.
+/// The backends of a producer stay in his namespace, and his rules change no request that others lead elsewhere.
 fn separate_routes(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
     // By the matches of a rule: the backends that count, and whose they are.
     let mut routed = BTreeMap::new();
@@ -69,7 +69,7 @@ fn separate_routes(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
                 *author != policy.author() && !backends.iter().all(|backend| is_own(policy, namespace, backend))
             });
             if leads_elsewhere && let Some(Value::Object(default)) = rule.get_mut("default") {
-                default.remove("filters");
+                default.clear();
             }
         }
     }

@@ -2,15 +2,18 @@
 //! Resource: Kuma `MeshHTTPRoute`. Makes the listener, clusters and endpoints of every HTTP outbound,
 //! with or without routes.
 
+pub(super) mod attempts;
+mod cors;
 mod filters;
 pub(super) mod matches;
 mod redirect_port;
-mod routes;
+pub(super) mod routes;
 
 use std::sync::Arc;
 
 use model::Unapplied;
-use model::kinds::mesh_http_route::HttpRouteRule;
+use model::kinds::mesh_http_route::{HttpBackendRef, HttpRouteRule};
+use model::labels::gateway_route;
 use policy::ResourceRule;
 use policy::outbound::matches_hash::matches_hash;
 use serde::Deserialize;
@@ -34,6 +37,19 @@ pub struct RuleSource {
     pub route_name: String,
     /// Namespace of the policy. Backends without a namespace are looked up there.
     pub namespace: String,
+    pub written_as: RuleApi,
+}
+
+/// The kind of resource that the author of a rule has written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RuleApi {
+    /// Kuma's policy.
+    #[default]
+    Policy,
+    /// An HTTPRoute of the Gateway API.
+    HttpRoute,
+    /// A GRPCRoute of the Gateway API.
+    GrpcRoute,
 }
 
 /// The rules for one outbound, each with its source.
@@ -55,6 +71,11 @@ impl HttpRules {
                 RuleSource {
                     route_name: kri.with_section(&format!("rule_{}", origin.rule_index)).to_string(),
                     namespace: kri.namespace.to_string(),
+                    written_as: match gateway_route(&origin.policy.resource.meta.labels) {
+                        None => RuleApi::Policy,
+                        Some((_, false)) => RuleApi::HttpRoute,
+                        Some((_, true)) => RuleApi::GrpcRoute,
+                    },
                 }
             })
         };
@@ -83,6 +104,11 @@ pub fn generate(
         let routes = routes::routes(&rules, &own, inputs.destinations, &mut clusters);
         let mut listener = http_listener(outbound, own.port.protocol, inputs.traits, routes);
         redirect_port::add_filter(&mut listener);
+        cors::add_filter(&mut listener);
+        let mut backends = rules.conf.rules.iter().flat_map(|rule| rule.default.backend_refs.iter().flatten());
+        if backends.any(HttpBackendRef::changes_headers) {
+            listener.route_configs_mut().for_each(|config| config.most_specific_header_mutations_wins = true);
+        }
         set.add_listener(listener);
     }
     clusters.finish(inputs, set);

@@ -11,7 +11,7 @@ use model::registry;
 use super::edit::RouteRules;
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::UInt32Value;
-use crate::envoy::route::{Route, route::Action};
+use crate::envoy::route::{RetryPolicy, Route, route::Action};
 use crate::protocol::Protocol;
 
 pub(super) const POLICY: PolicyPlugin =
@@ -45,19 +45,28 @@ fn edit(edit: &mut Edit<'_>) {
 /// The route with its retry policy, after a route for the requests that have a different one.
 fn retried(mut route: Route, conf: Option<&RetryConf>, protocol: Protocol) -> Vec<Route> {
     let Some(Action::Route(action)) = &mut route.action else { return vec![route] };
+    // The rule of a MeshHTTPRoute may have set its retries, or only the timeout of each attempt.
+    if action.retry_policy.as_ref().is_some_and(|of_rule| !of_rule.retry_on.is_empty()) {
+        return vec![route];
+    }
+    let of_rule = action.retry_policy.take();
+    let with_rule = |policy: Option<RetryPolicy>| match &of_rule {
+        Some(of_rule) => Some(RetryPolicy { per_try_timeout: of_rule.per_try_timeout, ..policy.unwrap_or_default() }),
+        None => policy,
+    };
     let http = conf.and_then(|conf| conf.http.as_ref());
     let unsent = || Some(retry_policy::of_unsent_requests());
-    action.retry_policy = match protocol {
+    action.retry_policy = with_rule(match protocol {
         Protocol::Http | Protocol::Http2 => http.map_or_else(unsent, retry_policy::http),
         Protocol::Grpc => conf.and_then(|conf| conf.grpc.as_ref()).map_or_else(unsent, retry_policy::grpc),
         Protocol::Unknown | Protocol::Tcp | Protocol::Tls | Protocol::Mysql => None,
-    };
+    });
     let unsafe_methods = http.filter(|_| protocol != Protocol::Grpc).and_then(retry_policy::http_unsafe_methods);
     let Some((method, policy)) = unsafe_methods else { return vec![route] };
     let mut of_unsafe = route.clone();
     of_unsafe.r#match.get_or_insert_default().headers.push(method);
     if let Some(Action::Route(action)) = &mut of_unsafe.action {
-        action.retry_policy = Some(policy);
+        action.retry_policy = with_rule(Some(policy));
     }
     vec![of_unsafe, route]
 }

@@ -15,6 +15,7 @@ use policy::{InboundRules, ResourceRule};
 
 use super::client_routes::forwarding;
 use super::edit::RouteRules;
+use super::mesh_http_route::attempts::rule_timeout;
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::duration;
 use crate::envoy::route::Route;
@@ -177,6 +178,7 @@ fn destinations(edit: &mut Edit<'_>) {
     }
     let of_routes = RouteRules::new(rules, edit.set);
     for (destination, listener) in edit.set.outbound_listeners_mut() {
+        let of_rules: Vec<_> = listener.routes_mut().map(|route| rule_timeout(forwarding(route)?)).collect();
         let of_all = timeouts(rules.for_destination(&destination), edit.unapplied);
         listener.chains.iter_mut().for_each(|chain| of_all.edit_chain(chain));
         for proxy in listener.tcp_proxies_mut() {
@@ -184,10 +186,15 @@ fn destinations(edit: &mut Edit<'_>) {
                 proxy.idle_timeout = Some(duration(timeouts(Some(&own), edit.unapplied).idle.to_std()));
             }
         }
-        for route in listener.routes_mut() {
-            if let Some(own) = of_routes.own(route, &destination) {
-                timeouts(Some(&own), edit.unapplied).edit_route(route);
+        for (route, of_rule) in listener.routes_mut().zip(of_rules) {
+            let mut own = of_routes.own(route, &destination).map_or(of_all, |own| timeouts(Some(&own), edit.unapplied));
+            if let Some(request) = of_rule {
+                own.request = request;
+                if !own.stream_idle.is_zero() {
+                    own.stream_idle = own.stream_idle.max(request);
+                }
             }
+            own.edit_route(route);
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Destinations of rules: Services and MeshServices, as far as the route may use them.
 
+use model::kinds::protocol::Protocol;
 use model::labels;
 use serde_json::{Value, json};
 
 use super::route_objects::{
-    BackendObject, GATEWAY_GROUP, HttpRouteView, KUMA_GROUP, MeshServiceView, ReferenceGrantView,
+    BackendObject, GATEWAY_GROUP, HttpRouteView, KUMA_GROUP, MeshServiceView, ParentObject, ReferenceGrantView,
 };
 use crate::objects::{ObjectMeta, ServiceView};
 
@@ -16,12 +17,33 @@ const NOT_PERMITTED: &str = "not-permitted.invalid";
 pub struct RouteFacts<'a> {
     /// Services.
     pub services: &'a [ServiceView],
-    /// MeshServices.
+    /// The MeshServices of its mesh.
     pub mesh_services: &'a [MeshServiceView],
     /// The permissions of their namespaces for routes of other namespaces.
     pub grants: &'a [ReferenceGrantView],
     /// The names of all meshes.
     pub meshes: &'a [&'a str],
+    /// For an HTTPRoute: the parents that have accepted a GRPCRoute of its namespace.
+    pub grpc_parents: &'a [ParentObject],
+}
+
+/// Whose requests to a parent a route applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RouteRole {
+    /// The parent is in the namespace of the route: those of all clients.
+    Producer,
+    /// Those from the namespace of the route.
+    Consumer,
+}
+
+impl RouteRole {
+    pub(super) fn of(parent: &ParentObject, route_namespace: &str) -> Self {
+        if parent.namespace.as_deref().is_none_or(|own| own == route_namespace) {
+            Self::Producer
+        } else {
+            Self::Consumer
+        }
+    }
 }
 
 /// What is wrong with a reference.
@@ -35,6 +57,20 @@ impl ReferenceError {
     pub(super) fn new(reason: &'static str, message: impl Into<String>) -> Self {
         Self { reason, message: message.into() }
     }
+
+    pub(super) fn unsupported(message: impl Into<String>) -> Self {
+        Self::new("UnsupportedValue", message)
+    }
+
+    pub(super) fn not_http(namespace: &str, name: &str) -> Self {
+        let remedy = "set its appProtocol to http, http2 or grpc";
+        Self::new("UnsupportedProtocol", format!("the port of \"{namespace}/{name}\" is proxied as TCP, {remedy}"))
+    }
+}
+
+/// A backend whose requests fail.
+pub(super) fn no_backend(route: &HttpRouteView) -> Value {
+    mesh_service_ref(NOT_PERMITTED, &route.metadata.namespace, None)
 }
 
 /// A reference to a MeshService by the labels that it has in every zone.
@@ -56,31 +92,44 @@ impl<'a> RouteFacts<'a> {
         self.mesh_services.iter().find(|service| is_called(&service.metadata, namespace, name))
     }
 
+    /// The protocol that proxies use for a port of a Service or MeshService, or for its only port.
+    pub(super) fn protocol(&self, namespace: &str, name: &str, port: Option<u32>) -> Result<Protocol, ReferenceError> {
+        let missing = |why: &str| ReferenceError::new("BackendNotFound", format!("\"{namespace}/{name}\" {why}"));
+        let Some(service) = self.mesh_service(namespace, name) else {
+            return Err(missing("has no MeshService: it needs a cluster IP, and must be in the mesh of the route"));
+        };
+        let found = match (port, service.spec.ports.as_slice()) {
+            (Some(port), _) => service.spec.port_by_number(port),
+            (None, [only]) => Some(only),
+            (None, _) => None,
+        };
+        found.map(|port| port.protocol()).ok_or_else(|| missing("must be referred to with one of its TCP ports"))
+    }
+
     /// The destination of a rule, and what is wrong with it. Requests for a destination that cannot be used fail.
-    pub(super) fn resolve(&self, route: &HttpRouteView, backend: &BackendObject) -> (Value, Option<ReferenceError>) {
+    pub(super) fn resolve(
+        &self,
+        route: &HttpRouteView,
+        role: RouteRole,
+        backend: &BackendObject,
+    ) -> (Value, Option<ReferenceError>) {
         let route_namespace = route.metadata.namespace.as_str();
         let namespace = backend.namespace.as_deref().unwrap_or(route_namespace);
         let (group, kind) =
             (backend.group.as_deref().unwrap_or_default(), backend.kind.as_deref().unwrap_or("Service"));
-        let nothing = |fault| (mesh_service_ref(NOT_PERMITTED, route_namespace, None), Some(fault));
+        let nothing = |fault| (no_backend(route), Some(fault));
         if !matches!((group, kind), ("", "Service") | (KUMA_GROUP, "MeshService")) {
             let fault = ReferenceError::new("InvalidKind", "backend reference must be Service or MeshService");
             return nothing(fault);
         }
         let name = format!("{namespace}/{}", backend.name);
-        if namespace != route_namespace && !self.is_granted(route, namespace, group, kind, &backend.name) {
+        // A producer would call the backend with the identities of its clients. A consumer uses only its own.
+        let needs_grant = role == RouteRole::Producer && namespace != route_namespace;
+        if needs_grant && !self.is_granted(route, namespace, group, kind, &backend.name) {
             let kind = if group.is_empty() { kind.to_owned() } else { format!("{kind}.{group}") };
             let message = format!("backend reference to {kind} {name:?} is not permitted by any ReferenceGrant");
             return nothing(ReferenceError::new("RefNotPermitted", message));
         }
-        // A MeshService of this name may exist all the same, and a grant is for one kind.
-        let unresolved = |fault| {
-            if namespace == route_namespace {
-                (mesh_service_ref(&backend.name, namespace, None), Some(fault))
-            } else {
-                nothing(fault)
-            }
-        };
         let missing = || {
             let message = format!("backend reference references a non-existent {kind} {name:?}");
             ReferenceError::new("BackendNotFound", message)
@@ -88,13 +137,13 @@ impl<'a> RouteFacts<'a> {
         let (display_name, section) = if kind == "Service" {
             let Some(port) = backend.port else {
                 let message = "backend reference to Service must include a port";
-                return unresolved(ReferenceError::new("InvalidKind", message));
+                return nothing(ReferenceError::new("InvalidKind", message));
             };
-            let Some(service) = self.service(namespace, &backend.name) else { return unresolved(missing()) };
+            let Some(service) = self.service(namespace, &backend.name) else { return nothing(missing()) };
             let found = service.spec.ports.iter().find(|own| own.port == port);
             (service.metadata.name.as_str(), found.map(|found| found.section_name()))
         } else {
-            let Some(service) = self.mesh_service(namespace, &backend.name) else { return unresolved(missing()) };
+            let Some(service) = self.mesh_service(namespace, &backend.name) else { return nothing(missing()) };
             let Some(port) = backend.port else {
                 return (mesh_service_ref(service.display_name(), namespace, None), None);
             };

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use model::producer::unsafe_headers;
-use model::{Document, Labels, Timestamp, labels, registry};
+use model::kinds::protocol::Protocol;
+use model::{Labels, Timestamp, labels, registry};
 use serde_json::{Value, json};
 
-use super::backends::{ReferenceError, RouteFacts, mesh_service_ref};
+use super::backends::{ReferenceError, RouteFacts, RouteRole, mesh_service_ref};
+use super::fields::validate_spec;
+use super::filters::set_redirect_ports;
 use super::parents::{Attachment, attach};
 use super::route_objects::{GatewayRouteKind, HttpRouteView};
-use super::{rules, status};
-use crate::annotations::mesh_of;
+use super::rules::{Translation, leave_namespace, translate};
+use super::status::{ParentStatus, RouteReport};
 use crate::controllers::derived::DerivedObject;
 use crate::objects::{ObjectMeta, stored_len};
 
@@ -25,8 +27,8 @@ const TARGET_LEN: usize = 512;
 pub struct HttpRouteOutcome {
     /// Its MeshHTTPRoutes. Others with the same [`owner_label`] are deleted.
     pub routes: Vec<DerivedObject>,
-    /// Its new `status.parents`.
-    pub parents: Vec<Value>,
+    /// Its status.
+    pub report: RouteReport,
 }
 
 /// The label and its value by which the MeshHTTPRoutes of an HTTPRoute are found, also when it is gone.
@@ -63,86 +65,126 @@ fn route_name(kind: GatewayRouteKind, meta: &ObjectMeta, parent: &str) -> String
     if is_of_owner { name } else { format!("{name}-{:08x}", hash(&meta.namespace, &meta.name)) }
 }
 
-/// Checks rules as those of a MeshHTTPRoute that a user writes. Envoy would refuse others.
-fn check(rules: &[Value]) -> Result<(), ReferenceError> {
-    let codec = &registry::MESH_HTTP_ROUTE.codec;
-    let to = json!({"targetRef": mesh_service_ref("any", "any", None), "rules": rules});
-    let spec = codec.admit(json!({"to": [to]})).map_err(unsupported)?;
-    (codec.validate)(&Document { mesh: "", name: "", labels: &Labels::new(), spec: &spec })
-        .into_result()
-        .map_err(unsupported)
-}
-
-fn unsupported(why: impl ToString) -> ReferenceError {
-    ReferenceError::new("UnsupportedValue", why.to_string())
-}
-
-/// The MeshHTTPRoutes of an HTTPRoute, and what its author is told. `now` is the time in RFC 3339 format.
+/// The MeshHTTPRoutes of a route in `mesh`, and what its author is told.
 pub fn http_route(
     route: &HttpRouteView,
-    namespace_labels: &BTreeMap<String, String>,
+    mesh: &str,
     system_namespace: &str,
     facts: &RouteFacts<'_>,
-    now: &str,
 ) -> HttpRouteOutcome {
-    let meta = &route.metadata;
-    let mesh = mesh_of(&meta.labels, namespace_labels);
-    let (rules, fault) = rules::rules(route, facts);
-    // The MeshHTTPRoutes may be in the system namespace, but their author has only the rights of his own.
-    let unsafe_for_clients = rules
-        .iter()
-        .find_map(|rule| unsafe_headers(&rule["default"], "spec.rules[*]").into_result().err())
-        .map(unsupported);
-    // The webhooks, which refuse other meshes, do not see what the control plane writes.
-    let without_mesh = (!facts.meshes.contains(&mesh)).then(|| unsupported(format!("mesh {mesh:?} does not exist")));
-    let filter = rules::unsupported_filter(route).map(|kind| unsupported(format!("filter {kind} is not supported")));
-    let invalid = without_mesh.or(filter).or_else(|| check(&rules).err());
-    let conf = json!({"rules": rules});
-    let mut ports_left = STORED_LEN_MAX / (TARGET_LEN + stored_len(&conf));
-    let mut parents = Vec::new();
-    let mut routes: BTreeMap<String, (Value, Vec<Value>)> = BTreeMap::new();
+    let namespace = &route.metadata.namespace;
+    let mut builder =
+        Builder { route, mesh, system_namespace, facts, objects: BTreeMap::new(), len_left: STORED_LEN_MAX };
+    let (mut translations, mut statuses) = (BTreeMap::new(), Vec::new());
     for parent in &route.spec.parent_refs {
-        let refusal = match attach(parent, &meta.namespace, facts) {
-            Attachment::Foreign => continue,
-            Attachment::Refused(reason) => Some(ReferenceError::new("NoMatchingParent", reason)),
-            Attachment::Attached { .. } if invalid.is_some() => invalid.clone(),
-            Attachment::Attached { target, .. } if target["kind"] == "Mesh" && unsafe_for_clients.is_some() => {
-                unsafe_for_clients.clone()
-            }
-            Attachment::Attached { name, target, mut to } => {
-                to.retain(|port| routes.get(&name).is_none_or(|(_, all)| !all.contains(port)));
-                if to.len() > ports_left {
-                    let why = format!(
-                        "a route may have {STORED_LEN_MAX} bytes: its rules count for each port of each parent"
-                    );
-                    Some(unsupported(why))
-                } else {
-                    ports_left -= to.len();
-                    let (_, all) = routes.entry(name).or_insert_with(|| (target, Vec::new()));
-                    all.extend(to);
-                    None
-                }
-            }
+        let Some(attachment) = attach(parent, namespace, facts) else { continue };
+        let role = RouteRole::of(parent, namespace);
+        let translation = &*translations.entry(role).or_insert_with(|| translate(route, facts, role));
+        let mut status = ParentStatus {
+            parent: parent.clone(),
+            notes: translation.notes.clone(),
+            unresolved: translation.unresolved.clone(),
+            ..ParentStatus::default()
         };
-        parents.push((parent, refusal));
+        status.refusal = attachment.and_then(|parent| builder.accept(parent, translation, &mut status)).err();
+        statuses.push(status);
     }
-    let object = |(name, (target, to)): (String, (Value, Vec<Value>))| {
-        let to: Vec<_> = to.into_iter().map(|target| json!({"targetRef": target, "rules": rules})).collect();
-        // Only in the system namespace does a policy prove that its ReferenceGrants were checked.
-        let is_producer = target["kind"] == "Mesh" && !rules::leave_namespace(&rules, &meta.namespace);
-        DerivedObject {
-            kind: registry::MESH_HTTP_ROUTE,
-            name: route_name(route.kind, meta, &name),
-            namespace: if is_producer { meta.namespace.clone() } else { system_namespace.to_owned() },
-            mesh: mesh.to_owned(),
-            labels: labels_of(route, mesh),
-            owner: None,
-            spec: json!({"targetRef": target, "to": to}),
-            status: None,
+    HttpRouteOutcome { routes: builder.objects.into_values().collect(), report: RouteReport(statuses) }
+}
+
+/// Collects the MeshHTTPRoutes of a route.
+struct Builder<'a> {
+    route: &'a HttpRouteView,
+    mesh: &'a str,
+    system_namespace: &'a str,
+    facts: &'a RouteFacts<'a>,
+    /// By their names.
+    objects: BTreeMap<String, DerivedObject>,
+    /// What is left of [`STORED_LEN_MAX`].
+    len_left: usize,
+}
+
+impl Builder<'_> {
+    /// Applies the rules to a parent. The error is why the route is not `Accepted`.
+    fn accept(
+        &mut self,
+        mut parent: Attachment<'_>,
+        translation: &Translation,
+        status: &mut ParentStatus,
+    ) -> Result<(), ReferenceError> {
+        // The webhooks, which refuse other meshes, do not see what the control plane writes.
+        if !self.facts.meshes.contains(&self.mesh) {
+            return Err(ReferenceError::unsupported(format!("mesh {:?} does not exist", self.mesh)));
         }
-    };
-    HttpRouteOutcome {
-        routes: routes.into_iter().map(object).collect(),
-        parents: status::parents(route, parents, fault.as_ref(), now),
+        if let Some(conflict) = parent.yield_to_grpc(&self.route.metadata.namespace, self.facts) {
+            if parent.ports.is_empty() {
+                return Err(ReferenceError::new("Conflicted", conflict));
+            }
+            status.notes.push(conflict);
+        }
+        let invalid = &translation.invalid;
+        if !invalid.is_empty() && !translation.has_valid_rule && !translation.has_missing_filter {
+            return Err(ReferenceError::unsupported(format!("the route has no effect: {invalid}")));
+        }
+        // Also for ports that proxies do not route yet, so that the rules apply from the first request that they do.
+        status.object = Some(self.add(&parent, &translation.rules)?);
+        let ports = parent.http_ports(self.facts).map_err(|why| ReferenceError::new("NoMatchingParent", why))?;
+        if ports.len() < parent.ports.len() {
+            let numbers: Vec<_> = ports.iter().map(|(number, _)| number).collect();
+            status.notes.push(format!("it applies only to the ports {numbers:?}: the others have no HTTP appProtocol"));
+        }
+        if status.unresolved.is_none() && ports.iter().any(|(_, protocol)| *protocol == Protocol::Http) {
+            status.unresolved.clone_from(&translation.tcp_backend);
+        }
+        if !invalid.is_empty() {
+            let message = format!("Dropped Rule, requests that match it fail: {invalid}");
+            if !translation.has_valid_rule || translation.has_unknown_filter {
+                return Err(ReferenceError::unsupported(message));
+            }
+            status.dropped = Some(message);
+        }
+        Ok(())
+    }
+
+    /// Adds the rules for the ports of a parent, and returns the name of their MeshHTTPRoute.
+    fn add(&mut self, parent: &Attachment<'_>, rules: &[Value]) -> Result<String, ReferenceError> {
+        let meta = &self.route.metadata;
+        let name = route_name(self.route.kind, meta, &parent.id);
+        let len = parent.ports.len() * (TARGET_LEN + stored_len(&json!(rules)));
+        self.len_left = self.len_left.checked_sub(len).ok_or_else(|| {
+            let counted = "its rules count for each port of each parent";
+            ReferenceError::unsupported(format!("a route may have {STORED_LEN_MAX} bytes: {counted}"))
+        })?;
+        let mut to =
+            self.objects.get(&name).and_then(|object| object.spec["to"].as_array()).cloned().unwrap_or_default();
+        for (number, section) in &parent.ports {
+            let target = mesh_service_ref(parent.display_name, parent.namespace, Some(section));
+            if !to.iter().any(|item| item["targetRef"] == target) {
+                let mut rules = rules.to_vec();
+                rules.iter_mut().for_each(|rule| set_redirect_ports(rule, *number));
+                to.push(json!({"targetRef": target, "rules": rules}));
+            }
+        }
+        let target = match parent.role {
+            RouteRole::Producer => json!({"kind": "Mesh"}),
+            RouteRole::Consumer => json!({"kind": "Dataplane", "labels": {labels::NAMESPACE: meta.namespace}}),
+        };
+        let spec = json!({"targetRef": target, "to": to});
+        // Valid rules can be too large together.
+        validate_spec(&spec).into_result().map_err(|why| ReferenceError::unsupported(why.to_string()))?;
+        // Only in the system namespace does a policy prove that its ReferenceGrants were checked.
+        let is_beside_route = parent.role == RouteRole::Producer && !leave_namespace(rules, &meta.namespace);
+        let object = DerivedObject {
+            kind: registry::MESH_HTTP_ROUTE,
+            name: name.clone(),
+            namespace: if is_beside_route { meta.namespace.clone() } else { self.system_namespace.to_owned() },
+            mesh: self.mesh.to_owned(),
+            labels: labels_of(self.route, self.mesh),
+            owner: None,
+            spec,
+            status: None,
+        };
+        self.objects.insert(name.clone(), object);
+        Ok(name)
     }
 }

@@ -1,8 +1,10 @@
 //! The Gateway API for meshes (GAMMA): HTTPRoutes and GRPCRoutes of Services are MeshHTTPRoutes.
 
 mod backends;
-mod grpc_match;
+mod fields;
+mod filters;
 mod http_route;
+mod matches;
 mod parents;
 mod references;
 mod route_objects;
@@ -18,3 +20,4 @@ pub use route_objects::{
     BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteSpec, HttpRouteStatus, HttpRouteView, MeshServiceView,
     ParentObject, ReferenceFrom, ReferenceGrantSpec, ReferenceGrantView, ReferenceTo,
 };
+pub use status::RouteReport;

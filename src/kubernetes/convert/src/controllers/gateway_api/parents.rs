@@ -1,71 +1,89 @@
 //! The destinations whose requests a route takes over.
 
-use model::labels;
-use serde_json::{Value, json};
+use model::kinds::protocol::Protocol;
 
-use super::backends::{RouteFacts, mesh_service_ref};
+use super::backends::{ReferenceError, RouteFacts, RouteRole};
+use super::fields::unsupported;
 use super::route_objects::{GATEWAY_GROUP, KUMA_GROUP, ParentObject};
 
-/// What becomes of a parent.
-pub(super) enum Attachment {
-    /// Another controller looks after it.
-    Foreign,
-    /// The route cannot be attached, and why.
-    Refused(String),
-    /// The route is attached.
-    Attached {
-        /// Tells the parent from others.
-        name: String,
-        /// The proxies that the route applies to.
-        target: Value,
-        /// The ports whose requests it takes over.
-        to: Vec<Value>,
-    },
+/// A parent that a route is attached to.
+pub(super) struct Attachment<'a> {
+    /// Tells the parent from others.
+    pub(super) id: String,
+    pub(super) namespace: &'a str,
+    name: &'a str,
+    pub(super) display_name: &'a str,
+    pub(super) role: RouteRole,
+    /// Number and name of the ports whose requests it takes over.
+    pub(super) ports: Vec<(u32, String)>,
 }
 
-/// Attaches a route to one of its parents.
-pub(super) fn attach(parent: &ParentObject, route_namespace: &str, facts: &RouteFacts<'_>) -> Attachment {
+impl Attachment<'_> {
+    /// Leaves ports to the GRPCRoutes that are attached to them: the two kinds must not be merged. Returns a message if it did.
+    pub(super) fn yield_to_grpc(&mut self, route_namespace: &str, facts: &RouteFacts<'_>) -> Option<String> {
+        let rivals = facts.grpc_parents.iter().filter_map(|parent| attach(parent, route_namespace, facts)?.ok());
+        let same = rivals.filter(|rival| (rival.namespace, rival.name) == (self.namespace, self.name));
+        let taken: Vec<_> = same.flat_map(|rival| rival.ports).collect();
+        let lost: Vec<_> = self.ports.extract_if(.., |port| taken.contains(port)).map(|(number, _)| number).collect();
+        (!lost.is_empty()).then(|| format!("a GRPCRoute has precedence on the ports {lost:?}"))
+    }
+
+    /// The ports on which the route has an effect, with their protocols; or why there is none.
+    pub(super) fn http_ports(&self, facts: &RouteFacts<'_>) -> Result<Vec<(u32, Protocol)>, String> {
+        let (mut found, mut fault) = (Vec::new(), ReferenceError::not_http(self.namespace, self.name));
+        for (number, _) in &self.ports {
+            match facts.protocol(self.namespace, self.name, Some(*number)) {
+                Ok(protocol) => found.extend(protocol.is_http().then_some((*number, protocol))),
+                Err(missing) => fault = missing,
+            }
+        }
+        if found.is_empty() { Err(fault.message) } else { Ok(found) }
+    }
+}
+
+/// Attaches a route to one of its parents, or says why not. `None` if the parent belongs to another controller.
+pub(super) fn attach<'a>(
+    parent: &'a ParentObject,
+    route_namespace: &'a str,
+    facts: &RouteFacts<'a>,
+) -> Option<Result<Attachment<'a>, ReferenceError>> {
+    let refused = |message: String| Some(Err(ReferenceError::new("NoMatchingParent", message)));
     let namespace = parent.namespace.as_deref().unwrap_or(route_namespace);
     let name = format!("{namespace}/{}", parent.name);
     let group = parent.group.as_deref().unwrap_or(GATEWAY_GROUP);
     let (kind, ports, display_name) = match (group, parent.kind.as_deref()) {
-        ("" | GATEWAY_GROUP, Some("Service")) => {
+        ("" | "core" | GATEWAY_GROUP, Some("Service")) => {
             let Some(service) = facts.service(namespace, &parent.name) else {
-                return Attachment::Refused(format!("Service {name:?} does not exist"));
+                return refused(format!("Service {name:?} does not exist"));
             };
             if service.spec.cluster_ip == "None" {
-                return Attachment::Refused(format!("Service {name:?} has no MeshService to attach to"));
+                return refused(format!("Service {name:?} has no MeshService to attach to"));
             }
             let ports = service.spec.ports.iter().map(|port| (u32::from(port.port), port.section_name()));
             ("Service", ports.collect::<Vec<_>>(), parent.name.as_str())
         }
         (KUMA_GROUP, Some("MeshService")) => {
             let Some(service) = facts.mesh_service(namespace, &parent.name) else {
-                return Attachment::Refused(format!("MeshService {name:?} does not exist"));
+                return refused(format!("MeshService {name:?} does not exist"));
             };
             let ports = service.spec.ports.iter().map(|port| (port.number(), port.section_name()));
             ("MeshService", ports.collect(), service.display_name())
         }
-        _ => return Attachment::Foreign,
+        _ => return None,
     };
     let is_meant = |(number, section): &(u32, String)| {
         parent.port.is_none_or(|port| u32::from(port) == *number)
             && parent.section_name.as_ref().is_none_or(|wanted| wanted == section)
     };
-    let to: Vec<_> = ports
-        .iter()
-        .filter(|port| is_meant(port))
-        .map(|(_, section)| mesh_service_ref(display_name, namespace, Some(section)))
-        .collect();
-    if to.is_empty() && (parent.port.is_some() || parent.section_name.is_some()) {
-        return Attachment::Refused(format!("{kind} {name:?} has no port matching the parentRef"));
+    let ports: Vec<_> = ports.into_iter().filter(is_meant).collect();
+    if ports.is_empty() {
+        return refused(format!("{kind} {name:?} has no port matching the parentRef"));
     }
-    // The owner of a destination routes for everybody, anybody else only for the proxies of their own namespace.
-    let target = if namespace == route_namespace {
-        json!({"kind": "Mesh"})
-    } else {
-        json!({"kind": "Dataplane", "labels": {labels::NAMESPACE: route_namespace}})
-    };
+    if !parent.other.is_empty() {
+        return Some(Err(ReferenceError::unsupported(unsupported("parentRef", &parent.other).to_string())));
+    }
+    let role = RouteRole::of(parent, route_namespace);
     let infix = if kind == "Service" { "" } else { "meshservice-" };
-    Attachment::Attached { name: format!("{infix}{}.{namespace}", parent.name), target, to }
+    let id = format!("{infix}{}.{namespace}", parent.name);
+    Some(Ok(Attachment { id, namespace, name: &parent.name, display_name, role, ports }))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::kinds::destination_ports::PORTS_MAX;
+use model::kinds::protocol::Protocol;
 
 use super::route_objects::{HttpRouteView, MeshServiceView};
 use crate::objects::{ObjectMeta, ServicePortView, ServiceSpec, ServiceView};
@@ -12,20 +13,21 @@ use crate::objects::{ObjectMeta, ServicePortView, ServiceSpec, ServiceView};
 pub struct RouteTarget {
     display_name: String,
     is_headless: bool,
-    /// Number and name of each port.
-    ports: Vec<(u32, String)>,
+    /// Number and name of each port, and for a MeshService its protocol.
+    ports: Vec<(u32, String, Option<Protocol>)>,
 }
 
 impl RouteTarget {
     /// That of a Service.
     pub fn of_service(ServiceView { metadata, spec, .. }: &ServiceView) -> Self {
-        let ports = routed_ports(spec).map(|port| (port.port.into(), port.section_name())).collect();
+        let ports = routed_ports(spec).map(|port| (port.port.into(), port.section_name(), None)).collect();
         Self { display_name: metadata.name.clone(), is_headless: spec.cluster_ip == "None", ports }
     }
 
     /// That of a MeshService.
     pub fn of_mesh_service(service: &MeshServiceView) -> Self {
-        let ports = service.spec.ports.iter().map(|port| (port.number(), port.section_name())).collect();
+        let ports =
+            service.spec.ports.iter().map(|port| (port.number(), port.section_name(), Some(port.protocol()))).collect();
         Self { display_name: service.display_name().to_owned(), is_headless: false, ports }
     }
 }
@@ -55,7 +57,8 @@ impl HttpRouteView {
         let parents = self.spec.parent_refs.iter().map(|parent| (parent.namespace.as_deref(), &*parent.name));
         let rules = || self.spec.rules.iter();
         let backends = rules().flat_map(|rule| &rule.backend_refs).map(|to| (to.namespace.as_deref(), &*to.name));
-        let mirrors = rules().flat_map(|rule| &rule.filters).filter_map(|filter| {
+        let of_backends = rules().flat_map(|rule| &rule.backend_refs).flat_map(|backend| &backend.filters);
+        let mirrors = rules().flat_map(|rule| &rule.filters).chain(of_backends).filter_map(|filter| {
             let backend = &filter["requestMirror"]["backendRef"];
             Some((backend["namespace"].as_str(), backend["name"].as_str()?))
         });

@@ -2,7 +2,7 @@
 
 use model::kinds::mesh_service::MeshService;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::objects::{ObjectMeta, or_default};
 
@@ -68,10 +68,18 @@ pub struct HttpRouteSpec {
     /// Its rules.
     #[serde(deserialize_with = "or_default")]
     pub rules: Vec<HttpRouteRuleView>,
+    /// The hosts that it serves at Gateways. They mean nothing for a Service.
+    #[serde(deserialize_with = "or_default")]
+    pub hostnames: Vec<String>,
+    /// Whether it is also attached to the default Gateways.
+    pub use_default_gateways: Option<String>,
+    /// Fields that are not known here.
+    #[serde(flatten)]
+    pub other: Map<String, Value>,
 }
 
 /// A destination whose requests a route takes over.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ParentObject {
     /// Its API group; `gateway.networking.k8s.io` if absent.
@@ -91,6 +99,9 @@ pub struct ParentObject {
     /// The number of one of its ports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
+    /// Fields that are not known here.
+    #[serde(flatten)]
+    pub other: Map<String, Value>,
 }
 
 /// A rule of an HTTPRoute. Matches and filters look almost as in a MeshHTTPRoute.
@@ -106,6 +117,15 @@ pub struct HttpRouteRuleView {
     /// Where it sends requests.
     #[serde(deserialize_with = "or_default")]
     pub backend_refs: Vec<BackendObject>,
+    /// Its name, which has no effect on requests.
+    pub name: Option<String>,
+    /// Its timeouts, as in a MeshHTTPRoute.
+    pub timeouts: Option<Value>,
+    /// Its retries, as in a MeshHTTPRoute.
+    pub retry: Option<Value>,
+    /// Fields that are not known here.
+    #[serde(flatten)]
+    pub other: Map<String, Value>,
 }
 
 /// A destination of a rule.
@@ -124,6 +144,12 @@ pub struct BackendObject {
     pub port: Option<u16>,
     /// Its share of the requests; 1 if absent.
     pub weight: Option<u32>,
+    /// What it changes in its share of the requests.
+    #[serde(deserialize_with = "or_default")]
+    pub filters: Vec<Value>,
+    /// Fields that are not known here.
+    #[serde(flatten)]
+    pub other: Map<String, Value>,
 }
 
 /// What controllers say about an HTTPRoute.

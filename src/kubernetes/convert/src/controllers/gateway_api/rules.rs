@@ -1,78 +1,215 @@
-//! Rules of an HTTPRoute or GRPCRoute as those of a MeshHTTPRoute.
+//! Rules of an HTTPRoute or GRPCRoute as those of a MeshHTTPRoute. A rule is applied completely, or its requests fail:
+//! passed to another rule, they could bypass a filter.
 
-use model::envoy::format;
+use model::Violations;
 use model::labels::NAMESPACE;
-use serde_json::{Map, Value, json};
+use model::producer::unsafe_headers;
+use serde_json::{Value, json};
 
-use super::backends::{ReferenceError, RouteFacts};
-use super::grpc_match;
+use super::backends::{ReferenceError, RouteFacts, RouteRole, no_backend};
+use super::fields::{object, unsupported, validate, without};
 use super::route_objects::{BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteView};
+use super::{filters, matches};
 use crate::objects::read;
 
-/// All rules of a route, and the first fault of their references.
-pub(super) fn rules(route: &HttpRouteView, facts: &RouteFacts<'_>) -> (Vec<Value>, Option<ReferenceError>) {
-    let mut fault = None;
-    let rules = route.spec.rules.iter().filter_map(|own| rule(own, route, facts, &mut fault)).collect();
-    (rules, fault)
+/// The rules of a route, and what its author has to know about them.
+#[derive(Debug, Default)]
+pub(super) struct Translation {
+    pub(super) rules: Vec<Value>,
+    /// Why rules are not applied.
+    pub(super) invalid: Violations,
+    pub(super) has_valid_rule: bool,
+    /// Whether a filter is not implemented. Its requests must fail, even if no rule is valid.
+    pub(super) has_missing_filter: bool,
+    /// Whether the type of a filter is not supported. The specification then forbids `Accepted`.
+    pub(super) has_unknown_filter: bool,
+    /// The first fault of a reference.
+    pub(super) unresolved: Option<ReferenceError>,
+    /// The first backend with a TCP port. It cannot serve a parent that uses HTTP/1.
+    pub(super) tcp_backend: Option<ReferenceError>,
+    /// What is valid, but may not do what the author expects.
+    pub(super) notes: Vec<String>,
 }
 
-/// A rule; `None` if none of its matches is known: without matches it would apply to all requests.
-fn rule(
-    rule: &HttpRouteRuleView,
-    route: &HttpRouteView,
-    facts: &RouteFacts<'_>,
-    fault: &mut Option<ReferenceError>,
-) -> Option<Value> {
-    let all_requests = [json!({})];
-    let own = if rule.matches.is_empty() { &all_requests[..] } else { &rule.matches };
-    let convert = |own: &Value| match route.kind {
-        GatewayRouteKind::Http => request_match(own),
-        GatewayRouteKind::Grpc => request_match(&grpc_match::as_http(own)),
-    };
-    let matches: Vec<_> = own.iter().filter_map(convert).collect();
-    if matches.is_empty() {
-        return None;
+/// Translates all rules of a route, for the parents for which it has this role.
+pub(super) fn translate(route: &HttpRouteView, facts: &RouteFacts<'_>, role: RouteRole) -> Translation {
+    let mut translator =
+        Translator { route, facts, role, result: Translation::default(), violations: Violations::new() };
+    if !route.spec.hostnames.is_empty() {
+        translator.note("spec.hostnames", "applies only to Gateways, match the header Host instead");
     }
-    let mut filters = Vec::new();
-    for filter in &rule.filters {
-        if filter["type"] == "RequestMirror" {
-            let backend: BackendObject = read(&filter["requestMirror"]["backendRef"]).unwrap_or_default();
-            match facts.resolve(route, &backend) {
-                (reference, None) => {
-                    filters.push(mirror(&filter["requestMirror"], &reference));
-                }
-                (_, found) => *fault = fault.take().or(found),
-            }
+    if route.spec.rules.is_empty() {
+        translator.note("spec.rules", "is empty, so the route has no effect");
+    }
+    for (index, rule) in route.spec.rules.iter().enumerate() {
+        translator.rule(rule, &format!("spec.rules[{index}]"));
+    }
+    let mut result = translator.result;
+    result.invalid.append(unsupported("spec", &route.spec.other));
+    result
+}
+
+struct Translator<'a> {
+    route: &'a HttpRouteView,
+    facts: &'a RouteFacts<'a>,
+    role: RouteRole,
+    result: Translation,
+    /// Those of the current rule.
+    violations: Violations,
+}
+
+impl Translator<'_> {
+    fn rule(&mut self, own: &HttpRouteRuleView, path: &str) {
+        self.violations = unsupported(path, &own.other);
+        let matches = self.matches(own, path);
+        let mut rule = json!({"matches": matches, "default": self.conf(own, path)});
+        if self.violations.is_empty() {
+            self.violations.nest(path, validate(&rule, "default"));
+        }
+        if self.violations.is_empty() && self.route.spec.other.is_empty() {
+            self.result.has_valid_rule = true;
         } else {
-            filters.extend(changes(filter));
+            rule["default"] = json!({"filters": [], "backendRefs": [no_backend(self.route)]});
+        }
+        self.result.invalid.append(std::mem::take(&mut self.violations));
+        self.result.rules.extend((!matches.is_empty()).then_some(rule));
+    }
+
+    /// The valid matches of a rule.
+    fn matches(&mut self, rule: &HttpRouteRuleView, path: &str) -> Vec<Value> {
+        let all_requests = [json!({})];
+        let own = if rule.matches.is_empty() { &all_requests[..] } else { &rule.matches };
+        let mut valid = Vec::new();
+        for (index, own) in own.iter().enumerate() {
+            let found = match self.route.kind {
+                GatewayRouteKind::Http => matches::of_http(own),
+                GatewayRouteKind::Grpc => matches::of_grpc(own),
+            };
+            let violations = validate(&json!({"matches": [found], "default": {}}), "matches[0]");
+            valid.extend(violations.is_empty().then_some(found));
+            self.violations.nest(&format!("{path}.matches[{index}]"), violations);
+        }
+        valid
+    }
+
+    /// The field `default` of a rule.
+    fn conf(&mut self, rule: &HttpRouteRuleView, path: &str) -> Value {
+        let mut filters = self.filters(&rule.filters, path);
+        let mut backends = Vec::new();
+        for (index, own) in rule.backend_refs.iter().enumerate() {
+            let path = format!("{path}.backendRefs[{index}]");
+            let (mut backend, _) = self.backend(own, &path);
+            backend["weight"] = own.weight.unwrap_or(1).into();
+            for (field, filter) in self.filters(&own.filters, &path) {
+                if rule.backend_refs.len() == 1 {
+                    // As a filter of the rule it can have any type, and applies in Kuma's zones too.
+                    filters.push((field, filter));
+                } else if field.ends_with("HeaderModifier") && backend.get(field).is_none() {
+                    backend[field] = filter[field].clone();
+                } else {
+                    let message = "is not supported for one of several backends, move it to the rule";
+                    self.violations.add(format!("{path}.filters"), format!("{} {message}", filter["type"]));
+                }
+            }
+            backends.push(backend);
+        }
+        let is_redirect = filters.iter().any(|(field, _)| *field == "requestRedirect");
+        if !is_redirect && backends.iter().all(|backend| backend["weight"] == 0) {
+            self.note(path, "has no backend with a weight, so its requests fail");
+            backends = vec![no_backend(self.route)];
+        }
+        if is_redirect && filters.iter().any(|(field, _)| ["requestMirror", "urlRewrite", "cors"].contains(field)) {
+            self.violations.add(format!("{path}.filters"), "a redirect can be combined only with header modifiers");
+        }
+        if rule.retry.as_ref().is_some_and(|retry| retry["backoff"].is_string()) {
+            self.note(&format!("{path}.retry.backoff"), "is the base of a random delay, which can be shorter");
+        }
+        let (cors, filters): (Vec<_>, Vec<_>) = filters.into_iter().partition(|(field, _)| *field == "cors");
+        if cors.len() > 1 {
+            self.violations.add(format!("{path}.filters"), "a rule and its backend can have only one CORS filter");
+        }
+        let cors = cors.first().map(|(_, filter)| &filter["cors"]);
+        let mut conf = object(&json!({"timeouts": rule.timeouts, "retry": rule.retry, "cors": cors}));
+        conf["filters"] = filters.into_iter().map(|(_, filter)| filter).collect();
+        conf["backendRefs"] = backends.into();
+        conf
+    }
+
+    /// The filters of the rule or backend at `path` that have an effect, each with the name of the field for its settings.
+    fn filters(&mut self, own: &[Value], path: &str) -> Vec<(&'static str, Value)> {
+        let mut found = Vec::new();
+        for (index, own) in own.iter().enumerate() {
+            let path = format!("{path}.filters[{index}]");
+            let Some((field, settings)) = self.filter_settings(own, &path) else { continue };
+            let mut filter = object(own);
+            filter[field] = settings;
+            let (conf, part) = match field {
+                "cors" => (without(&filter, &["type"]), "default"),
+                _ => (json!({"filters": [filter]}), "filters[0]"),
+            };
+            let rule = json!({"matches": [matches::of_http(&Value::Null)], "default": conf});
+            self.violations.nest(&path, validate(&rule, part));
+            // The MeshHTTPRoute may be in the system namespace, but its author has only the rights of a producer.
+            if self.role == RouteRole::Producer {
+                self.violations.append(unsafe_headers(&filter, &path));
+            }
+            found.push((field, filter));
+        }
+        found
+    }
+
+    fn filter_settings(&mut self, filter: &Value, path: &str) -> Option<(&'static str, Value)> {
+        let headers = |field: &'static str| Some((field, filters::header_changes(&filter[field])?));
+        let unchanged = |field: &'static str| Some((field, object(&filter[field])));
+        match filter["type"].as_str().unwrap_or_default() {
+            "RequestHeaderModifier" => headers("requestHeaderModifier"),
+            "ResponseHeaderModifier" => headers("responseHeaderModifier"),
+            "RequestRedirect" => unchanged("requestRedirect"),
+            "URLRewrite" => unchanged("urlRewrite"),
+            "CORS" => unchanged("cors"),
+            "RequestMirror" => {
+                let own = &filter["requestMirror"];
+                let backend: BackendObject = read(&own["backendRef"]).unwrap_or_default();
+                let (backend, exists) = self.backend(&backend, &format!("{path}.requestMirror.backendRef"));
+                exists.then(|| ("requestMirror", filters::mirror(own, backend)))
+            }
+            other => {
+                if other == "ExtensionRef" {
+                    let message = format!("{path}.extensionRef: no kind of extension is supported");
+                    self.result.unresolved.get_or_insert(ReferenceError::new("InvalidKind", message));
+                } else {
+                    self.result.has_unknown_filter = true;
+                }
+                self.result.has_missing_filter = true;
+                self.violations.add(format!("{path}.type"), format!("{other} is not supported, remove the filter"));
+                None
+            }
         }
     }
-    let mut backends = Vec::new();
-    for backend in &rule.backend_refs {
-        let (mut reference, found) = facts.resolve(route, backend);
-        *fault = fault.take().or(found);
-        reference["weight"] = backend.weight.unwrap_or(1).into();
-        backends.push(reference);
-    }
-    Some(json!({"matches": matches, "default": {"filters": filters, "backendRefs": backends}}))
-}
 
-/// The type of the first filter that cannot be translated. Requests must not bypass it, so the route is not accepted.
-pub(super) fn unsupported_filter(route: &HttpRouteView) -> Option<&Value> {
-    let mut filters = route.spec.rules.iter().flat_map(|rule| &rule.filters);
-    filters.find(|filter| filter["type"] != "RequestMirror" && changes(filter).is_none()).map(|filter| &filter["type"])
-}
-
-/// A filter that copies all requests, or a share of them, to a backend.
-fn mirror(own: &Value, backend: &Value) -> Value {
-    let mut mirror = json!({"backendRef": backend});
-    if let Some(percent) = own["percent"].as_u64() {
-        mirror["percentage"] = percent.into();
-    } else if let Some(numerator) = own["fraction"]["numerator"].as_f64() {
-        let percent = 100.0 * numerator / own["fraction"]["denominator"].as_f64().unwrap_or(100.0);
-        mirror["percentage"] = format!("{percent:.4}").into();
+    /// The reference to a backend, and whether it exists and may be used.
+    fn backend(&mut self, own: &BackendObject, path: &str) -> (Value, bool) {
+        self.violations.append(unsupported(path, &own.other));
+        let (reference, fault) = self.facts.resolve(self.route, self.role, own);
+        let exists = fault.is_none();
+        let at_path = |fault: ReferenceError| ReferenceError::new(fault.reason, format!("{path}: {}", fault.message));
+        let namespace = own.namespace.as_deref().unwrap_or(&self.route.metadata.namespace);
+        let protocol = fault.map_or_else(|| self.facts.protocol(namespace, &own.name, own.port.map(u32::from)), Err);
+        match protocol {
+            Ok(protocol) if protocol.is_http() => {}
+            Ok(_) => {
+                self.result.tcp_backend.get_or_insert(at_path(ReferenceError::not_http(namespace, &own.name)));
+            }
+            Err(fault) => {
+                self.result.unresolved.get_or_insert(at_path(fault));
+            }
+        }
+        (reference, exists)
     }
-    json!({"type": "RequestMirror", "requestMirror": mirror})
+
+    fn note(&mut self, path: &str, text: &str) {
+        self.result.notes.push(format!("{path}: {text}"));
+    }
 }
 
 /// Whether translated rules send or mirror requests to another namespace.
@@ -83,95 +220,4 @@ pub(super) fn leave_namespace(rules: &[Value], namespace: &str) -> bool {
             list("filters").map(|filter| &filter["requestMirror"]["backendRef"]).chain(list("backendRefs"));
         backends.any(|backend| backend["labels"][NAMESPACE].as_str().is_some_and(|other| other != namespace))
     })
-}
-
-/// A match; `None` if its kind is not known.
-fn request_match(own: &Value) -> Option<Value> {
-    let text = |value: &Value, default: &str| value.as_str().unwrap_or(default).to_owned();
-    let kind = text(&own["path"]["type"], "PathPrefix");
-    let mut path = text(&own["path"]["value"], "/");
-    if kind == "PathPrefix" && path.len() > 1 {
-        // Both mean the same, and MeshHTTPRoutes take only one of them.
-        path = path.strip_suffix('/').unwrap_or(&path).to_owned();
-    }
-    let mut found = json!({"path": {"type": kind, "value": path}});
-    let items = |field: &str| own[field].as_array().cloned().unwrap_or_default();
-    let typed = |item: &Value, name: String| json!({"type": text(&item["type"], "Exact"), "name": name, "value": item["value"]});
-    let headers: Vec<_> =
-        items("headers").iter().map(|item| typed(item, text(&item["name"], "").to_lowercase())).collect();
-    let params: Vec<_> = items("queryParams").iter().map(|item| typed(item, text(&item["name"], ""))).collect();
-    if params.iter().any(|param| param["type"] != "Exact" && param["type"] != "RegularExpression") {
-        return None;
-    }
-    for (field, items) in [("headers", headers), ("queryParams", params)] {
-        if !items.is_empty() {
-            found[field] = items.into();
-        }
-    }
-    if let Some(method) = own["method"].as_str() {
-        found["method"] = method.into();
-    }
-    Some(found)
-}
-
-/// A filter that changes requests or responses; `None` if its kind is not known.
-fn changes(filter: &Value) -> Option<Value> {
-    let kind = filter["type"].as_str()?;
-    let field = match kind {
-        "RequestHeaderModifier" => "requestHeaderModifier",
-        "ResponseHeaderModifier" => "responseHeaderModifier",
-        "RequestRedirect" => "requestRedirect",
-        "URLRewrite" => "urlRewrite",
-        _ => return None,
-    };
-    let own = filter[field].as_object().cloned().unwrap_or_default();
-    let changes = if field.ends_with("Modifier") { header_changes(&own) } else { address_changes(own, kind)? };
-    Some(json!({"type": kind, field: changes}))
-}
-
-fn header_changes(own: &Map<String, Value>) -> Value {
-    let mut changes = json!({});
-    for field in ["add", "set"] {
-        let headers = own.get(field).and_then(Value::as_array).filter(|headers| !headers.is_empty());
-        let own = |header: &Value| {
-            let text = |field: &str| header[field].as_str().unwrap_or_default();
-            json!({"name": text("name").to_lowercase(), "value": header_value(text("value"))})
-        };
-        if let Some(headers) = headers {
-            changes[field] = headers.iter().map(own).collect();
-        }
-    }
-    if let Some(names) = own.get("remove").filter(|names| names.as_array().is_some_and(|names| !names.is_empty())) {
-        changes["remove"] = names.clone();
-    }
-    changes
-}
-
-/// The value of a header, in which Envoy replaces command operators, as with Kuma. The route applies to clients in all
-/// namespaces, so operators that read more than their calls, or can make a line break, are literal text. So is a percent
-/// sign that begins none.
-fn header_value(value: &str) -> String {
-    let is_literal = format::check(value).is_err()
-        || format::operator_beyond_call(value).or_else(|| format::operator_with_any_bytes(value)).is_some();
-    if is_literal { format::literal(value) } else { value.to_owned() }
-}
-
-/// The fields of redirects and rewrites are called the same on both sides.
-fn address_changes(mut own: Map<String, Value>, kind: &str) -> Option<Value> {
-    let known = ["ReplaceFullPath", "ReplacePrefixMatch"];
-    if own.get("path").is_some_and(|path| !path["type"].as_str().is_some_and(|kind| known.contains(&kind))) {
-        return None;
-    }
-    if kind == "RequestRedirect" {
-        let port = match own.get("scheme").and_then(Value::as_str) {
-            Some("http") => Some(80),
-            Some("https") => Some(443),
-            _ => None,
-        };
-        if let Some(port) = port {
-            own.entry("port").or_insert_with(|| port.into());
-        }
-        own.entry("statusCode").or_insert_with(|| 302.into());
-    }
-    Some(own.into())
 }

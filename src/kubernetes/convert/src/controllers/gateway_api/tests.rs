@@ -1,12 +1,13 @@
 //! Tests of HTTPRoutes. The results must pass the validation of MeshHTTPRoutes.
 
-use std::collections::BTreeMap;
+mod conditions;
 
 use model::{Document, Labels, registry};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::controllers::DerivedObject;
 use crate::objects::read;
 
 const NOW: &str = "2026-01-01T00:00:00Z";
@@ -15,7 +16,17 @@ fn objects<T: DeserializeOwned>(value: Value) -> Vec<T> {
     read(&value).unwrap()
 }
 
-fn outcome(route: &Value) -> HttpRouteOutcome {
+struct Converted {
+    routes: Vec<DerivedObject>,
+    /// Empty if the status does not change.
+    parents: Vec<Value>,
+}
+
+fn outcome(route: &Value) -> Converted {
+    let mesh_service = |name: &str, namespace: &str, protocol: &str| {
+        json!({"metadata": {"name": name, "namespace": namespace}, "spec": {"ports": [
+            {"name": "http", "port": 80, "appProtocol": protocol}, {"port": 81}, {"port": 90, "appProtocol": "http"}]}})
+    };
     let service = |name: &str, namespace: &str, ip: &str| {
         json!({"metadata": {"name": name, "namespace": namespace},
             "spec": {"clusterIP": ip, "ports": [{"name": "http", "port": 80}, {"port": 81}]}})
@@ -26,16 +37,28 @@ fn outcome(route: &Value) -> HttpRouteOutcome {
             service("next", "shop", "10.0.0.2"),
             service("db", "bank", "10.0.0.3"),
             service("open", "bank", "10.0.0.4"),
+            service("rpc", "shop", "10.0.0.5"),
+            service("taken", "shop", "10.0.0.6"),
+            service("outside", "shop", "10.0.0.7"),
             service("peers", "shop", "None"),
         ])),
-        mesh_services: &objects(json!([{"metadata": {"name": "ms", "namespace": "shop"},
-            "spec": {"ports": [{"port": 90}]}}])),
+        mesh_services: &objects(json!([
+            mesh_service("ms", "shop", "http"),
+            mesh_service("web", "shop", "http"),
+            mesh_service("next", "shop", "http"),
+            mesh_service("rpc", "shop", "grpc"),
+            mesh_service("db", "bank", "http"),
+            mesh_service("open", "bank", "http"),
+        ])),
+        grpc_parents: &objects(json!([{"group": "", "kind": "Service", "name": "taken"}])),
         grants: &objects(json!([{"metadata": {"namespace": "bank"}, "spec": {
             "from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
             "to": [{"group": "", "kind": "Service", "name": "open"}]}}])),
         meshes: &["default"],
     };
-    let outcome = http_route(&read(route).unwrap(), &BTreeMap::new(), "kuma-system", &facts, NOW);
+    let mesh = route["metadata"]["labels"]["kuma.io/mesh"].as_str().unwrap_or("default");
+    let route = read(route).unwrap();
+    let outcome = http_route(&route, mesh, "kuma-system", &facts);
     for route in &outcome.routes {
         let codec = route.kind.codec;
         let spec = codec.admit(route.spec.clone()).unwrap_or_else(|error| panic!("{error}: {}", route.spec));
@@ -44,7 +67,7 @@ fn outcome(route: &Value) -> HttpRouteOutcome {
         assert!(faults.is_empty(), "{faults}: {}", route.spec);
         assert_eq!(route.kind, registry::MESH_HTTP_ROUTE);
     }
-    outcome
+    Converted { parents: outcome.report.parents(&route, NOW).unwrap_or_default(), routes: outcome.routes }
 }
 
 fn route(parents: Value, rules: Value) -> Value {
@@ -134,7 +157,10 @@ fn backends_of_other_namespaces_need_a_grant() {
     assert_eq!(backends[1]["labels"]["kuma.io/display-name"], "open");
     let resolved = &outcome.parents[0]["conditions"][1];
     assert_eq!((&resolved["status"], &resolved["reason"]), (&json!("False"), &json!("RefNotPermitted")));
-    assert_eq!(resolved["message"], "backend reference to Service \"bank/db\" is not permitted by any ReferenceGrant");
+    assert_eq!(
+        resolved["message"],
+        "spec.rules[0].backendRefs[0]: backend reference to Service \"bank/db\" is not permitted by any ReferenceGrant"
+    );
 }
 
 #[test]
@@ -143,25 +169,25 @@ fn parents_are_told_whether_the_route_applies() {
     let elsewhere = json!({"group": "", "kind": "Service", "name": "db", "namespace": "bank"});
     let parents = json!([web(), parent("web", 5), parent("gone", 80), parent("peers", 80), elsewhere,
         {"kind": "Gateway", "name": "g"}]);
-    let mut object = route(parents, json!([]));
+    let mut object = route(parents, json!([{"backendRefs": [web()]}]));
     let others = json!({"controllerName": "other", "parentRef": {"name": "g"}});
     object["status"] = json!({"parents": [others]});
     let first = outcome(&object);
     let told: Vec<_> = first.parents.iter().map(|entry| entry["conditions"][0]["message"].as_str()).collect();
     let expected = [
         None,
+        Some(""),
+        Some("Service \"shop/web\" has no port matching the parentRef"),
         Some("Service \"shop/gone\" does not exist"),
         Some("Service \"shop/peers\" has no MeshService to attach to"),
-        Some("Service \"shop/web\" has no port matching the parentRef"),
-        Some(""),
-        Some(""),
+        Some("it applies only to the ports [80]: the others have no HTTP appProtocol"),
     ];
     assert_eq!(told, expected);
     let consumer = first.routes.iter().find(|route| route.name.starts_with("r-shop-db.bank-")).unwrap();
     let namespace = json!({"kind": "Dataplane", "labels": {"k8s.kuma.io/namespace": "shop"}});
     assert_eq!(consumer.spec["targetRef"], namespace);
     object["status"] = json!({"parents": first.parents});
-    assert_eq!(outcome(&object).parents, first.parents, "a status that is told again does not change");
+    assert!(outcome(&object).parents.is_empty(), "a status that is told again does not change");
 }
 
 #[test]
@@ -169,12 +195,13 @@ fn routes_of_other_namespaces_do_not_take_names_of_the_owners_routes() {
     let service = json!([{"metadata": {"name": "s", "namespace": "shop-prod"},
         "spec": {"clusterIP": "10.0.0.1", "ports": [{"port": 80}]}}]);
     let services = objects(service);
-    let facts = RouteFacts { services: &services, mesh_services: &[], grants: &[], meshes: &["default"] };
+    let facts =
+        RouteFacts { services: &services, mesh_services: &[], grants: &[], meshes: &["default"], grpc_parents: &[] };
     let name = |namespace: &str, name: &str| {
         let parent = json!({"group": "", "kind": "Service", "name": "s", "namespace": "shop-prod"});
         let route = json!({"metadata": {"name": name, "namespace": namespace}, "spec": {"parentRefs": [parent]}});
         let route = serde_json::from_value(route).unwrap();
-        http_route(&route, &BTreeMap::new(), "kuma-system", &facts, "").routes[0].name.clone()
+        http_route(&route, "default", "kuma-system", &facts).routes[0].name.clone()
     };
     assert_eq!(name("shop-prod", "r"), "r-shop-prod-s.shop-prod");
     assert_ne!(name("prod", "r-shop"), name("shop-prod", "r"));
@@ -238,7 +265,7 @@ fn a_route_has_one_size_for_all_its_parents() {
     let outcome = outcome(&route(json!(parents), rules));
     assert!(matches!(&outcome.routes[..], [only] if only.name == "r-shop-web.shop"));
     let reasons: Vec<_> = outcome.parents.iter().map(|parent| &parent["conditions"][0]["reason"]).collect();
-    assert_eq!(reasons, ["UnsupportedValue", "Accepted"]);
+    assert_eq!(reasons, ["Accepted", "UnsupportedValue"]);
 }
 
 #[test]
@@ -279,7 +306,7 @@ fn a_producer_route_is_in_its_namespace_unless_it_needs_a_grant() {
     }
 }
 
-fn grpc_outcome(rule: Value) -> HttpRouteOutcome {
+fn grpc_outcome(rule: Value) -> Converted {
     let mut route = route(json!([web()]), json!([rule]));
     route["kind"] = "GRPCRoute".into();
     outcome(&route)
@@ -291,7 +318,7 @@ fn grpc_methods_are_matched_by_path() {
         (json!({"service": "a.Cart", "method": "Add"}), "Exact", "/a.Cart/Add"),
         (json!({"service": "a.Cart"}), "PathPrefix", "/a.Cart"),
         (json!({"method": "Add"}), "RegularExpression", "^/[^/]+/Add$"),
-        (json!({"type": "RegularExpression", "method": "A|B"}), "RegularExpression", "^/(?:[^/]+)/(?:A|B)$"),
+        (json!({"type": "RegularExpression", "method": "^A|B$"}), "RegularExpression", "^/(?:[^/]+)/(?:A|B)$"),
         (Value::Null, "RegularExpression", "/.*"),
     ] {
         let outcome = grpc_outcome(json!({"matches": [{"method": method, "headers": [{"name": "V", "value": "2"}]}]}));
@@ -305,13 +332,6 @@ fn grpc_methods_are_matched_by_path() {
 fn a_grant_for_http_routes_does_not_cover_grpc_routes() {
     let outcome = grpc_outcome(json!({"backendRefs": [{"name": "open", "namespace": "bank", "port": 80}]}));
     assert_eq!(outcome.parents[0]["conditions"][1]["reason"], "RefNotPermitted");
-}
-
-#[test]
-fn a_route_with_an_unsupported_filter_is_not_accepted() {
-    let outcome = grpc_outcome(json!({"filters": [{"type": "ExtensionRef", "extensionRef": {"name": "x"}}]}));
-    assert_eq!(outcome.routes, []);
-    assert_eq!(outcome.parents[0]["conditions"][0]["message"], r#"filter "ExtensionRef" is not supported"#);
 }
 
 #[test]

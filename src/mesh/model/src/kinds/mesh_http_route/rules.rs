@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Filter, FilterType, HeaderModifier, HttpRouteRule, MeshHttpRoute, PathMatchType, PathRewrite, QueryParamMatchType,
-    RouteMatch,
+    Filter, FilterType, HeaderModifier, HttpBackendRef, HttpRouteRule, MeshHttpRoute, PathMatchType, PathRewrite,
+    QueryParamMatchType, RouteMatch,
 };
 use crate::envoy::size;
 use crate::identifiers::names::{dns_1123_subdomain, is_ip};
@@ -21,7 +21,10 @@ const QUERY_NAME_LEN_MAX: usize = 1024;
 impl SpecType for MeshHttpRoute {
     derive_schema!(MeshHttpRoute);
 
-    fn warnings(&self, _document: &crate::Document<'_>) -> Vec<String> {
+    fn warnings(&self, document: &crate::Document<'_>) -> Vec<String> {
+        if crate::labels::gateway_route(document.labels).is_some() {
+            return Vec::new();
+        }
         let hiding = self.to.iter().enumerate().filter(|(_, to)| hides_expressions(&to.rules));
         let warning = "a match for all requests ranks above paths of type RegularExpression, which then never match; \
                        use the RegularExpression '.*' for the remaining requests";
@@ -68,7 +71,26 @@ impl HttpRouteRule {
         for (b, backend) in backends.iter().enumerate() {
             violations.nest(&format!("default.backendRefs[{b}]"), backend.violations());
         }
-        rules::weights(&mut violations, "default.backendRefs", backends.iter().map(|backend| backend.weight));
+        rules::weights(&mut violations, "default.backendRefs", backends.iter().map(|to| to.backend.weight));
+        let timeouts = self.default.timeouts.clone().unwrap_or_default();
+        rules::not_negative(&mut violations, "default.timeouts.request", timeouts.request);
+        rules::not_negative(&mut violations, "default.timeouts.backendRequest", timeouts.backend_request);
+        let backoff = self.default.retry.as_ref().and_then(|retry| retry.backoff);
+        rules::not_negative(&mut violations, "default.retry.backoff", backoff);
+        violations
+    }
+}
+
+impl HttpBackendRef {
+    fn violations(&self) -> Violations {
+        let mut violations = self.backend.violations();
+        if let Some(modifier) = &self.request_header_modifier {
+            let changes = [HeaderChange::SetInRequest, HeaderChange::OtherInRequest];
+            violations.nest("requestHeaderModifier", modifier.violations(changes));
+        }
+        if let Some(modifier) = &self.response_header_modifier {
+            violations.nest("responseHeaderModifier", modifier.violations([HeaderChange::InResponse; 2]));
+        }
         violations
     }
 }

@@ -1,8 +1,8 @@
 //! Filters of a route: header changes, redirects, rewrites and mirrors.
 
 use model::kinds::mesh_http_route::{
-    Filter, FilterType, HeaderKeyValue, HeaderModifier, PathRewrite, PathRewriteType, RequestMirror, RequestRedirect,
-    UrlRewrite,
+    Filter, FilterType, HeaderKeyValue, HeaderModifier, HttpBackendRef, PathRewrite, PathRewriteType, RequestMirror,
+    RequestRedirect, UrlRewrite,
 };
 
 use super::matches::Twin;
@@ -13,6 +13,7 @@ use crate::envoy::matcher::{RegexMatchAndSubstitute, RegexMatcher};
 use crate::envoy::route::redirect_action::{PathRewriteSpecifier, RedirectResponseCode, SchemeRewriteSpecifier};
 use crate::envoy::route::route::Action;
 use crate::envoy::route::route_action::{HostRewriteSpecifier, RequestMirrorPolicy};
+use crate::envoy::route::weighted_cluster::{ClusterWeight, cluster_weight};
 use crate::envoy::route::{RedirectAction, Route, RouteAction};
 use crate::envoy::types::{FractionalPercent, fractional_percent::DenominatorType};
 use crate::generators::envoy_builders::header_option;
@@ -82,6 +83,22 @@ impl<'a> RouteFilter<'a> {
                 }
             }
         }
+    }
+}
+
+/// A weighted cluster that has only the header changes of a backend.
+pub(super) fn backend_headers(backend: &HttpBackendRef) -> ClusterWeight {
+    let none = HeaderModifier::default();
+    let request = backend.request_header_modifier.as_ref().unwrap_or(&none);
+    let response = backend.response_header_modifier.as_ref().unwrap_or(&none);
+    ClusterWeight {
+        host_rewrite_specifier: host_of(request)
+            .map(|host| cluster_weight::HostRewriteSpecifier::HostRewriteLiteral(host.to_owned())),
+        request_headers_to_add: added(request).collect(),
+        request_headers_to_remove: request.remove.clone().unwrap_or_default(),
+        response_headers_to_add: added(response).collect(),
+        response_headers_to_remove: response.remove.clone().unwrap_or_default(),
+        ..Default::default()
     }
 }
 

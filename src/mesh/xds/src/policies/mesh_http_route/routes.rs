@@ -1,10 +1,10 @@
 //! Converts merged rules into the ordered routes of an outbound.
 
-use model::kinds::mesh_http_route::{HttpRouteRule, RouteMatch};
+use model::kinds::mesh_http_route::{HttpRouteRule, HttpRouteRuleConf, RouteMatch};
 
-use super::filters::{RouteFilter, share};
+use super::filters::{RouteFilter, backend_headers, share};
 use super::matches::{catch_all, compare, is_catch_all, matchers};
-use super::{HttpRules, RuleSource};
+use super::{HttpRules, RuleApi, RuleSource, attempts, cors};
 use crate::envoy::core::{DataSource, RuntimeFractionalPercent, data_source::Specifier};
 use crate::envoy::route::route::Action;
 use crate::envoy::route::route_action::{ClusterSpecifier, HostRewriteSpecifier};
@@ -14,6 +14,7 @@ use crate::envoy::{BoolValue, UInt32Value, seconds};
 use crate::generators::envoy_builders::prefix_match;
 use crate::generators::outbound::Split;
 use crate::policies::destinations::{Backend, Clusters, Destinations};
+use crate::protocol::Protocol;
 
 /// Name of the default route: the hash of its matches in Kuma's JSON. Policies and metrics refer to it.
 const CATCH_ALL: &str = "9Zuf5Tg79OuZcQITwBbQykxAk2u4fRKrwYn3//AL4Yo=";
@@ -27,10 +28,12 @@ const SERVICE_UNAVAILABLE: u32 = 503;
 
 /// One match of one rule, with its backends and filters.
 struct Entry<'a> {
-    name: &'a str,
+    source: &'a RuleSource,
+    conf: &'a HttpRouteRuleConf,
     matches: RouteMatch,
     filters: Vec<RouteFilter<'a>>,
-    splits: Vec<Split>,
+    /// Each backend with its header changes.
+    splits: Vec<(Split, ClusterWeight)>,
     /// Weight of backends that do not exist. Their share of requests is rejected.
     unresolved: u32,
 }
@@ -43,13 +46,16 @@ pub(super) fn routes(
     destinations: &dyn Destinations,
     clusters: &mut Clusters<'_>,
 ) -> Vec<Route> {
+    let default_source = RuleSource { route_name: CATCH_ALL.to_owned(), ..RuleSource::default() };
+    let default_conf = HttpRouteRuleConf::default();
     let mut entries: Vec<Entry<'_>> = Vec::new();
     for (rule, source) in rules.iter() {
         let (splits, unresolved) = splits(rule, source, own, destinations, clusters);
         let filters = filters(rule, source, own, destinations, clusters);
         for matches in &rule.matches {
             entries.push(Entry {
-                name: &source.route_name,
+                source,
+                conf: &rule.default,
                 matches: matches.clone(),
                 filters: filters.clone(),
                 splits: splits.clone(),
@@ -57,13 +63,17 @@ pub(super) fn routes(
             });
         }
     }
-    entries.sort_by(|a, b| compare(&a.matches, &b.matches));
+    // In Kuma, the match for all requests hides regular expressions. It must not hide those of a Gateway API route.
+    let has_gateway_route = rules.sources.iter().any(|source| source.written_as == RuleApi::HttpRoute);
+    let is_last = |entry: &Entry<'_>| has_gateway_route && compare(&entry.matches, &catch_all()).is_eq();
+    entries.sort_by(|a, b| is_last(a).cmp(&is_last(b)).then_with(|| compare(&a.matches, &b.matches)));
     if entries.is_empty() {
         entries.push(Entry {
-            name: CATCH_ALL,
+            source: &default_source,
+            conf: &default_conf,
             matches: catch_all(),
             filters: Vec::new(),
-            splits: vec![clusters.split(own)],
+            splits: vec![(clusters.split(own), ClusterWeight::default())],
             unresolved: 0,
         });
     }
@@ -83,20 +93,28 @@ fn splits(
     own: &Backend,
     destinations: &dyn Destinations,
     clusters: &mut Clusters<'_>,
-) -> (Vec<Split>, u32) {
+) -> (Vec<(Split, ClusterWeight)>, u32) {
     let refs = rule.default.backend_refs.as_deref().unwrap_or_default();
     if refs.is_empty() {
-        return (vec![clusters.split(own)], 0);
+        return (vec![(clusters.split(own), ClusterWeight::default())], 0);
     }
     let mut splits = Vec::new();
     let mut unresolved: u32 = 0;
-    for reference in refs.iter().filter(|reference| reference.weight > 0) {
-        match Backend::resolve(destinations, &source.namespace, &own.name, reference) {
-            Some(backend) if backend.port.protocol.is_http() => splits.push(clusters.split(&backend)),
-            Some(_) | None => unresolved = unresolved.saturating_add(reference.weight),
+    for reference in refs.iter().filter(|reference| reference.backend.weight > 0) {
+        match Backend::resolve(destinations, &source.namespace, &own.name, &reference.backend) {
+            Some(backend) if serves(&backend, own) => {
+                splits.push((clusters.split(&backend), backend_headers(reference)))
+            }
+            Some(_) | None => unresolved = unresolved.saturating_add(reference.backend.weight),
         }
     }
     (splits, unresolved)
+}
+
+/// Whether a backend can serve the requests for `called`. Proxies send HTTP/2, and a TCP port passes it on unchanged.
+fn serves(backend: &Backend, called: &Backend) -> bool {
+    let is_tcp = backend.port.protocol == Protocol::Tcp && !backend.port.is_external();
+    backend.port.protocol.is_http() || is_tcp && matches!(called.port.protocol, Protocol::Http2 | Protocol::Grpc)
 }
 
 fn filters<'a>(
@@ -110,7 +128,7 @@ fn filters<'a>(
     for filter in rule.default.filters.iter().flatten() {
         let filter = RouteFilter::resolve(filter, |mirror| {
             let backend = Backend::resolve(destinations, &source.namespace, &own.name, &mirror.backend_ref)
-                .filter(|backend| backend.weight > 0 && backend.port.protocol.is_http())?;
+                .filter(|backend| backend.weight > 0 && serves(backend, own))?;
             Some(clusters.cluster(&backend))
         });
         resolved.extend(filter);
@@ -123,7 +141,7 @@ impl Entry<'_> {
         let mut routes = Vec::new();
         for matcher in matchers(&self.matches) {
             let mut route = Route {
-                name: self.name.to_owned(),
+                name: self.source.route_name.clone(),
                 r#match: Some(matcher.message.clone()),
                 action: Some(self.action()),
                 ..Default::default()
@@ -131,8 +149,11 @@ impl Entry<'_> {
             for filter in &self.filters {
                 filter.apply(&mut route, matcher.twin);
             }
+            if let Some(conf) = &self.conf.cors {
+                cors::apply(conf, &mut route);
+            }
             if self.unresolved > 0 && !self.splits.is_empty() && !is_redirect(&route) {
-                routes.push(refused_share(&route, &matcher.message, self.unresolved, self.weight()));
+                routes.push(refused_share(&route, &matcher.message, self));
             }
             routes.push(route);
         }
@@ -140,38 +161,48 @@ impl Entry<'_> {
     }
 
     fn weight(&self) -> u32 {
-        self.splits.iter().fold(0, |sum, split| sum.saturating_add(split.weight))
+        self.splits.iter().fold(0, |sum, (split, _)| sum.saturating_add(split.weight))
+    }
+
+    /// The response for a backend that does not exist. A GRPCRoute must answer `UNAVAILABLE`, which Envoy makes of 503.
+    fn unresolved_action(&self) -> Action {
+        let is_grpc = self.source.written_as == RuleApi::GrpcRoute;
+        Action::DirectResponse(refusal(if is_grpc { SERVICE_UNAVAILABLE } else { SERVER_ERROR }))
     }
 
     fn action(&self) -> Action {
         let specifier = match self.splits.as_slice() {
             // If every backend has the weight 0, no backend accepts requests.
             [] if self.unresolved == 0 => return Action::DirectResponse(refusal(SERVICE_UNAVAILABLE)),
-            [] => return Action::DirectResponse(refusal(SERVER_ERROR)),
-            [one] => ClusterSpecifier::Cluster(one.cluster.clone()),
-            many => ClusterSpecifier::WeightedClusters(WeightedCluster {
-                clusters: many.iter().map(cluster_weight).collect(),
-                ..Default::default()
-            }),
+            [] => return self.unresolved_action(),
+            splits => cluster_specifier(splits.iter().map(cluster_weight).collect()),
         };
         // An external service expects its own host name, not the one in the mesh.
-        let external = self.splits.iter().any(|split| split.external);
-        Action::Route(RouteAction {
+        let external = self.splits.iter().any(|(split, _)| split.external);
+        let mut action = RouteAction {
             timeout: Some(seconds(0)),
             cluster_specifier: Some(specifier),
             host_rewrite_specifier: external
                 .then_some(HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true })),
             ..Default::default()
-        })
+        };
+        attempts::apply(self.conf, &mut action);
+        Action::Route(action)
     }
 }
 
-fn cluster_weight(split: &Split) -> ClusterWeight {
-    ClusterWeight {
-        name: split.cluster.clone(),
-        weight: Some(UInt32Value { value: split.weight }),
-        ..Default::default()
+/// The destination of a route with these clusters. Only a weighted cluster can change headers.
+pub(in crate::policies) fn cluster_specifier(clusters: Vec<ClusterWeight>) -> ClusterSpecifier {
+    let plain =
+        |one: &ClusterWeight| ClusterWeight { name: one.name.clone(), weight: one.weight, ..Default::default() };
+    match clusters.as_slice() {
+        [one] if *one == plain(one) => ClusterSpecifier::Cluster(one.name.clone()),
+        _ => ClusterSpecifier::WeightedClusters(WeightedCluster { clusters, ..Default::default() }),
     }
+}
+
+fn cluster_weight((split, headers): &(Split, ClusterWeight)) -> ClusterWeight {
+    ClusterWeight { name: split.cluster.clone(), weight: Some(UInt32Value { value: split.weight }), ..headers.clone() }
 }
 
 fn is_redirect(route: &Route) -> bool {
@@ -179,14 +210,14 @@ fn is_redirect(route: &Route) -> bool {
 }
 
 /// The route that rejects the share of requests for backends that do not exist.
-fn refused_share(route: &Route, matches: &EnvoyMatch, unresolved: u32, resolved: u32) -> Route {
+fn refused_share(route: &Route, matches: &EnvoyMatch, entry: &Entry<'_>) -> Route {
     let fraction = RuntimeFractionalPercent {
-        default_value: Some(share(unresolved, unresolved.saturating_add(resolved))),
+        default_value: Some(share(entry.unresolved, entry.unresolved.saturating_add(entry.weight()))),
         ..Default::default()
     };
     Route {
         r#match: Some(EnvoyMatch { runtime_fraction: Some(fraction), ..matches.clone() }),
-        action: Some(Action::DirectResponse(refusal(SERVER_ERROR))),
+        action: Some(entry.unresolved_action()),
         ..route.clone()
     }
 }

@@ -40,7 +40,7 @@ impl Destinations for Services {
             ("out", _) => ("443", Protocol::Http),
             _ => return None,
         };
-        Some(DestinationPort { kri: service(&kri.name, section), protocol, spiffe_ids: None })
+        Some(DestinationPort { kri: service(&kri.name, section), protocol, has_plaintext: false, spiffe_ids: None })
     }
 
     fn resolve(&self, _namespace: &str, _called: &Kri, backend: &BackendRef) -> Option<Kri> {
@@ -51,7 +51,7 @@ impl Destinations for Services {
 
 fn generated(rules: Value) -> ResourceSet {
     let conf: HttpRouteConf = serde_json::from_value(json!({ "rules": rules })).expect("rules");
-    let source = RuleSource { route_name: "r".to_owned(), namespace: String::new() };
+    let source = RuleSource { route_name: "r".to_owned(), ..RuleSource::default() };
     let sources = vec![source; conf.rules.len()];
     let rules = HttpRules { conf: Arc::new(conf), sources };
     let outbounds = [OutboundListener::new("241.0.0.1", 80, service("web", "80"))];

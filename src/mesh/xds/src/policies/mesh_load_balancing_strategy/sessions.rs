@@ -5,10 +5,12 @@
 use model::envoy::format::literal;
 
 use super::super::mesh_http_route::matches::{header, string};
+use super::super::mesh_http_route::routes::cluster_specifier;
 use crate::envoy::core::HeaderValueOption;
 use crate::envoy::matcher::{RegexMatcher, string_matcher::MatchPattern};
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
 use crate::envoy::route::route_action::{ClusterSpecifier, HashPolicy, hash_policy};
+use crate::envoy::route::weighted_cluster::ClusterWeight;
 use crate::envoy::route::{Route, route::Action};
 use crate::generators::envoy_builders::added_header;
 use crate::proxy_config::ContentHash;
@@ -22,8 +24,8 @@ pub(super) fn keep(mut route: Route) -> Vec<Route> {
     for backend in &mut weighted.clusters {
         // A short identifier of a backend that does not depend on the other backends.
         let pair = format!("{}-backend={:08x}", cookie.name, ContentHash::of(backend.name.as_bytes()).0 >> 32);
+        backends.push((backend.clone(), pair.clone()));
         backend.response_headers_to_add.push(set_cookie(&pair, &cookie));
-        backends.push((backend.name.clone(), pair));
     }
     let mut routes: Vec<_> =
         backends.into_iter().map(|(cluster, pair)| of_backend(route.clone(), cluster, &pair)).collect();
@@ -47,13 +49,13 @@ fn set_cookie(pair: &str, like: &hash_policy::Cookie) -> HeaderValueOption {
 }
 
 /// The route for requests with this cookie. It has only this backend.
-fn of_backend(mut route: Route, cluster: String, pair: &str) -> Route {
+fn of_backend(mut route: Route, cluster: ClusterWeight, pair: &str) -> Route {
     let regex = format!("(?:.*; ?)?{}(?:;.*)?", regex::escape(pair));
     let pattern = MatchPattern::SafeRegex(RegexMatcher { regex, ..Default::default() });
     let cookie = header("cookie", HeaderMatchSpecifier::StringMatch(string(pattern)));
     route.r#match.get_or_insert_default().headers.push(cookie);
     if let Some(Action::Route(action)) = &mut route.action {
-        action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster));
+        action.cluster_specifier = Some(cluster_specifier(vec![cluster]));
     }
     route
 }

@@ -1,0 +1,77 @@
+//! Edits and validates the untyped parts of a route. Its CRD may be newer than this code, so they can have any shape.
+
+use model::input::unknown_fields;
+use model::{DecodeError, Document, Labels, Violations, registry};
+use serde_json::{Map, Value, json};
+
+use super::backends::mesh_service_ref;
+
+/// A copy of an object without its empty fields; an empty object for other values.
+pub(super) fn object(value: &Value) -> Value {
+    without(value, &[])
+}
+
+/// The same without the fields `names`.
+pub(super) fn without(value: &Value, names: &[&str]) -> Value {
+    let mut fields = value.as_object().cloned().unwrap_or_default();
+    fields.retain(|name, field| {
+        !names.contains(&name.as_str()) && !field.is_null() && !field.as_array().is_some_and(Vec::is_empty)
+    });
+    fields.into()
+}
+
+/// The objects in a field that is a list.
+pub(super) fn objects_mut<'a>(value: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    value.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten().filter(|item| item.is_object())
+}
+
+/// Writes the name of a header in lower case, as a MeshHTTPRoute requires.
+pub(super) fn lower_name(header: &mut Value) {
+    if let Some(Value::String(name)) = header.get_mut("name") {
+        name.make_ascii_lowercase();
+    }
+}
+
+/// A violation for each of these fields of the object at `path`.
+pub(super) fn unsupported(path: &str, fields: &Map<String, Value>) -> Violations {
+    let mut violations = Violations::new();
+    for name in fields.keys() {
+        let remedy = match name.as_str() {
+            "sessionPersistence" => "use a MeshLoadBalancingStrategy with a hash policy instead",
+            _ => "remove it",
+        };
+        violations.add(format!("{path}.{name}"), format!("is not supported, {remedy}"));
+    }
+    violations
+}
+
+/// Validates a MeshHTTPRoute as if a user had written it. Envoy would refuse others.
+pub(super) fn validate_spec(spec: &Value) -> Violations {
+    let kind = registry::MESH_HTTP_ROUTE;
+    let mut document = json!({"spec": spec});
+    let mut violations = unknown_fields(kind, &document);
+    match kind.codec.admit(document["spec"].take()) {
+        Ok(spec) => {
+            violations.append((kind.codec.validate)(&Document {
+                mesh: "",
+                name: "",
+                labels: &Labels::new(),
+                spec: &spec,
+            }));
+        }
+        Err(DecodeError::Invalid(found)) => violations.append(found),
+        Err(DecodeError::Malformed(message)) => violations.add("", message),
+    }
+    violations
+}
+
+/// The same for one rule. The violations are relative to its field `part`.
+pub(super) fn validate(rule: &Value, part: &str) -> Violations {
+    let mut violations =
+        validate_spec(&json!({"to": [{"targetRef": mesh_service_ref("any", "any", None), "rules": [rule]}]}));
+    for violation in &mut violations.0 {
+        let field = violation.field.split_once(part).map_or("", |(_, field)| field);
+        violation.field = field.trim_start_matches('.').to_owned();
+    }
+    violations
+}
