@@ -54,7 +54,8 @@ install_packages() {
 
 install_tools() {
     local tools packages=(faketime strace iptables iproute2)
-    [ $mode != all ] || packages+=(containerd runc containernetworking-plugins)
+    [ $mode != all ] ||
+        packages+=(containerd runc containernetworking-plugins busybox-static curl nginx mariadb-server-core mariadb-client-core)
     tools=$(tests/tools.sh) || tools=$target/tools/bin
     PATH=$tools:$PATH
     command -v cargo-nextest >/dev/null || cargo install --locked --root "$target/tools" cargo-nextest@0.9.132 || return

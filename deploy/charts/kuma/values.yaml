@@ -32,6 +32,11 @@ controlPlane:
   zone: ""
   # Address of the global control plane: grpcs://HOST:PORT.
   kdsGlobalAddress: ""
+  # The Secret with the output of `kumactl generate join-token --zone`, and its key there.
+  # It replaces kdsGlobalAddress, zoneToken and tls.kdsZoneClient.
+  joinToken:
+    secretName: ""
+    key: token
   # The Secret with the token that authenticates this zone to the global control plane, and its key there.
   zoneToken:
     secretName: ""
@@ -246,17 +251,13 @@ meshZoneProxyDefaults:
     hpa: {enabled: false, minReplicas: 2, maxReplicas: 5, targetCPUUtilizationPercentage: 80}
     pdb: {enabled: true, maxUnavailable: 1}
 
-# The container beside the sidecar of a zone proxy. It does nothing.
-zoneProxyImage:
-  registry: registry.k8s.io
-  repository: pause
-  tag: "3.10"
+# The idle container beside the sidecar of a zone proxy. Empty: kumactl. If any of registry, repository and tag is set, the
+# others are those of registry.k8s.io/pause:3.10.
+zoneProxyImage: {}
 
-# Images of the Job that updates the CustomResourceDefinitions.
+# For that container, and for the Job that updates the CustomResourceDefinitions.
 kumactl:
   image: {repository: kumactl, tag: ""}
-kubectl:
-  image: {registry: registry.k8s.io, repository: kubectl, tag: v1.36.3}
 hooks:
   nodeSelector:
     kubernetes.io/os: linux
@@ -267,14 +268,14 @@ hooks:
 # Redirects traffic with a plugin on each node, so that Pods with sidecars need no rights for it.
 cni:
   enabled: false
-  # true: the plugin follows those of the cluster's network, in their file. false: Multus calls it.
+  # true, for most clusters: the plugin is added to the cluster's network. false, for OpenShift: Multus calls it.
   chained: false
-  # Where the nodes have the configurations of networks. Most have them in /etc/cni/net.d.
-  netDir: /etc/cni/multus/net.d
-  # Where the nodes have the programs of networks. Most have them in /opt/cni/bin.
-  binDir: /var/lib/cni/bin
-  # File with the configuration. Empty, and chained: the one that nodes use.
-  confName: kuma-cni.conf
+  # The CNI configuration directory of the nodes. Default: /etc/cni/net.d if chained, otherwise /etc/cni/multus/net.d.
+  netDir: ""
+  # Their CNI plugin directory. Default: /opt/cni/bin if chained, otherwise /var/lib/cni/bin.
+  binDir: ""
+  # The configuration file. Default: the one that the node uses if chained, otherwise kuma-cni.conf.
+  confName: ""
   logLevel: info
   namespace: kube-system
   nodeSelector:

@@ -9,6 +9,10 @@
 - name: {{ $name }}
   value: {{ $value | quote }}
 {{- end }}
+{{- if .Values.controlPlane.joinToken.secretName }}
+- name: KUMA_MULTIZONE_ZONE_JOIN_TOKEN
+  valueFrom: {secretKeyRef: {name: {{ .Values.controlPlane.joinToken.secretName }}, key: {{ .Values.controlPlane.joinToken.key }}}}
+{{- end }}
 {{- range .Values.controlPlane.secrets }}
 - name: {{ .Env }}
   valueFrom: {secretKeyRef: {name: {{ .Secret }}, key: {{ .Key }}}}

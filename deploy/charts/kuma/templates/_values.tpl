@@ -1,6 +1,11 @@
 {{/* Warnings about values without effect, as YAML comments. Shown in the notes, in the manifests, and by kumactl. */}}
 {{- define "kuma.warnings" -}}
 {{- include "kuma.values.check" (dict "table" (include "kuma.values.table" . | fromYaml) "section" "values" "path" "" "value" .Values) }}
+{{- with .Values.cni }}
+{{- if and .enabled (not .chained) (not .netDir) }}
+# Warning: with cni.chained=false only Multus calls the CNI plugin, as on OpenShift; on other clusters set cni.chained=true
+{{- end }}
+{{- end }}
 {{- if has .Values.global.image.registry (list "docker.io/kumahq" "kumahq") }}
 # Warning: global.image.registry names Kuma's images, not the images of this chart
 {{- end }}
@@ -44,12 +49,12 @@ sections:
     insertRedirectInsteadOfAppend]
   values: [nameOverride, global, namespaceAllowList, skipRBAC, restartOnSecretChange, noHelmHooks, installCrdsOnUpgrade,
     controlPlane, injector, dataPlane, transparentProxy, meshes, meshZoneProxyDefaults, zoneProxyImage, kumactl,
-    kubectl, hooks, cni, enabled]
+    hooks, cni, enabled]
   values.cni: [enabled, chained, netDir, binDir, confName, logLevel, namespace, nodeSelector, tolerations, affinity,
     podAnnotations, taintController, image, resources, podSecurityContext, containerSecurityContext]
   values.cni.image: [registry, repository, tag, imagePullPolicy]
   values.cni.taintController: [enabled]
-  values.controlPlane: [zoneToken, environment, mode, zone, kdsGlobalAddress, image, logLevel, logOutputPath, config, envVars,
+  values.controlPlane: [joinToken, zoneToken, environment, mode, zone, kdsGlobalAddress, image, logLevel, logOutputPath, config, envVars,
     envVarEntries, secrets, extraConfigMaps, extraSecrets, replicas, minReadySeconds, autoscaling, podDisruptionBudget,
     affinity, topologySpreadConstraints, nodeSelector, tolerations, priorityClassName, hostNetwork, dns, lifecycle,
     terminationGracePeriodSeconds, resources, podSecurityContext, containerSecurityContext, extraLabels,
@@ -77,6 +82,7 @@ sections:
   values.controlPlane.webhooks: [validator, ownerReference]
   values.controlPlane.webhooks.ownerReference: [additionalRules]
   values.controlPlane.webhooks.validator: [additionalRules]
+  values.controlPlane.joinToken: [secretName, key]
   values.controlPlane.zoneToken: [secretName, key]
   values.dataPlane: [image, initImage, sidecarContainer, initContainer, validationContainer]
   values.dataPlane.image: [registry, repository, tag]
@@ -86,8 +92,6 @@ sections:
   values.injector: [enabled, replicas, image, resources]
   values.injector.image: [registry, repository, tag, pullPolicy]
   values.installCrdsOnUpgrade: [enabled]
-  values.kubectl: [image]
-  values.kubectl.image: [registry, repository, tag]
   values.kumactl: [image]
   values.kumactl.image: [registry, repository, tag]
   values.meshZoneProxyDefaults: [ingress, egress]
@@ -129,6 +133,7 @@ successors:
   ingress: use meshes[].ingress
   egress: use meshes[].egress
   postgres: there is no Postgres store; use controlPlane.raft
+  kubectl: the chart needs no kubectl image
   plugins: all kinds are always enabled
   experimental: delta xDS and native sidecars need no setting, and eBPF was removed
   legacy: traffic is redirected as set in transparentProxy

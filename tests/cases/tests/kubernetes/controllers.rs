@@ -49,6 +49,8 @@ fn of_dataplane(mut object: Value) -> Value {
         labels[key] = value.clone();
     }
     labels.as_object_mut().expect("labels").retain(|key, _| !NOT_IN_TEST.contains(&key.as_str()));
+    // Kuma has no such label, because it ignores traffic policies.
+    labels.as_object_mut().expect("labels").remove(labels::topology::NODE_NAME);
     json!({"mesh": object["mesh"], "name": object["metadata"]["name"], "labels": labels, "spec": object["spec"]})
 }
 
@@ -70,13 +72,18 @@ fn dataplane_of(dir: &Path, case: &str) -> Result<DerivedObject, String> {
         }),
     };
     let facts = DataplaneFacts {
+        former_inbounds: &[],
         namespace: &ObjectMeta::default(),
         meshes: &BTreeSet::new(),
         services: &services,
         endpoint_slices: &[],
         node_labels: nodes.first().map(|node| &node.metadata.labels),
     };
-    let pod: PodView = read(&document(&dir.join(format!("{case}.pod.yaml")))).map_err(|error| error.to_string())?;
+    let mut pod: PodView = read(&document(&dir.join(format!("{case}.pod.yaml")))).map_err(|error| error.to_string())?;
+    // Kuma's cases leave out the condition that the kubelet derives from the containers.
+    if pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses).any(|status| !status.ready) {
+        pod.status.conditions.push(read(&json!({"type": "Ready", "status": "False"})).expect("a condition"));
+    }
     // Kuma's test gives all Services, whatever they select.
     let services: Vec<_> = services.iter().collect();
     dataplane_object(&pod, "default", &services, &facts, &settings).map_err(|error| error.to_string())
@@ -103,7 +110,10 @@ fn compare(derived: Derived, existing: &[Value], kind: &str, golden: Value) -> R
     let told = |object: &Value| {
         let mut metadata = object["metadata"].clone();
         metadata.as_object_mut().into_iter().for_each(|fields| _ = fields.remove("resourceVersion"));
-        json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]})
+        // Kuma lists no endpoints.
+        let mut status = object["status"].clone();
+        status.as_object_mut().into_iter().for_each(|fields| _ = fields.remove("endpoints"));
+        json!({"metadata": metadata, "spec": object["spec"], "status": status})
     };
     let golden: Vec<_> = golden["items"].as_array().into_iter().flatten().map(told).collect();
     same(objects.iter().map(told).collect(), golden.into())
@@ -144,6 +154,8 @@ fn services_are_mesh_services() {
         with_pods(&mut objects);
         let meshes = metadata(of_kind(&objects, "Mesh")).into_iter().map(|mesh| mesh.name).collect();
         let facts = MeshServiceFacts {
+            retained_in: None,
+            stored_endpoints: None,
             namespace: &metadata(of_kind(&objects, "Namespace")).remove(0),
             meshes: &meshes,
             endpoint_slices: &of_kind(&objects, "EndpointSlice"),
@@ -164,7 +176,7 @@ fn zone_ingresses_have_an_address() {
             endpoint_slices: &of_kind(&objects, "EndpointSlice"),
             nodes: &of_kind(&objects, "Node"),
         };
-        let derived = mesh_zone_address(&of_kind(&objects, "Service").remove(0), &facts);
+        let derived = mesh_zone_address(&of_kind(&objects, "Service").remove(0), &facts).unwrap_or(Derived::NONE);
         compare(derived, &objects, "MeshZoneAddress", document(&dir.join(format!("{case}.mza.yaml"))))
     });
 }

@@ -23,19 +23,44 @@ pub struct MeshZoneAddressFacts<'a> {
     pub nodes: &'a [NodeView],
 }
 
-/// The MeshZoneAddress of a Service: while it is that of a zone ingress, has an endpoint that takes traffic, and is
-/// reached from outside.
-pub fn mesh_zone_address(service: &ServiceView, facts: &MeshZoneAddressFacts<'_>) -> Derived {
+/// Why other zones cannot reach a zone ingress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnreachableIngress {
+    /// Its Service has no ready endpoint.
+    #[error("the zone ingress has no ready Pod, so calls from other zones fail: check its Deployment")]
+    NoReadyPod,
+    /// Its load balancer is pending.
+    #[error(
+        "the load balancer of the zone ingress has no address, so calls from other zones fail: in a cluster without load \
+         balancers, set meshZoneProxyDefaults.ingress.service.type=NodePort"
+    )]
+    NoLoadBalancer,
+}
+
+/// The MeshZoneAddress of a Service, if it is that of a zone ingress and is exposed outside the cluster.
+///
+/// # Errors
+/// When such a Service cannot be reached now. It must then have no MeshZoneAddress.
+pub fn mesh_zone_address(
+    service: &ServiceView,
+    facts: &MeshZoneAddressFacts<'_>,
+) -> Result<Derived, UnreachableIngress> {
+    if service.metadata.labels.get(ZONE_PROXY_TYPE).is_none_or(|value| value != "ingress") {
+        return Ok(Derived::NONE);
+    }
     let own = facts.endpoint_slices.iter().filter(|slice| slice.is_of(&service.metadata.name));
-    let has_endpoint = own.flat_map(|slice| &slice.endpoints).any(|endpoint| endpoint.conditions.ready == Some(true));
-    let is_ingress = service.metadata.labels.get(ZONE_PROXY_TYPE).is_some_and(|value| value == "ingress");
-    let Some(address) = public_address(service, facts.nodes).filter(|_| is_ingress && has_endpoint) else {
-        return Derived::NONE;
+    if !own.flat_map(|slice| &slice.endpoints).any(|endpoint| endpoint.conditions.ready == Some(true)) {
+        return Err(UnreachableIngress::NoReadyPod);
+    }
+    let address = match public_address(service, facts.nodes) {
+        Some(address) => address,
+        None if service.spec.service_type == "LoadBalancer" => return Err(UnreachableIngress::NoLoadBalancer),
+        None => return Ok(Derived::NONE),
     };
     let mesh = annotations::mesh_of(&service.metadata.labels, facts.namespace_labels);
     let mut labels = Labels::from([(labels::ZONE.to_owned(), facts.zone.to_owned())]);
     set_managed(&mut labels, mesh);
-    Derived::Exactly(vec![DerivedObject {
+    Ok(Derived::Exactly(vec![DerivedObject {
         kind: registry::MESH_ZONE_ADDRESS,
         name: service.metadata.name.clone(),
         namespace: service.metadata.namespace.clone(),
@@ -44,7 +69,7 @@ pub fn mesh_zone_address(service: &ServiceView, facts: &MeshZoneAddressFacts<'_>
         owner: Some(owner("Service", &service.metadata)),
         spec: json!(address),
         status: None,
-    }])
+    }]))
 }
 
 fn public_address(service: &ServiceView, nodes: &[NodeView]) -> Option<MeshZoneAddress> {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
 use join::JoinGrant;
-use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_ZONE, WORKLOAD, ZONE};
+use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_ZONE, WORKLOAD, ZONE};
 use model::registry::DATAPLANE;
 use model::{Document, Labels};
 use serde::{Deserialize, Serialize};
@@ -166,7 +166,10 @@ fn outbound(flag: &OutboundFlag) -> Value {
         None => ("MeshService", json!({DISPLAY_NAME: name, ORIGIN: ORIGIN_ZONE})),
         Some("any") => ("MeshMultiZoneService", json!({DISPLAY_NAME: name})),
         Some("external") => ("MeshExternalService", json!({DISPLAY_NAME: name})),
-        Some(zone) => ("MeshService", json!({DISPLAY_NAME: name, ZONE: zone})),
+        Some(zone) => match name.split_once('.') {
+            Some((name, namespace)) => ("MeshService", json!({DISPLAY_NAME: name, NAMESPACE: namespace, ZONE: zone})),
+            None => ("MeshService", json!({DISPLAY_NAME: name, ZONE: zone})),
+        },
     };
     json!({"port": flag.local_port, "backendRef": {"kind": kind, "labels": labels, "port": flag.port}})
 }

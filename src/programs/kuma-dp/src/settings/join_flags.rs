@@ -66,8 +66,8 @@ pub(crate) struct ProxyFlags {
     /// Where other zones reach this zone ingress, if it is behind NAT or a load balancer
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(crate) advertised_address: Option<AdvertisedAddress>,
-    /// Local port for calls to a service; repeatable. SERVICE is NAME in this zone, NAME@ZONE, NAME@any for a
-    /// MeshMultiZoneService, or NAME@external for a MeshExternalService
+    /// Local port for calls to a service; repeatable. SERVICE is NAME in this zone, NAME@ZONE, NAME.NAMESPACE@ZONE on
+    /// Kubernetes, NAME@any for a MeshMultiZoneService, or NAME@external for a MeshExternalService
     #[arg(long, value_name = "LOCAL_PORT=SERVICE:PORT", conflicts_with = "transparent_proxy")]
     pub(crate) outbound: Vec<OutboundFlag>,
     /// Redirect the TCP and DNS traffic of this machine to the proxy, except connections to its SSH server

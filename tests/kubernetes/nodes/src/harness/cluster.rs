@@ -69,7 +69,14 @@ impl Cluster {
 
     /// Waits until an object or a list is as wanted, and returns it.
     pub(crate) async fn until(&self, what: &str, path: &str, wanted: impl Fn(&Value) -> bool) -> Result<Value> {
-        until(what, async || self.get(path).await, wanted).await
+        let mut object = Value::Null;
+        let read = async || {
+            object = self.get(path).await?;
+            ensure!(wanted(&object), "{}", object.get("status").unwrap_or(&object));
+            Ok(())
+        };
+        until(what, read, |()| true).await?;
+        Ok(object)
     }
 
     /// `kumactl install control-plane FLAGS | kubectl apply`, and waits for the rollout.

@@ -1,0 +1,121 @@
+//! A cluster and a zone of machines in one mesh, set up with the commands of the manual.
+
+use anyhow::{Context, Result, ensure};
+use fleet::resources::{identity, resource};
+use fleet::{CallKind, Fleet, seconds, until};
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+
+use crate::harness::{Cluster, NODE_ADDRESS, Namespace, deployment, pod, run, service, with};
+
+/// The service on the machines, as Pods call it.
+const LEDGER: &str = "http://ledger.svc.vms.mesh.local:8080/";
+
+/// The outbound of the machine `teller` to the Service `web`.
+const WEB: u16 = 20001;
+
+/// Pods and machines call each other with mTLS and permissions, also during a rolling update.
+pub(super) async fn cluster_and_machines(cluster: &Cluster) -> Result<()> {
+    let (cluster, runtime) = (cluster.clone(), Handle::current());
+    // The functions of a fleet block, and panic when they fail.
+    tokio::task::spawn_blocking(move || {
+        let fleet = Fleet::new().context("machines need root and iptables")?;
+        connect_networks(&fleet, &runtime)?;
+        let global = fleet.control_plane("global", 1, "KUMA_MODE=global");
+        global.apply(&[sandbox::resources::mesh_with_trust(), identity("identity")]);
+        let token = global.sh(&format!("kumactl generate join-token --zone k8s --address {}", global.ip()));
+        let shop = runtime.block_on(join_cluster(&cluster, &token))?;
+        join_machines(&fleet, &shop.name);
+        call_both_ways(&fleet, &shop, &runtime)
+    })
+    .await?
+}
+
+/// Machines reach the node, but no address of a Pod or a Service.
+fn connect_networks(fleet: &Fleet, runtime: &Handle) -> Result<()> {
+    fleet.router().sh(&format!(
+        "ip link add cluster up type veth peer name machines netns {}; ip route add {NODE_ADDRESS} dev cluster",
+        std::process::id()
+    ));
+    for line in [
+        "ip link set machines up".to_owned(),
+        format!("ip route add 10.77.0.0/16 via {} dev machines onlink", fleet.router().ip()),
+        format!("iptables -t nat -A POSTROUTING -o machines -j SNAT --to-source {NODE_ADDRESS}"),
+    ] {
+        runtime.block_on(run(&line))?;
+    }
+    Ok(())
+}
+
+fn join_machines(fleet: &Fleet, namespace: &str) {
+    let (global, zone) = (fleet.machine("global"), fleet.machine("vms"));
+    zone.start("cp", &global.sh("kumactl generate join-token --zone vms"));
+    zone.wait_for_control_plane();
+    fleet.machine("ledger").serve("127.0.0.1:8081");
+    for (name, role, flags) in [
+        ("ingress", "--zone-ingress", ""),
+        ("ledger", "--workload ledger", "--service-port 8081 --protocol http"),
+        ("teller", "--workload teller", &format!("--outbound {WEB}=web.{namespace}@k8s:80")),
+    ] {
+        let join = zone.sh(&format!("kumactl generate join-token {role}"));
+        fleet.machine(name).start("dp", &format!("{join} {flags}"));
+    }
+}
+
+async fn join_cluster(cluster: &Cluster, token: &str) -> Result<Namespace> {
+    run("kubectl create namespace kuma-system").await?;
+    let secret =
+        ["--namespace=kuma-system", "create", "secret", "generic", "join-token", "--from-file=token=/dev/stdin"];
+    cluster.kubectl(&secret, token).await?;
+    let flags = [
+        "--zone=k8s",
+        "--set=controlPlane.joinToken.secretName=join-token",
+        "--set=meshes[0].name=default,meshes[0].ingress.enabled=true",
+        "--set=meshZoneProxyDefaults.ingress.service.type=NodePort",
+    ];
+    cluster.install(&flags).await?;
+    run("kubectl --namespace=kuma-system rollout status deployment/kuma-default-ingress --timeout=180s").await?;
+    let shop = Namespace::create(cluster, "shop", true).await?;
+    // Other zones send mTLS, so they must never be sent to this Pod.
+    let labels = json!({"app": "web", "kuma.io/sidecar-injection": "disabled"});
+    let without_sidecar = with(pod("legacy"), json!({"metadata": {"labels": labels}}));
+    shop.apply(&[deployment("web", 2), without_sidecar, service("web"), pod("client")]).await?;
+    shop.ready(&["client", "legacy"]).await?;
+    shop.rolled_out("deployment/web").await?;
+    Ok(shop)
+}
+
+fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<()> {
+    let (global, teller) = (fleet.machine("global"), fleet.machine("teller"));
+    let identity = || teller.run(&format!("curl -s --max-time 5 http://127.0.0.1:{WEB}/identity")).stdout;
+    runtime.block_on(shop.curl_until("client", LEDGER, "403"))?;
+    until("the machine is denied", || identity().contains("access denied"));
+    shop.cluster.say("without a permission, both directions are denied");
+
+    let of_machine = "spiffe://default.vms.mesh.local/workload/teller";
+    global.apply(&[permission([of_machine, &format!("spiffe://default.k8s.mesh.local/ns/{}/sa/default", shop.name)])]);
+    runtime.block_on(shop.curl_until("client", LEDGER, "200 ledger"))?;
+    until("the Pods see the machine's identity", || (0..20).all(|_| identity().ends_with(of_machine)));
+    shop.cluster.say("with a permission, a Pod and a machine call each other");
+
+    let (traffic, started) = (teller.traffic(CallKind::Post, WEB), std::time::Instant::now());
+    runtime.block_on(shop.kubectl(&["rollout", "restart", "deployment/web"]))?;
+    runtime.block_on(shop.rolled_out("deployment/web"))?;
+    let tally = traffic.assert_lossless("a rolling update", started, started.elapsed() + seconds(5));
+    ensure!(!tally.answered.contains_key("legacy"), "a Pod without a sidecar got calls of another zone");
+    shop.cluster.say(format!("rolling update: 0 of {} calls failed", tally.answered.values().sum::<usize>()));
+
+    runtime.block_on(shop.kubectl(&["delete", "pod", "legacy"]))?;
+    until("kumactl check passes", || global.run("kumactl check").code == 0);
+    runtime.block_on(run("kubectl --namespace=kuma-system scale deployment/kuma-default-ingress --replicas=0"))?;
+    until("kumactl check notices the lost ingress", || {
+        let check = global.run("kumactl check");
+        check.code == 1 && check.text.contains("zone ingress has no ready Pod")
+    });
+    Ok(())
+}
+
+fn permission(clients: [&str; 2]) -> Value {
+    let allow = clients.map(|id| json!({"spiffeID": {"type": "Exact", "value": id}}));
+    resource("MeshTrafficPermission", "allow", json!({"rules": [{"default": {"allow": allow}}]}))
+}
