@@ -147,6 +147,27 @@ impl Proxy {
         Self::run(sandbox, control_plane, agent, readiness_port)
     }
 
+    /// Starts an agent for the document of a Dataplane, without waiting.
+    ///
+    /// # Errors
+    /// When it cannot be started.
+    pub async fn launch_dataplane(
+        sandbox: &Sandbox,
+        control_plane: &ControlPlaneProcess,
+        resource: serde_json::Value,
+    ) -> Result<Self> {
+        let [mesh, name, workload] = [&resource["mesh"], &resource["name"], &resource["labels"]["kuma.io/workload"]]
+            .map(|text| text.as_str().unwrap_or_default().to_owned());
+        let [inbound_ports, outbound_ports] = ["inbound", "outbound"].map(|list| {
+            let items = resource["networking"][list].as_array().into_iter().flatten();
+            items.filter_map(|item| u16::try_from(item["port"].as_u64()?).ok()).collect::<Vec<_>>()
+        });
+        let token = control_plane.dataplane_token(&mesh, &name, &workload).await?;
+        let inbound_port = inbound_ports.first().copied().unwrap_or_default();
+        let agent = Agent { name, resource, token, inbound_port, outbound_ports, variables: Vec::new() };
+        Self::run(sandbox, control_plane, agent, free_port()?)
+    }
+
     /// Starts an agent that is configured like an injected sidecar, without waiting: a transparent proxy, 512 MiB of memory
     /// and the default drain time. No traffic is redirected to it.
     ///

@@ -1,6 +1,7 @@
 //! The command line, compatible with Kuma's.
 
 mod config;
+mod convert;
 mod generate;
 mod joining;
 mod raft;
@@ -14,6 +15,7 @@ use clap::{Args, Parser, Subcommand};
 use jiff::Timestamp;
 
 pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand};
+pub(crate) use convert::ConvertFlags;
 pub(crate) use generate::{GenerateCommand, OfflineFlags};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
@@ -72,6 +74,14 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: ConfigCommand,
     },
+    /// Use the control plane of a Kubernetes cluster through your kubeconfig (--context names a context in it)
+    Connect {
+        /// namespace of the control plane
+        #[arg(short, long, default_value = "kuma-system")]
+        namespace: String,
+    },
+    /// Convert resources or Helm values of Kuma 2.x
+    Convert(ConvertFlags),
     /// Delete Kuma resources
     Delete(DeleteFlags),
     /// Export Kuma resources
@@ -97,6 +107,9 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: UninstallCommand,
     },
+    /// Do nothing until SIGTERM: the main container of a zone proxy's Pod
+    #[command(hide = true)]
+    Pause,
     /// Manage the replicas of the control plane
     Raft {
         #[command(subcommand)]

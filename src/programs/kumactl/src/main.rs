@@ -24,6 +24,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use clap::{CommandFactory, Parser};
 use jiff::Timestamp;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::{BackupCommand, Cli, Command, GlobalFlags};
 use crate::client::Client;
@@ -66,7 +67,12 @@ async fn execute(cli: Cli) -> Result<()> {
             clap_complete::generate(*shell, &mut Cli::command(), "kumactl", &mut std::io::stdout());
             return Ok(());
         }
-        Command::Install { command } => return install::install(command, &global.config_file),
+        Command::Convert(flags) => return commands::convert::run(flags).await,
+        Command::Install { command } => return install::install(command, &global.config_file).await,
+        Command::Pause => {
+            signal(SignalKind::terminate())?.recv().await;
+            return Ok(());
+        }
         Command::Uninstall { command } => return install::uninstall(command),
         _ => {}
     }
@@ -74,8 +80,13 @@ async fn execute(cli: Cli) -> Result<()> {
     let now = global.now.unwrap_or_else(Timestamp::now);
     let client = || connect(&file, &global);
     match command {
-        Command::Completion { .. } | Command::Install { .. } | Command::Uninstall { .. } => Ok(()),
+        Command::Completion { .. }
+        | Command::Convert(_)
+        | Command::Pause
+        | Command::Install { .. }
+        | Command::Uninstall { .. } => Ok(()),
         Command::Config { command } => config::commands::run(command, file, global.api_timeout).await,
+        Command::Connect { namespace } => config::connect::run(&namespace, file, &global).await,
         Command::Version { detailed } => {
             version::print(client(), detailed).await;
             Ok(())

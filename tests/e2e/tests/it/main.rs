@@ -3,6 +3,7 @@
 mod application;
 mod bad_input;
 mod collector;
+mod convert;
 mod credentials;
 mod group_settings;
 mod grpc_health;

@@ -13,6 +13,7 @@ const LEVELS: &[(&str, &str, u8)] = &[
     ("server", "src/network/server", 0),
     ("store", "src/mesh/store", 1),
     ("policy", "src/mesh/policy", 1),
+    ("kuma-2", "src/mesh/kuma-2", 1),
     ("identity", "src/mesh/identity", 1),
     ("logging", "src/process/logging", 1),
     ("settings", "src/process/settings", 1),
@@ -40,6 +41,7 @@ const LEVELS: &[(&str, &str, u8)] = &[
 const ABSENT: &[(&str, &[&str])] = &[
     ("model", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("policy", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
+    ("kuma-2", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store", "xxhash-rust"]),
     ("store", &["openraft", "sled", "axum", "envoy-types"]),
     ("kubernetes-client", &["model", "store", "axum"]),

@@ -125,7 +125,8 @@ impl Search<'_> {
         if !self.found.is_full() {
             let is_wrong_case = known.iter().any(|known| known.eq_ignore_ascii_case(name));
             let successor = kuma_2::FIELDS.of(&format!("{}.{}", self.kind, table_path(path)));
-            self.found.add(path, message(name, successor.filter(|_| !is_wrong_case), known));
+            let successor = successor.filter(|_| !is_wrong_case).map(kuma_2::with_command);
+            self.found.add(path, message(name, successor.as_deref(), known));
         }
     }
 }

@@ -76,5 +76,10 @@ pub fn kind_successor(name: &str) -> Option<&'static str> {
 
 /// The [`hint`] for an unknown kind.
 pub fn kind_hint(name: &str) -> String {
-    hint(name, kind_successor(name), registry::KINDS.iter().map(|kind| kind.name))
+    hint(name, kind_successor(name).map(with_command).as_deref(), registry::KINDS.iter().map(|kind| kind.name))
+}
+
+/// The advice about a resource, followed by the command that converts resources.
+pub(super) fn with_command(advice: &str) -> String {
+    format!("{advice}; see kumactl convert")
 }

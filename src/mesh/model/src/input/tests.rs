@@ -50,7 +50,7 @@ fn input_for_kuma_2_names_its_successor() {
     ] {
         assert!(found(text).contains(successor), "{text}: {}", found(text));
     }
-    assert_eq!(kind_hint("traffic-logs"), " (removed in Kuma 3.0: use MeshAccessLog)");
+    assert_eq!(kind_hint("traffic-logs"), " (removed in Kuma 3.0: use MeshAccessLog; see kumactl convert)");
     assert_eq!(kind_hint("MeshHttpRoute"), " (did you mean \"MeshHTTPRoute\"?)");
 }
 

@@ -1,5 +1,7 @@
 //! The manifests of a control plane, in an order in which they can be applied.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail};
 use gotmpl::TemplateError;
 use model::crd;
@@ -58,18 +60,30 @@ pub(super) fn warnings(values: &Value) -> Result<Vec<String>> {
     Ok(text.lines().filter_map(|line| line.strip_prefix("# ")).map(str::to_owned).collect())
 }
 
+/// The warnings and the error that the chart has for the values of a user.
+pub(crate) fn objections(given: &Value) -> Result<Vec<String>> {
+    let values = super::values::read(&[], given, &[])?;
+    let warnings = warnings(&values)?.into_iter().map(|line| line.trim_start_matches("Warning: ").to_owned());
+    Ok(warnings.chain(render("kuma-system", &values).err().map(|error| format!("{error:#}"))).collect())
+}
+
 /// `install crds`.
-pub(crate) fn print_crds(flags: &CrdFlags) -> Result<()> {
-    let text = model::yaml::to_string_multiple(&crd::definitions());
-    match &flags.output_file {
-        Some(file) => private_files::create(file, 0o644)
-            .and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()))
-            .with_context(|| format!("could not write {}", file.display())),
-        None => {
-            print!("{text}");
-            Ok(())
-        }
+pub(crate) async fn install_crds(flags: &CrdFlags) -> Result<()> {
+    /// How long a request is repeated before the command fails. Helm waits as long for its hooks.
+    const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
+    if !flags.apply {
+        print!("{}", model::yaml::to_string_multiple(&crd::definitions()));
+        return Ok(());
     }
+    let api = kubernetes_client::connect(None).await?.retrying(RETRY_TIMEOUT);
+    for definition in crd::definitions() {
+        let name = definition["metadata"]["name"].as_str().unwrap_or_default();
+        let path = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}");
+        // With kubectl's name, a later `kubectl apply --server-side` has no conflicts.
+        api.apply(&path, "kubectl", &definition).await.with_context(|| format!("could not apply {name}"))?;
+        println!("applied {name}");
+    }
+    Ok(())
 }
 
 /// The objects of the chart and their namespace, without definitions.

@@ -10,4 +10,4 @@ mod tests;
 mod values;
 
 pub(crate) use flags::{ControlPlaneFlags, CrdFlags};
-pub(crate) use manifests::{print_control_plane, print_crds};
+pub(crate) use manifests::{install_crds, objections, print_control_plane};

@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 pub(crate) mod backup;
 pub(crate) mod check;
+pub(crate) mod convert;
 pub(crate) mod delete;
 pub(crate) mod export;
 pub(crate) mod generate;

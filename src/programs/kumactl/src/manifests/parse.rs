@@ -24,10 +24,7 @@ pub(crate) struct Manifest {
 
 /// Parses all documents, and prints all errors to standard error.
 pub(crate) fn parse_all(text: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Manifest>> {
-    let parsed = split(text).into_iter().flat_map(|text| match items(text, variables) {
-        Ok(items) => items.into_iter().map(parse).collect(),
-        Err(reason) => vec![Err(reason)],
-    });
+    let parsed = documents(text, variables).into_iter().map(|document| parse(document?));
     let (mut manifests, mut failed) = (Vec::new(), false);
     for (i, outcome) in parsed.enumerate() {
         match outcome {
@@ -45,6 +42,15 @@ pub(crate) fn parse_all(text: &str, variables: &BTreeMap<String, String>) -> Res
         bail!("no resource(s) passed to apply");
     }
     Ok(manifests)
+}
+
+/// The documents of a text, with lists replaced by their items; for each malformed one, the reason.
+pub(crate) fn documents(text: &str, variables: &BTreeMap<String, String>) -> Vec<Result<Value, String>> {
+    let of_part = |text| match items(text, variables) {
+        Ok(items) => items.into_iter().map(Ok).collect(),
+        Err(reason) => vec![Err(reason)],
+    };
+    split(text).into_iter().flat_map(of_part).collect()
 }
 
 /// Splits at lines that start with `---`. The rest of such a line belongs to the next document.

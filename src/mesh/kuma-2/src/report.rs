@@ -1,0 +1,57 @@
+//! The result of a conversion.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use model::Violation;
+use serde_json::Value;
+
+/// Converted documents, and all that the user must know about them.
+#[derive(Debug, Default)]
+pub struct Conversion {
+    /// Valid documents, in the order in which to apply them. Incomplete if there are refusals.
+    pub documents: Vec<Value>,
+    /// What was not converted.
+    pub refusals: Vec<ConversionNotice>,
+    /// What was converted, but behaves differently or needs another step.
+    pub warnings: Vec<ConversionNotice>,
+    /// Meshes that are left out of `documents`, with the refused resources that restrict access in them.
+    pub withheld: BTreeMap<String, BTreeSet<String>>,
+    /// How many documents of each kind need no conversion: generated resources, and objects that are not Kuma's.
+    pub skipped: BTreeMap<String, usize>,
+}
+
+/// A refusal or a warning.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConversionNotice {
+    /// The kind and the name, such as `TrafficRoute default/canary`.
+    pub resource: String,
+    /// The path of the field; empty for the whole resource.
+    pub field: String,
+    /// The reason and the advice.
+    pub message: String,
+}
+
+impl ConversionNotice {
+    pub(crate) fn new(resource: impl fmt::Display, Violation { field, message }: Violation) -> Self {
+        Self { resource: resource.to_string(), field, message }
+    }
+}
+
+impl fmt::Display for ConversionNotice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.field.is_empty() { "" } else { ": " };
+        write!(f, "{}: {}{separator}{}", self.resource, self.field, self.message)
+    }
+}
+
+/// A converted part, or the reason for its refusal.
+pub(crate) type Result<T> = std::result::Result<T, Violation>;
+
+pub(crate) fn violation(field: &str, message: impl fmt::Display) -> Violation {
+    Violation { field: field.to_owned(), message: message.to_string() }
+}
+
+pub(crate) fn refuse<T>(field: &str, message: impl fmt::Display) -> Result<T> {
+    Err(violation(field, message))
+}

@@ -1,0 +1,31 @@
+//! Runs conversions, and checks what must hold for all of them.
+
+use kuma_2::{Conversion, convert_resources};
+use serde_json::Value;
+
+pub(crate) const MESH: &str =
+    "{type: Mesh, name: default, mtls: {enabledBackend: main, backends: [{name: main, type: builtin}]}}";
+
+pub(crate) fn yaml(text: &str) -> Vec<Value> {
+    model::yaml::read_all(text).expect("YAML")
+}
+
+/// Dataplanes of the HTTP services shop, cart and ledger.
+pub(crate) fn dataplanes() -> Vec<Value> {
+    let dataplane = |name| {
+        yaml(&format!(
+            "{{type: Dataplane, name: {name}-1, networking: {{address: 192.0.2.1,
+              inbound: [{{port: 8000, servicePort: 80, tags: {{kuma.io/service: {name}, kuma.io/protocol: http}}}}]}}}}"
+        ))
+    };
+    ["shop", "cart", "ledger"].map(dataplane).concat()
+}
+
+/// Converts, and checks that the result is valid and that a second conversion does not change it.
+pub(crate) fn convert(documents: &[Value]) -> Conversion {
+    let first = convert_resources(documents, "kuma-system");
+    let second = convert_resources(&first.documents, "kuma-system");
+    assert_eq!(second.refusals, []);
+    assert_eq!(second.documents, first.documents);
+    first
+}

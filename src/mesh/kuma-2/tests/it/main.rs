@@ -1,0 +1,7 @@
+//! Tests of the conversion from Kuma 2.x.
+
+mod access;
+mod fixtures;
+mod published;
+mod refusals;
+mod resources;
