@@ -77,13 +77,7 @@ impl Addresses {
 
     pub(crate) fn take_service(&mut self, old: Option<&ServiceView>, new: Option<&ServiceView>) {
         let Some(ServiceView { metadata, .. }) = new.or(old) else { return };
-        let [old, new] = [old, new].map(|service| {
-            service
-                .map(|service| &*service.spec.cluster_ip)
-                .into_iter()
-                .filter(|ip| !["", "None"].contains(ip))
-                .collect()
-        });
+        let [old, new] = [old, new].map(|service| service.into_iter().flat_map(|it| it.spec.addresses()).collect());
         self.replace(&Work::service(&metadata.namespace, &metadata.name), &old, &new);
     }
 

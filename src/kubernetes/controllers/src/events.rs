@@ -1,8 +1,34 @@
 //! Events: what users see of the controllers in `kubectl describe`.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kubernetes_convert::controllers::ServiceWarning;
 use kubernetes_convert::objects::ObjectMeta;
 use model::Timestamp;
 use serde_json::{Value, json};
+
+use crate::work::Work;
+
+/// The warnings that Services have events for.
+#[derive(Default)]
+pub(crate) struct SentWarnings(BTreeMap<Work, Vec<ServiceWarning>>);
+
+impl SentWarnings {
+    /// How often events are repeated while their cause lasts. Kubernetes deletes them after an hour.
+    pub(crate) const INTERVAL: Duration = Duration::from_secs(30 * 60);
+
+    /// Remembers the `current` warnings of a Service, and leaves only the new ones.
+    pub(crate) fn keep_new(&mut self, work: &Work, current: &mut Vec<ServiceWarning>) {
+        let sent = if current.is_empty() { self.0.remove(work) } else { self.0.insert(work.clone(), current.clone()) };
+        current.retain(|warning| sent.iter().flatten().all(|sent| sent != warning));
+    }
+
+    /// Forgets all, and returns the work that sends them again.
+    pub(crate) fn expire(&mut self) -> impl Iterator<Item = Work> {
+        std::mem::take(&mut self.0).into_keys()
+    }
+}
 
 /// A message about an object of a user.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,8 +54,21 @@ impl Report {
             is_warning: true,
             reason: "IgnoredKumaAnnotation",
             action: "Ignore",
-            // The API server refuses longer notes.
-            note: format!("{:.1024}", warnings.join("; ")),
+            note: warnings.join("; "),
+            reporter: "k8s.kuma.io/dataplane-generator",
+        })
+    }
+
+    /// The probes and hooks of a Pod that the injector has warned about.
+    pub(crate) fn unsupported_probes(pod: &ObjectMeta) -> Option<Self> {
+        let note = pod.annotations.get(kubernetes_convert::annotations::PROBE_WARNINGS)?;
+        Some(Self {
+            kind: "Pod",
+            object: pod.clone(),
+            is_warning: true,
+            reason: "ProbeNotProxied",
+            action: "Inject",
+            note: format!("{note:.1024}"),
             reporter: "k8s.kuma.io/dataplane-generator",
         })
     }
@@ -46,7 +85,8 @@ impl Report {
             "type": if self.is_warning { "Warning" } else { "Normal" },
             "reason": self.reason,
             "action": self.action,
-            "note": self.note,
+            // The API server refuses longer notes.
+            "note": &self.note[..self.note.floor_char_boundary(1024)],
             "regarding": {"apiVersion": "v1", "kind": self.kind, "name": name, "namespace": namespace, "uid": uid},
             "reportingController": self.reporter,
             "reportingInstance": instance,

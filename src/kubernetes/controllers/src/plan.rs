@@ -1,18 +1,23 @@
 //! What has to be written for a piece of work: a function of the objects and of the stored resources.
 
+pub(crate) mod service_warnings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kubernetes_convert::controllers::{
     DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshServices, MeshZoneAddressFacts,
-    WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address, missing_annotations, workload,
+    ServiceWarning, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address,
+    missing_annotations, workload,
 };
 use kubernetes_convert::objects::ObjectMeta;
 use model::kinds::dataplane::Dataplane;
-use model::kinds::mesh_service::MeshServiceStatus;
+use model::kinds::mesh_service::{MeshServiceStatus, ServiceEndpoints};
 use model::labels::{MANAGED_BY, SERVICE_ACCOUNT, SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
-use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
+use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_TLS, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Key, Kind, Resource};
+use policy::PolicySet;
+use policy::selection::plaintext::forbidding_policy;
 use store::State;
 
 use crate::actions::Action;
@@ -59,6 +64,8 @@ pub(crate) struct Plan {
     pub(crate) further: MeshServices,
     /// Why nothing can be done now.
     pub(crate) fault: Option<Report>,
+    /// What sidecars do differently than the Service says.
+    pub(crate) warnings: Vec<ServiceWarning>,
     /// Why a resource that follows from the object cannot be stored.
     pub(crate) invalid: Option<String>,
     /// The object that the work is about, for messages.
@@ -77,7 +84,10 @@ impl Plan {
 
     /// Whether there is nothing to do, but for telling a fault.
     pub(crate) fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.actions.is_empty() && self.further.names().next().is_none()
+        self.changes.is_empty()
+            && self.warnings.is_empty()
+            && self.actions.is_empty()
+            && self.further.names().next().is_none()
     }
 }
 
@@ -132,6 +142,7 @@ impl Planner<'_> {
             Plan { changes, ..Plan::default() }
         };
         (part.fault, part.actions) = (plan.fault.take(), std::mem::take(&mut plan.actions));
+        part.warnings = std::mem::take(&mut plan.warnings);
         part.source = if plan.is_empty() { plan.source.take() } else { plan.source.clone() };
         part.report_invalid();
         part
@@ -198,7 +209,9 @@ impl Planner<'_> {
             return plan;
         }
         let node = self.view.nodes.iter().find(|node| node.metadata.name == pod.spec.node_name);
+        let former = stored.first().filter(|_| !is_outdated).and_then(|own| own.spec::<Dataplane>());
         let facts = DataplaneFacts {
+            former_inbounds: former.map_or(&[], Dataplane::inbounds),
             namespace: metadata,
             meshes: &self.meshes(),
             services: &space.services,
@@ -254,12 +267,19 @@ impl Planner<'_> {
             return plan;
         };
         let facts = MeshServiceFacts {
+            retained_in: self.retained_in(namespace, name, &services),
+            stored_endpoints: services
+                .iter()
+                .find(|it| short_name(&it.key) == name)
+                .and_then(|it| ServiceEndpoints::of(it)),
             namespace: metadata,
             meshes: &self.meshes(),
             endpoint_slices: &space.slices,
             pods: &space.pods,
         };
-        let mut plan = self.mesh_services(mesh_services(service, &facts), &services);
+        let wanted = mesh_services(service, &facts);
+        let warnings = self.service_warnings(space, service, &wanted, &services);
+        let mut plan = Plan { warnings, ..self.mesh_services(wanted, &services) };
         let facts = MeshZoneAddressFacts {
             zone: self.zone,
             namespace_labels: &metadata.labels,
@@ -268,8 +288,11 @@ impl Planner<'_> {
         };
         // Other zones send all their requests there, so only the operator says where.
         let is_system = metadata.name == self.settings.system_namespace;
-        let address = if is_system { mesh_zone_address(service, &facts) } else { Derived::NONE };
-        if let Derived::Exactly(wanted) = address {
+        let address = if is_system { mesh_zone_address(service, &facts) } else { Ok(Derived::NONE) };
+        if let Err(error) = address {
+            plan.invalid = Some(format!("Failed to generate MeshZoneAddress {name}: {error}"));
+        }
+        if let Derived::Exactly(wanted) = address.unwrap_or(Derived::NONE) {
             plan.changes.extend(self.exactly(wanted, &addresses).changes);
         }
         let keys = missing_annotations(service, &metadata.labels);
@@ -279,6 +302,14 @@ impl Planner<'_> {
             vec![Action::Annotate { namespace: namespace.to_owned(), name: name.to_owned(), keys }]
         };
         Plan { source: Some(("Service", service.metadata.clone())), actions, ..plan }
+    }
+
+    /// The mesh in which a Service that leaves keeps its MeshService: callers would close their connections with its listeners.
+    /// Where plaintext is forbidden, it would only block calls.
+    fn retained_in<'r>(&self, namespace: &str, name: &str, stored: &[&'r Arc<Resource>]) -> Option<&'r str> {
+        let mesh = &*stored.iter().find(|it| short_name(&it.key) == name)?.key.mesh;
+        let policies = PolicySet::new(MESH_TLS, self.state.in_mesh(MESH_TLS, mesh));
+        forbidding_policy(&policies, self.zone, namespace).is_none().then_some(mesh)
     }
 
     fn workload(&self, namespace: &str, name: &str) -> Plan {

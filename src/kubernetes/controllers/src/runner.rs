@@ -12,8 +12,9 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use kubernetes_client::{Backoff, Collection, KubernetesApi, WatchEvent, Watcher};
 use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_store::KubernetesStore;
-use model::labels::WORKLOAD as WORKLOAD_LABEL;
-use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_ZONE_ADDRESS, WORKLOAD};
+use model::kinds::mesh_service::ServiceEndpoints;
+use model::labels::{IS_HEADLESS_SERVICE, WORKLOAD as WORKLOAD_LABEL};
+use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_TLS, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Change as StoredChange, Kind, Resource};
 use server::limits::{FairQueue, Priority};
 use store::{Event, KindFilter, Store};
@@ -22,7 +23,9 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::actions::Sidecars;
+use crate::events::SentWarnings;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
+use crate::plan::service_warnings::uses_mtls;
 use crate::plan::{Plan, Planner, is_generated};
 use crate::task::{Outcome, TaskContext};
 use crate::view::ClusterView;
@@ -68,11 +71,11 @@ pub async fn run(
 ) {
     let lead = |_| {
         let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-        let (work, queue, running, unfinished, later, faults) = Default::default();
+        let (work, queue, running, unfinished, later, faults, warnings) = Default::default();
         let context =
             TaskContext { api: api.clone(), sidecars: Arc::clone(&sidecars), instance: settings.instance.clone() };
         let (store, settings) = (&store, &settings);
-        Runner { context, store, settings, view, work, queue, running, unfinished, later, faults }.run()
+        Runner { context, store, settings, view, work, queue, running, unfinished, later, faults, warnings }.run()
     };
     let routes = |now| gateway_api::run(&api, &store, &settings, now);
     let definitions = |_| network_definitions::run(&api, settings.has_cni_plugin);
@@ -102,6 +105,7 @@ struct Runner<'a> {
     later: BTreeMap<Work, (Instant, Backoff)>,
     /// What users were told of work that cannot be done.
     faults: BTreeMap<Work, String>,
+    warnings: SentWarnings,
 }
 
 /// The work for which a task runs.
@@ -143,12 +147,13 @@ impl Runner<'_> {
         let (sender, mut news) = mpsc::channel(NEWS_MAX);
         let watches = watches(self.context.api.clone(), sender);
         tokio::pin!(watches);
-        let kinds = GENERATED.into_iter().chain([MESH]).collect();
+        let kinds = GENERATED.into_iter().chain([MESH, MESH_TLS]).collect();
         let mut stored = self.store.watch(None, KindFilter::Only(kinds));
         let mut tasks = FuturesUnordered::new();
         // Nothing is decided before everything is known: what is not there yet would be deleted.
         let mut known = HashSet::new();
         let mut changes = Vec::new();
+        let mut events_expire = tokio::time::interval(SentWarnings::INTERVAL);
         loop {
             let due = self.later.values().map(|(at, _)| *at).min();
             let concurrency = self.settings.concurrency;
@@ -167,6 +172,7 @@ impl Runner<'_> {
                     None => return,
                 },
                 Some((work, outcome)) = tasks.next(), if !tasks.is_empty() => self.finish(work, outcome),
+                _ = events_expire.tick() => self.work.extend(self.warnings.expire()),
                 () = until(due), if due.is_some() => self.repeat(),
                 () = tokio::task::yield_now(), if has_next => {}
             }
@@ -226,6 +232,7 @@ impl Runner<'_> {
             return Some((part, progress));
         }
         let mut plan = planner.plan(work);
+        self.warnings.keep_new(work, &mut plan.warnings);
         let note = plan.fault.as_ref().map(|fault| fault.note.clone());
         // Users are told once, until it changes.
         let is_told = self.faults.get(work) == note.as_ref();
@@ -306,6 +313,19 @@ impl Runner<'_> {
             }
             return;
         }
+        // Both decide whether clients outside the mesh are refused.
+        if change.key.kind == MESH_TLS {
+            // It also decides whether a Service without sidecars keeps its MeshService.
+            let state = self.store.snapshot();
+            let services = state.in_mesh(MESH_SERVICE, &change.key.mesh).filter(|it| is_generated(it));
+            let unmeshed = services.filter(|it| ServiceEndpoints::dataplanes_of(it).is_empty());
+            self.work.extend(unmeshed.filter_map(|it| source_of(it)));
+            return self.work.extend(self.view.exposed_services());
+        }
+        if !before.is_some_and(uses_mtls) {
+            let has_cluster_ip = |it: &Resource| it.is_local() && it.label(IS_HEADLESS_SERVICE) == Some("false");
+            self.work.extend(after.filter(|it| uses_mtls(it) && has_cluster_ip(it)).and_then(source_of));
+        }
         // A resource can arrive after its Pod or Service has ended.
         self.work.extend(self.view.addresses.take_stored(before, after));
         let Some((_, namespace)) = change.key.name.rsplit_once('.') else { return };
@@ -315,6 +335,14 @@ impl Runner<'_> {
             let (old, new) = (before.and_then(name_of), after.and_then(name_of));
             if old != new || before.map(|r| &r.key.mesh) != after.map(|r| &r.key.mesh) {
                 self.work.extend([old, new].iter().flatten().map(|name| workload(name)));
+            }
+        }
+        // Plans build on the stored inbounds and endpoints, and the last one may have seen an older version.
+        if let Some(after) = after.filter(|it| is_generated(it) && it.label(IS_HEADLESS_SERVICE) != Some("true")) {
+            let is_new_dataplane =
+                after.key.kind == DATAPLANE && before.is_some_and(|before| before.spec != after.spec);
+            if is_new_dataplane || before.and_then(ServiceEndpoints::of) != ServiceEndpoints::of(after) {
+                self.work.extend(source_of(after));
             }
         }
         // Somebody deleted what may still be needed.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubernetes_client::KubernetesApi;
+use kubernetes_convert::controllers::ServiceWarning;
 use model::Kind;
 use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};
 use serde_json::Value;
@@ -73,19 +74,28 @@ impl TaskContext {
                 outcome = Outcome::Failed(fault.retry_after());
             }
         }
+        if let Some((kind, object)) = &plan.source {
+            for ServiceWarning { reason, note } in plan.warnings {
+                let (object, reporter) = (object.clone(), reporter(MESH_SERVICE));
+                self.report(&Report { kind, object, is_warning: true, reason, action: "Convert", note, reporter })
+                    .await;
+            }
+        }
         if let (Some(("Pod", pod)), Outcome::Done) = (&plan.source, &outcome)
             && plan.changes.iter().any(|change| matches!(change, Change::Create(_)))
-            && let Some(warning) = Report::ignored_annotations(pod)
         {
-            self.report(&warning).await;
+            for warning in Report::ignored_annotations(pod).into_iter().chain(Report::unsupported_probes(pod)) {
+                self.report(&warning).await;
+            }
         }
         outcome
     }
 
-    /// Tells the user. Nobody waits for it, so it is not repeated.
+    /// Tells the user. A warning is repeated for some seconds, which delay the next change of its object.
     async fn report(&self, report: &Report) {
         let (directory, event) = report.event(&self.instance);
-        if let Err(error) = self.api.create::<Value>(&directory, &event).await {
+        let api = self.api.retrying(Duration::from_secs(if report.is_warning { 10 } else { 0 }));
+        if let Err(error) = api.create::<Value>(&directory, &event).await {
             tracing::debug!(%error, reason = report.reason, "could not create an event");
         }
     }

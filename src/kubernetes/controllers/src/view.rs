@@ -44,6 +44,8 @@ pub(crate) struct ClusterView {
     ignored_selector_labels: Vec<String>,
     /// Without them, nodes have no taint.
     pub(crate) cni_pods: Option<CniPods>,
+    /// The last result of [`CniPods::are_in_use`].
+    is_cni_in_use: bool,
 }
 
 impl ClusterView {
@@ -54,6 +56,22 @@ impl ClusterView {
     /// Notes all Pods and Services.
     pub(crate) fn everything(&self, work: &mut BTreeSet<Work>) {
         work.extend(self.namespaces.iter().flat_map(|(namespace, space)| space.everything(namespace)));
+    }
+
+    /// The Services that are reachable from outside the cluster.
+    pub(crate) fn exposed_services(&self) -> impl Iterator<Item = Work> {
+        let all = self.namespaces.values().flat_map(|space| &space.services);
+        all.filter(|it| it.spec.exposed_by().is_some())
+            .map(|it| Work::service(&it.metadata.namespace, &it.metadata.name))
+    }
+
+    /// Notes all nodes when the first one gets the CNI plugin, or the last one loses it.
+    fn note_cni_use(&mut self, work: &mut BTreeSet<Work>) {
+        let Some(cni_pods) = &self.cni_pods else { return };
+        let is_in_use = self.namespaces.get(&cni_pods.namespace).is_some_and(|space| cni_pods.are_in_use(&space.pods));
+        if std::mem::replace(&mut self.is_cni_in_use, is_in_use) != is_in_use {
+            work.extend(self.nodes.iter().map(|node| Work::Node { name: node.metadata.name.clone() }));
+        }
     }
 
     /// Does a [`Work::Search`].
@@ -68,16 +86,20 @@ impl ClusterView {
         let mut addresses = std::mem::take(&mut self.addresses);
         match news {
             ClusterNews::Pods(event) => {
-                let cni_pods = self.cni_pods.take();
+                let (cni_pods, mut is_cni_changed) = (self.cni_pods.take(), false);
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_pod(space, old, new, work);
                     BTreeSet::extend(work, addresses.take_pod(old, new));
                     if let Some(cni_pods) = &cni_pods {
                         work::of_cni_pod(cni_pods, old, new, work);
+                        is_cni_changed |= [old, new].into_iter().flatten().any(|pod| cni_pods.contain(pod));
                     }
                 };
                 self.take_objects(event, |space| &mut space.pods, concerns, work);
                 self.cni_pods = cni_pods;
+                if is_cni_changed {
+                    self.note_cni_use(work);
+                }
             }
             ClusterNews::Services(event) => {
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {

@@ -80,7 +80,7 @@ pub(crate) fn of_cni_pod(cni_pods: &CniPods, old: Option<&PodView>, new: Option<
 /// Changes that concern other objects of their namespace, which have not been searched yet.
 #[derive(Debug, Default)]
 pub(crate) struct Unsearched {
-    /// Pods whose Services may have to change.
+    /// Names and addresses of the Pods whose Services may have to change.
     pods: BTreeSet<String>,
     /// Services whose Pods may have to change, with nothing but their selectors.
     services: BTreeMap<String, ServiceView>,
@@ -103,7 +103,8 @@ pub(crate) fn of_pod(
     let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
     if old.map(addresses) != new.map(addresses) {
         if view.unsearched.pods.len() < UNSEARCHED_MAX {
-            view.unsearched.pods.insert(name.clone());
+            let addresses = [old, new].into_iter().flatten().flat_map(|pod| pod.status.addresses());
+            view.unsearched.pods.extend(addresses.chain([&**name]).map(str::to_owned));
         } else {
             view.unsearched.all = true;
         }
@@ -179,9 +180,10 @@ pub(crate) fn search(namespace: &str, view: &mut NamespaceView, ignored_labels: 
     work.extend((!view.unsearched.services.is_empty()).then(|| Work::Search { namespace: namespace.to_owned() }));
 }
 
-/// The work for those Pods of a namespace that have one of these names.
+/// The work for those Pods of a namespace that have one of these names or addresses.
 fn existing(view: &NamespaceView, names: &HashSet<&str>) -> Vec<Work> {
-    let pods = view.pods.iter().map(|pod| &pod.metadata).filter(|pod| names.contains(&*pod.name));
+    let is_meant = |pod: &&PodView| pod.status.addresses().chain([&*pod.metadata.name]).any(|it| names.contains(it));
+    let pods = view.pods.iter().filter(is_meant).map(|pod| &pod.metadata);
     pods.map(|pod| Work::pod(&pod.namespace, &pod.name)).collect()
 }
 
@@ -190,9 +192,9 @@ pub(crate) fn has_address_of_node(service: &ServiceView) -> bool {
     service.spec.service_type == "NodePort" && service.metadata.labels.contains_key(ZONE_PROXY_TYPE)
 }
 
-/// The names of the Pods behind endpoints.
-fn targets(slice: &EndpointSliceView) -> impl Iterator<Item = &str> {
-    slice.endpoints.iter().filter_map(|endpoint| endpoint.pod()).map(|target| target.name.as_str())
+/// The names of the Pods behind endpoints, and the addresses of endpoints that name none.
+pub(crate) fn targets(slice: &EndpointSliceView) -> impl Iterator<Item = &str> {
+    slice.endpoints.iter().filter_map(|it| it.pod().map(|pod| &pod.name).or(it.addresses.first())).map(String::as_str)
 }
 
 #[cfg(test)]

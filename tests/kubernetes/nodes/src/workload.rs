@@ -1,5 +1,7 @@
 //! The servers and clients that run in Pods, where this program has the name `workload`.
 
+mod probed;
+
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use clap::{Args, Parser};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, UdpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -37,8 +39,14 @@ enum Workload {
     },
     /// Sends requests until its input is closed, and prints their tally for each line of input
     Load(Requests),
+    /// Answers probes in many ways, at this address only
+    Probed { address: std::net::IpAddr },
     /// Sends one request
     Fetch(Requests),
+    /// Returns UDP datagrams to their sender
+    UdpEcho { port: u16 },
+    /// Sends one datagram to HOST:PORT, and prints the answer
+    UdpSend { address: String },
 }
 
 #[derive(Debug, Args)]
@@ -92,11 +100,25 @@ pub(crate) async fn run() -> Result<()> {
             let tally = requests.repeat()?;
             listen(port, Router::new().fallback(async move || json!(*tally.borrow()).to_string())).await?;
         }
+        Workload::Probed { address } => probed::serve(address).await?,
         Workload::Load(requests) => {
             let (tally, mut lines) = (requests.repeat()?, BufReader::new(tokio::io::stdin()).lines());
             while lines.next_line().await?.is_some() {
                 println!("{}", json!(*tally.borrow()));
             }
+        }
+        Workload::UdpEcho { port } => {
+            let (socket, mut data) = (UdpSocket::bind(("0.0.0.0", port)).await?, [0; 64]);
+            loop {
+                let (len, sender) = socket.recv_from(&mut data).await?;
+                socket.send_to(&data[..len], sender).await?;
+            }
+        }
+        Workload::UdpSend { address } => {
+            let (socket, mut data) = (UdpSocket::bind("0.0.0.0:0").await?, [0; 64]);
+            socket.send_to(b"hello", address).await?;
+            let len = tokio::time::timeout(Duration::from_secs(2), socket.recv(&mut data)).await??;
+            println!("{}", String::from_utf8_lossy(&data[..len]));
         }
         Workload::Fetch(requests) => {
             println!("{}", requests.send(&requests.client()?).await.map_err(anyhow::Error::msg)?)
@@ -118,7 +140,10 @@ async fn respond(State(counted): State<Arc<AtomicU64>>, request: Request) -> Res
             format!("{name} saw {}", id.unwrap_or("nobody")).into_response()
         }
         "/ready" if Path::new("/tmp/unready").exists() => StatusCode::SERVICE_UNAVAILABLE.into_response(),
-        "/status" => (query.parse().unwrap_or(StatusCode::BAD_REQUEST), name).into_response(),
+        "/status" => {
+            counted.fetch_add(1, Ordering::Relaxed);
+            (query.parse().unwrap_or(StatusCode::BAD_REQUEST), name).into_response()
+        }
         "/redirect" => (StatusCode::FOUND, [("location", query)]).into_response(),
         "/header" => headers.get(query.as_str()).copied().unwrap_or_default().to_owned().into_response(),
         "/version" => format!("{:?}", request.version()).into_response(),

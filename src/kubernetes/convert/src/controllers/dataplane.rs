@@ -1,16 +1,23 @@
 //! Pods with a sidecar are Dataplanes.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::kinds::dataplane::{Dataplane, EnvoyAdminPort, Networking, ReachableBackendRefs, TransparentProxying};
+use model::kinds::dataplane::{
+    Dataplane, EnvoyAdminPort, Inbound, Networking, ReachableBackendRefs, TransparentProxying,
+};
+use model::kinds::destination_ports::PORTS_MAX;
 use model::labels::{self, LabelSubject, MixedRoles, Namespace, Site};
 use model::{Labels, Spec, registry};
 
 use super::derived::{Derived, DerivedObject, owner, without_computed};
+use super::service_fields::routing::set_node_label;
 use super::workload::workload_name;
 use super::{inbounds, zone_proxies};
 use crate::annotations::{self, AnnotationError, Annotations, ENVOY_ADMIN_PORT};
-use crate::objects::{EndpointSliceView, ObjectMeta, OwnerReference, PodView, ServiceView};
+use crate::objects::{
+    EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServicePortView, ServiceView, SliceEndpoint,
+};
 
 /// What the operator sets.
 #[derive(Clone, Debug)]
@@ -38,6 +45,8 @@ pub struct DataplaneFacts<'a> {
     pub services: &'a [ServiceView],
     /// Their endpoints.
     pub endpoint_slices: &'a [EndpointSliceView],
+    /// The inbounds that the Pod has so far.
+    pub former_inbounds: &'a [Inbound],
     /// Labels of the Pod's Node; `None` when it is not known.
     pub node_labels: Option<&'a BTreeMap<String, String>>,
 }
@@ -119,6 +128,7 @@ pub fn dataplane(
         return Err(DataplaneError::MeshNotFound(mesh.to_owned()));
     }
     let services = services_of(pod, facts.services, facts.endpoint_slices, &settings.ignored_selector_labels);
+    let services: Vec<&ServiceView> = services.iter().map(AsRef::as_ref).collect();
     let system = &settings.system_namespace;
     let appoints = |service: &&&ServiceView| service.metadata.labels.contains_key(annotations::ZONE_PROXY_TYPE);
     if let Some(service) = services.iter().find(appoints).filter(|_| pod.metadata.namespace != *system) {
@@ -140,7 +150,7 @@ pub fn dataplane_object(
     settings: &DataplaneSettings,
 ) -> Result<DerivedObject, DataplaneError> {
     let written = |error: serde_json::Error| DataplaneError::Spec(error.to_string());
-    let dataplane = Dataplane { networking: Some(networking(pod, services)?) };
+    let dataplane = Dataplane { networking: Some(networking(pod, services, facts.former_inbounds)?) };
     let spec = Spec::of(dataplane).map_err(written)?;
     let reference =
         OwnerReference { controller: Some(true), block_owner_deletion: Some(true), ..owner("Pod", &pod.metadata) };
@@ -156,35 +166,45 @@ pub fn dataplane_object(
     })
 }
 
-/// The Services that lead to a Pod, by name.
+/// The Services that lead to a Pod, by name. Those without a selector get the target ports of their EndpointSlices.
 fn services_of<'a>(
     pod: &PodView,
     services: &'a [ServiceView],
     slices: &[EndpointSliceView],
     ignored_labels: &[String],
-) -> Vec<&'a ServiceView> {
+) -> Vec<Cow<'a, ServiceView>> {
     let is_ignored = |service: &ServiceView| {
         let wish = Annotations(&service.metadata.annotations).enabled(annotations::IGNORE);
         wish.ok().flatten() == Some(true)
     };
-    let lists_it = |slice: &&EndpointSliceView| {
-        let mut targets = slice.endpoints.iter().filter_map(|endpoint| endpoint.pod());
-        targets.any(|target| !target.uid.is_empty() && target.uid == pod.metadata.uid)
-    };
-    let listing: BTreeSet<_> = slices.iter().filter(lists_it).filter_map(EndpointSliceView::service).collect();
-    let is_listed = |service: &ServiceView| listing.contains(&*service.metadata.name);
-    let leads_to_it = |service: &&ServiceView| {
-        let has_selector = !service.spec.selector.is_empty();
-        !is_ignored(service)
-            && if has_selector { service.selects(&pod.metadata.labels, ignored_labels) } else { is_listed(service) }
-    };
-    let mut found: Vec<_> = services.iter().filter(leads_to_it).collect();
+    let has_its_address =
+        |endpoint: &SliceEndpoint| endpoint.addresses.first().is_some_and(|ip| pod.status.has_address(ip));
+    let mut listing = BTreeMap::<_, Vec<_>>::new();
+    for slice in slices.iter().filter(|slice| slice.endpoints.iter().any(has_its_address)) {
+        listing.entry(slice.service().unwrap_or_default()).or_default().push(slice);
+    }
+    let mut found = Vec::new();
+    for service in services.iter().filter(|service| !is_ignored(service)) {
+        if service.selects(&pod.metadata.labels, ignored_labels) {
+            found.push(Cow::Borrowed(service));
+        } else if let Some(slices) = listing.get(&*service.metadata.name).filter(|_| service.spec.selector.is_empty()) {
+            let mut service = service.clone();
+            let ports = service.spec.ports.iter().take(PORTS_MAX + 1).flat_map(|port| {
+                let targets: BTreeSet<_> = slices.iter().filter_map(|slice| slice.port(&port.name)).collect();
+                targets
+                    .into_iter()
+                    .map(|target| ServicePortView { target_port: PortRef::Number(target), ..port.clone() })
+            });
+            service.spec.ports = ports.take(PORTS_MAX + 1).collect();
+            found.push(Cow::Owned(service));
+        }
+    }
     found.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     found
 }
 
 /// What the proxy of a Pod listens on and calls.
-fn networking(pod: &PodView, services: &[&ServiceView]) -> Result<Networking, DataplaneError> {
+fn networking(pod: &PodView, services: &[&ServiceView], former: &[Inbound]) -> Result<Networking, DataplaneError> {
     let annotations = Annotations(&pod.metadata.annotations);
     annotations.check_size()?;
     let mut transparent_proxying = outbound_settings(annotations)?;
@@ -193,11 +213,15 @@ fn networking(pod: &PodView, services: &[&ServiceView]) -> Result<Networking, Da
         services.iter().partition(|service| service.metadata.labels.contains_key(annotations::ZONE_PROXY_TYPE));
     networking.listeners = zone_proxies::listeners(pod, &zone_proxies)?;
     if !regular.is_empty() || zone_proxies.is_empty() {
-        networking.inbound = inbounds::inbounds(pod, &regular);
+        networking.inbound = inbounds::inbounds(pod, &regular, former);
     } else if !networking.listeners.is_empty() {
         // Nothing runs beside a zone proxy that would call services.
         let own = transparent_proxying.get_or_insert_default();
         own.reachable_backends.get_or_insert_default();
+    }
+    let excluded = super::excluded_ports::for_dataplane(pod);
+    if !excluded.is_empty() && networking.listeners.is_empty() {
+        transparent_proxying.get_or_insert_default().excluded_inbound_ports = excluded;
     }
     networking.transparent_proxying = transparent_proxying;
     networking.admin = annotations.number(ENVOY_ADMIN_PORT)?.map(|port| EnvoyAdminPort { port });
@@ -232,6 +256,7 @@ fn labels_of(
         let copied = settings.node_labels_to_copy.iter().filter_map(|key| of_node.get_key_value(key));
         given.extend(copied.map(|(key, value)| (key.clone(), value.clone())));
     }
+    set_node_label(&mut given, &pod.spec.node_name);
     let namespace = pod.metadata.namespace.as_str();
     let subject = LabelSubject {
         namespace: Some(Namespace { name: namespace, is_system: namespace == settings.system_namespace }),

@@ -3,12 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::kinds::destination_ports::PORTS_MAX;
+use model::kinds::mesh_service::{EndpointState, PodEndpoint, ServiceEndpoints};
 use model::{Labels, labels, registry};
 use serde_json::{Value, json};
 
 use super::derived::{DerivedObject, owner, set_managed, without_computed};
+use super::endpoints::handover::next_step;
+use super::endpoints::slices::{Listed, Pods, within_limit};
 use super::headless_names::headless_name;
-use super::inbounds::known_protocol;
+use super::service_fields::protocol::protocol_of;
+use super::service_fields::routing::set_service_labels;
 use crate::annotations::{self, Annotations, SIDECAR_INJECTION, ZONE_PROXY_TYPE};
 use crate::objects::{
     EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServiceView, SliceEndpoint, TargetObject,
@@ -16,6 +20,13 @@ use crate::objects::{
 
 /// Labels of a Pod by which StatefulSets number them.
 const POD_NUMBERS: [&str; 2] = ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"];
+
+const FOREIGN_LEFT_OUT: &str = "endpoints: callers with sidecars do not use the addresses that belong to no Pod of this \
+    namespace. Move these to a Service of their own";
+const OTHER_NAMESPACE: &str = "endpoints: Pods of other namespaces are called without mTLS, which their sidecars may refuse. \
+    Use a Service in their namespace, or an ExternalName for that";
+const TOO_MANY: &str = "endpoints: there are too many for one MeshService (about 1,000 fit). Ready Pods with sidecars that match \
+    spec.selector get calls, regardless of hints. Of the other Pods, only those that fit do. Split the Service";
 
 /// What has to be known of the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +39,10 @@ pub struct MeshServiceFacts<'a> {
     pub endpoint_slices: &'a [EndpointSliceView],
     /// Pods of the namespace.
     pub pods: &'a [PodView],
+    /// The endpoints in the stored MeshService with the name of the Service.
+    pub stored_endpoints: Option<&'a ServiceEndpoints>,
+    /// The mesh of that MeshService, if it should outlast the Service's labels and sidecars.
+    pub retained_in: Option<&'a str>,
 }
 
 /// The MeshServices of one Service. Each has its labels and ports, and there can be thousands, so they are made one by one.
@@ -35,6 +50,8 @@ pub struct MeshServiceFacts<'a> {
 pub struct MeshServices {
     shared: Option<DerivedObject>,
     own: VecDeque<OwnFields>,
+    /// Why endpoints of the Service are not used as Kubernetes lists them, for an event.
+    pub endpoints_warning: Option<&'static str>,
 }
 
 /// What differs between the MeshServices of a Service.
@@ -45,6 +62,7 @@ struct OwnFields {
     owner: OwnerReference,
     selector: Value,
     vips: Vec<String>,
+    endpoints: ServiceEndpoints,
 }
 
 impl MeshServices {
@@ -63,26 +81,26 @@ impl Iterator for MeshServices {
     type Item = DerivedObject;
 
     fn next(&mut self) -> Option<DerivedObject> {
-        let OwnFields { name, labels, owner, selector, vips } = self.own.pop_front()?;
+        let OwnFields { name, labels, owner, selector, vips, endpoints } = self.own.pop_front()?;
         let vips: Vec<_> = vips.iter().map(|ip| json!({"ip": ip})).collect();
         let shared = if self.own.is_empty() { self.shared.take() } else { self.shared.clone() };
-        let mut object = DerivedObject { name, owner: Some(owner), status: Some(json!({"vips": vips})), ..shared? };
+        let mut object = DerivedObject {
+            name,
+            owner: Some(owner),
+            status: Some(json!({"vips": vips, "endpoints": endpoints})),
+            ..shared?
+        };
         object.labels.extend(labels);
         object.spec["selector"] = selector;
         Some(object)
     }
 }
 
-/// Pods by name.
-type Pods<'a> = BTreeMap<&'a str, &'a PodView>;
-
-/// The MeshServices of a Service: in namespaces with sidecars, and where it names its mesh itself.
+/// The MeshServices of a Service: in namespaces with injection, where it names its mesh itself, and where a Pod has a sidecar.
 pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> MeshServices {
     let meta = &service.metadata;
     let is_true = |labels, key| Annotations(labels).enabled(key).ok().flatten() == Some(true);
-    let is_in_mesh = meta.labels.contains_key(labels::MESH) || is_true(&facts.namespace.labels, SIDECAR_INJECTION);
-    let mesh = annotations::mesh_of(&meta.labels, &facts.namespace.labels);
-    if !is_in_mesh || !facts.meshes.contains(mesh) || is_true(&meta.annotations, annotations::IGNORE) {
+    if is_true(&meta.annotations, annotations::IGNORE) {
         return MeshServices::default();
     }
     let endpoints = endpoints(service, facts.endpoint_slices);
@@ -90,40 +108,69 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
     if meta.labels.contains_key(ZONE_PROXY_TYPE) {
         return MeshServices::default();
     }
-    let (own, is_headless) = match service.spec.cluster_ip.as_str() {
-        "" => return MeshServices::default(),
-        "None" => (headless(service, &endpoints, &pods), "true"),
-        ip => (with_address(service, ip, &endpoints).into_iter().collect(), "false"),
+    let listed = Listed::read(service, facts.endpoint_slices, &pods);
+    let is_labelled = meta.labels.contains_key(labels::MESH) || is_true(&facts.namespace.labels, SIDECAR_INJECTION);
+    let meshed = listed.by_pod.iter().find(|(_, entries)| entries.iter().any(|entry| !entry.without_sidecar));
+    let deciding = if is_labelled { Some(meta) } else { meshed.and_then(|(name, _)| Some(&pods.get(name)?.metadata)) };
+    let mesh = deciding.map(|object| annotations::mesh_of(&object.labels, &facts.namespace.labels));
+    let Some(mesh) = mesh.or(facts.retained_in).filter(|mesh| facts.meshes.contains(*mesh)) else {
+        return MeshServices::default();
     };
-    MeshServices { shared: Some(common(service, mesh, is_headless)), own }
+    let ((own, endpoints_warning), is_headless) = match service.spec.cluster_ip.as_str() {
+        "" => return MeshServices::default(),
+        "None" => ((headless(service, &endpoints, &listed, &pods), None), "true"),
+        _ => (with_address(service, listed, facts.stored_endpoints, &pods), "false"),
+    };
+    MeshServices { shared: Some(common(service, mesh, is_headless)), own, endpoints_warning }
 }
 
 fn endpoints<'a>(service: &ServiceView, slices: &'a [EndpointSliceView]) -> Vec<&'a SliceEndpoint> {
     slices.iter().filter(|slice| slice.is_of(&service.metadata.name)).flat_map(|slice| &slice.endpoints).collect()
 }
 
-/// The MeshService of a Service with an address. Without a selector, only the endpoints tell what is behind it: one
-/// Pod can be named; several, or addresses outside of the mesh, are left to Kubernetes.
-fn with_address(service: &ServiceView, ip: &str, endpoints: &[&SliceEndpoint]) -> Option<OwnFields> {
-    let namespace = &service.metadata.namespace;
-    let selector = if service.spec.selector.is_empty() {
-        let names: Option<BTreeSet<_>> = endpoints.iter().map(|endpoint| Some(&endpoint.pod()?.name)).collect();
-        match names?.into_iter().collect::<Vec<_>>()[..] {
-            [name] => json!({"dataplaneRef": {"name": format!("{name}.{namespace}")}}),
-            _ => return None,
+/// The MeshService of a Service with an address, and a warning about its endpoints. A Service with neither a selector nor
+/// sidecars behind it is left to Kubernetes.
+fn with_address(
+    service: &ServiceView,
+    Listed { by_pod, foreign }: Listed<'_>,
+    stored: Option<&ServiceEndpoints>,
+    pods: &Pods<'_>,
+) -> (VecDeque<OwnFields>, Option<&'static str>) {
+    let (mut wanted, has_selector): (Vec<_>, _) =
+        (by_pod.into_values().flatten().collect(), !service.spec.selector.is_empty());
+    // During the failover of a database, for example, it has no endpoint for a moment.
+    let stays = stored.is_some() && foreign.is_empty();
+    if !has_selector && !stays && wanted.iter().all(|pod| pod.without_sidecar) {
+        return (VecDeque::new(), foreign.iter().any(|it| it.pod().is_some()).then_some(OTHER_NAMESPACE));
+    }
+    let selector = match &wanted[..] {
+        _ if has_selector => {
+            let mut labels = service.spec.selector.clone();
+            labels.insert(labels::NAMESPACE.to_owned(), service.metadata.namespace.clone());
+            json!({"dataplaneLabels": {"matchLabels": labels}})
         }
-    } else {
-        let mut wanted = service.spec.selector.clone();
-        wanted.insert(labels::NAMESPACE.to_owned(), namespace.clone());
-        json!({"dataplaneLabels": {"matchLabels": wanted}})
+        // For replicas that read no endpoints, during an upgrade.
+        [only] => json!({"dataplaneRef": {"name": only.name}}),
+        _ => json!({}),
     };
+    if let Some(stored) = stored {
+        wanted = next_step(stored, wanted, pods);
+    }
+    let (endpoints, is_too_long) = within_limit(wanted, has_selector);
+    let warning = is_too_long.then_some(TOO_MANY).or(foreign.first().map(|_| FOREIGN_LEFT_OUT));
     let (name, owner) = (service.metadata.name.clone(), owner("Service", &service.metadata));
-    Some(OwnFields { name, labels: Labels::new(), owner, selector, vips: vec![ip.to_owned()] })
+    let vips = service.spec.addresses().map(str::to_owned).collect();
+    ([OwnFields { name, labels: Labels::new(), owner, selector, vips, endpoints }].into(), warning)
 }
 
 /// The MeshServices of a headless Service: one a Pod, with all of its addresses. Users can write endpoints with the
 /// addresses of others, whose requests must not come here.
-fn headless(service: &ServiceView, endpoints: &[&SliceEndpoint], pods: &Pods<'_>) -> VecDeque<OwnFields> {
+fn headless(
+    service: &ServiceView,
+    endpoints: &[&SliceEndpoint],
+    listed: &Listed<'_>,
+    pods: &Pods<'_>,
+) -> VecDeque<OwnFields> {
     let mut targets: BTreeMap<&str, (&TargetObject, Vec<String>)> = BTreeMap::new();
     for (endpoint, target) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.pod()?))) {
         let (_, vips) = targets.entry(&target.name).or_insert_with(|| (target, Vec::new()));
@@ -138,7 +185,11 @@ fn headless(service: &ServiceView, endpoints: &[&SliceEndpoint], pods: &Pods<'_>
         let labels = pods.get(target.name.as_str()).map(|pod| &pod.metadata.labels);
         let numbers = POD_NUMBERS.iter().filter_map(|key| labels?.get_key_value(*key));
         let pod = ObjectMeta { name: target.name.clone(), uid: target.uid.clone(), ..ObjectMeta::default() };
+        // Conditions only decide what DNS answers. A call to the address of a Pod reaches it in any state.
+        let of_pod = listed.by_pod.get(&*target.name).into_iter().flatten();
+        let of_pod = of_pod.map(|pod| PodEndpoint { state: EndpointState::Ready, ..pod.clone() });
         OwnFields {
+            endpoints: ServiceEndpoints { pods: of_pod.collect(), partial: false },
             name: headless_name(&target.name, &service.metadata.name, &service.metadata.namespace),
             labels: numbers.map(|(key, value)| (key.clone(), value.clone())).collect(),
             owner: owner("Pod", &pod),
@@ -153,6 +204,7 @@ fn headless(service: &ServiceView, endpoints: &[&SliceEndpoint], pods: &Pods<'_>
 fn common(service: &ServiceView, mesh: &str, is_headless: &str) -> DerivedObject {
     let mut labels: Labels = without_computed(&service.metadata.labels);
     set_managed(&mut labels, mesh);
+    set_service_labels(&mut labels, &service.spec);
     labels.insert(labels::SERVICE_NAME.to_owned(), service.metadata.name.clone());
     labels.insert(labels::IS_HEADLESS_SERVICE.to_owned(), is_headless.to_owned());
     DerivedObject {
@@ -176,7 +228,7 @@ fn ports(service: &ServiceView) -> Vec<Value> {
             PortRef::Number(number) => Value::from(*number),
             PortRef::Name(name) => name.as_str().into(),
         };
-        let protocol = port.app_protocol.as_deref().and_then(known_protocol).unwrap_or_default().of_service();
+        let protocol = protocol_of(service, port).of_service();
         json!({"name": port.section_name(), "port": port.port, "targetPort": target, "appProtocol": protocol.as_str()})
     });
     written.collect()

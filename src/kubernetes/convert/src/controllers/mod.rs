@@ -2,6 +2,8 @@
 
 mod dataplane;
 mod derived;
+mod endpoints;
+mod excluded_ports;
 mod finished_pod;
 pub mod gateway_api;
 mod headless_names;
@@ -9,6 +11,7 @@ mod inbounds;
 mod mesh_service;
 mod mesh_zone_address;
 mod node_taint;
+mod service_fields;
 mod service_upstream;
 #[cfg(test)]
 mod tests;
@@ -19,7 +22,8 @@ pub use dataplane::{DataplaneError, DataplaneFacts, DataplaneSettings, dataplane
 pub use derived::{Derived, DerivedObject};
 pub use finished_pod::is_only_sidecar_left;
 pub use mesh_service::{MeshServiceFacts, MeshServices, mesh_services};
-pub use mesh_zone_address::{MeshZoneAddressFacts, mesh_zone_address};
+pub use mesh_zone_address::{MeshZoneAddressFacts, UnreachableIngress, mesh_zone_address};
 pub use node_taint::CniPods;
+pub use service_fields::warnings::{ServiceWarning, ServiceWarningFacts, service_warnings};
 pub use service_upstream::missing_annotations;
 pub use workload::{WorkloadOutcome, workload, workload_name};

@@ -36,6 +36,7 @@ fn services(objects: Value) -> Vec<ServiceView> {
 
 fn derived(pod: &Value, services: &[ServiceView], slices: &[EndpointSliceView]) -> Result<Derived, DataplaneError> {
     let facts = DataplaneFacts {
+        former_inbounds: &[],
         namespace: &ObjectMeta { name: "shop".to_owned(), ..ObjectMeta::default() },
         meshes: &BTreeSet::from(["default".to_owned()]),
         services,
@@ -58,7 +59,8 @@ fn who_creates_a_pod_does_not_choose_who_it_is() {
         "kuma.io/zone": "west", "kuma.io/origin": "global", "kuma.io/display-name": "y", "team": "a"});
     let object = document(&pod(json!({"metadata": {"labels": wish}})), &[], &[]);
     let labels = json!({"app": "web", "team": "a", "topology.kubernetes.io/zone": "a", "kuma.io/mesh": "default",
-        "k8s.kuma.io/namespace": "shop", "kuma.io/zone": "east", "kuma.io/origin": "zone", "kuma.io/env": "kubernetes"});
+        "k8s.kuma.io/namespace": "shop",
+        "k8s.kuma.io/node-name": "n", "kuma.io/zone": "east", "kuma.io/origin": "zone", "kuma.io/env": "kubernetes"});
     assert_eq!(object["metadata"]["labels"], labels);
     let annotations =
         json!({"kuma.io/display-name": "web-1", "k8s.kuma.io/service-account": "web", "kuma.io/workload": "web"});
@@ -104,13 +106,13 @@ fn services_lead_to_a_pod_by_selector_or_by_their_endpoints() {
             "spec": {"selector": {"app": "web"}, "ports": port(5)}},
     ]));
     let slices: Vec<EndpointSliceView> = read(&json!([{"metadata": {"labels": {"kubernetes.io/service-name": "b"}},
-        "endpoints": [{"targetRef": {"kind": "Pod", "name": "web-1", "uid": "1"}}]}]))
+        "ports": [{"port": 22}], "endpoints": [{"addresses": ["10.0.0.1"]}]}]))
     .unwrap();
     let object = document(&pod(json!({})), &services, &slices);
     let ready = json!({"ready": true});
     let expected = json!([
         {"port": 1, "health": ready, "protocol": "http2"},
-        {"port": 2, "health": ready, "protocol": "http2"},
+        {"port": 22, "health": ready, "protocol": "http2"},
         {"port": 3, "health": {}, "state": "Ignored", "protocol": "http2"},
     ]);
     assert_eq!(object["spec"]["networking"]["inbound"], expected);
@@ -126,6 +128,8 @@ fn endpoints_do_not_give_a_pod_addresses_of_others() {
         {"addresses": ["10.96.0.2"], "targetRef": {"kind": "Pod", "name": "nobody"}}]});
     let pod = pod(json!({"status": {"podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]}}));
     let facts = MeshServiceFacts {
+        retained_in: None,
+        stored_endpoints: None,
         namespace: &ObjectMeta::default(),
         meshes: &BTreeSet::from(["default".to_owned()]),
         endpoint_slices: &[read(&slice).unwrap()],
@@ -142,26 +146,56 @@ fn endpoints_do_not_give_a_pod_addresses_of_others() {
 }
 
 #[test]
-fn a_service_without_a_selector_stands_for_its_only_pod_or_is_left_to_kubernetes() {
+fn a_service_without_a_selector_stands_for_its_pods_with_sidecars_or_is_left_to_kubernetes() {
     let service =
         services(json!([{"metadata": {"name": "db", "namespace": "shop", "labels": {"kuma.io/mesh": "default"}},
         "spec": {"clusterIP": "10.1.0.1", "ports": [{"port": 5432}]}}]));
-    let pod = |name: &str| json!({"targetRef": {"kind": "Pod", "name": name}});
+    let pods = [0, 1].map(|n| {
+        json!({"metadata": {"name": format!("db-{n}")}, "spec": {"containers": [{"name": "kuma-sidecar"}]},
+            "status": {"podIP": format!("10.0.0.{n}")}})
+    });
+    let pod = |n: u8| json!({"addresses": [format!("10.0.0.{n}")]});
     for (endpoints, expected) in [
-        (json!([pod("db-0")]), Some(json!({"dataplaneRef": {"name": "db-0.shop"}}))),
-        (json!([pod("db-0"), pod("db-1")]), None),
+        (json!([pod(0)]), Some(json!({"dataplaneRef": {"name": "db-0.shop"}}))),
+        (json!([pod(0), pod(1)]), Some(json!({}))),
         (json!([{"addresses": ["192.0.2.1"]}]), None),
         (json!([]), None),
     ] {
-        let slice = json!({"metadata": {"labels": {"kubernetes.io/service-name": "db"}}, "endpoints": endpoints});
+        let slice = json!({"metadata": {"labels": {"kubernetes.io/service-name": "db"}}, "endpoints": endpoints,
+            "ports": [{"port": 5432}]});
         let facts = MeshServiceFacts {
+            retained_in: None,
+            stored_endpoints: None,
             namespace: &read::<MetadataView>(&json!({})).unwrap().metadata,
             meshes: &BTreeSet::from(["default".to_owned()]),
             endpoint_slices: &[read(&slice).unwrap()],
-            pods: &[],
+            pods: &pods.each_ref().map(|pod| read(pod).unwrap()),
         };
         let objects: Vec<_> = mesh_services(&service[0], &facts).collect();
         assert_eq!(objects.first().map(|object| object.spec["selector"].clone()), expected);
+    }
+}
+
+#[test]
+fn a_service_in_a_namespace_without_injection_follows_its_pods() {
+    let service = json!({"metadata": {"name": "db", "namespace": "shop"},
+        "spec": {"clusterIP": "10.1.0.1", "selector": {"app": "db"}, "ports": [{"port": 5432}]}});
+    let slice = json!({"metadata": {"labels": {"kubernetes.io/service-name": "db"}}, "ports": [{"port": 5432}],
+        "endpoints": [{"addresses": ["10.0.0.1"], "conditions": {"ready": false}}]});
+    for (container, retained_in, expected) in
+        [("app", None, None), ("kuma-sidecar", None, Some("blue")), ("app", Some("blue"), Some("blue"))]
+    {
+        let pod = json!({"metadata": {"name": "db-0", "labels": {"kuma.io/mesh": "blue"}},
+            "spec": {"containers": [{"name": container}]}, "status": {"podIP": "10.0.0.1"}});
+        let facts = MeshServiceFacts {
+            retained_in,
+            stored_endpoints: None,
+            namespace: &Default::default(),
+            meshes: &["default", "blue"].map(str::to_owned).into(),
+            endpoint_slices: &[read(&slice).unwrap()],
+            pods: &[read(&pod).unwrap()],
+        };
+        assert_eq!(mesh_services(&read(&service).unwrap(), &facts).next().map(|it| it.mesh).as_deref(), expected);
     }
 }
 
@@ -222,8 +256,10 @@ fn nodes_without_the_cni_plugin_take_no_pods() {
         ("a", &ready, json!([other(), own()]), Some(vec![other()])),
         ("a", &ready, json!([other()]), None),
         ("b", &ready, Value::Null, Some(vec![own()])),
-        ("a", &json!([]), json!([other()]), Some(vec![other(), own()])),
-        ("a", &json!([]), json!([own()]), None),
+        ("b", &ready, json!([own()]), None),
+        // A plugin that works nowhere blocks no node.
+        ("a", &json!([]), json!([other()]), None),
+        ("a", &json!([]), json!([own()]), Some(vec![])),
     ] {
         let pod = json!({"metadata": {"namespace": "kube-system", "labels": {"app": "kuma-cni"}}, "spec": {"nodeName": on},
             "status": {"phase": "Running", "conditions": conditions}});

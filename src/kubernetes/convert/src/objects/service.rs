@@ -41,6 +41,37 @@ pub struct ServiceSpec {
     /// Addresses outside of the cluster that lead to it.
     #[serde(rename = "externalIPs", deserialize_with = "or_default")]
     pub external_ips: Vec<String>,
+    /// `clusterIP`, followed by the second address of a dual-stack Service.
+    #[serde(rename = "clusterIPs", deserialize_with = "or_default")]
+    pub cluster_ips: Vec<String>,
+    /// `ClientIP` if each caller keeps its endpoint.
+    #[serde(deserialize_with = "or_default")]
+    pub session_affinity: String,
+    /// `Local` if calls to its cluster IPs stay on their node.
+    #[serde(deserialize_with = "or_default")]
+    pub internal_traffic_policy: String,
+    /// `Local` if calls to its other addresses stay on their node, and keep the address of the client.
+    #[serde(deserialize_with = "or_default")]
+    pub external_traffic_policy: String,
+    /// Which hints Kubernetes writes to its EndpointSlices.
+    pub traffic_distribution: Option<String>,
+}
+
+impl ServiceSpec {
+    /// Its cluster IPs. Other addresses never get a listener: users can write any in `externalIPs`, and a load balancer may do
+    /// more than forward.
+    pub fn addresses(&self) -> impl Iterator<Item = &str> {
+        let all = std::iter::once(&self.cluster_ip).chain(self.cluster_ips.iter().skip(1));
+        all.map(String::as_str).filter(|ip| !["", "None"].contains(ip))
+    }
+
+    /// The field that makes it reachable from outside the cluster.
+    pub fn exposed_by(&self) -> Option<&'static str> {
+        match self.service_type.as_str() {
+            "NodePort" | "LoadBalancer" => Some("spec.type"),
+            _ => self.external_ips.first().map(|_| "spec.externalIPs"),
+        }
+    }
 }
 
 /// A port of a Service.

@@ -1,5 +1,6 @@
 //! Which labels under `kuma.io/` and `k8s.kuma.io/` users may write. Stored and synced resources are not checked.
 
+use super::topology::{INTERNAL_TRAFFIC_POLICY, NODE_NAME, SESSION_AFFINITY};
 use super::{
     DELETION_GRACE_PERIOD_STARTED_AT, DISPLAY_NAME, EFFECT, ENABLED, ENV, GENERATED_AUTHORITY_ONLY,
     IS_HEADLESS_SERVICE, KDS_SYNC, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, MANAGED_BY, MESH, NAMESPACE, ORIGIN,
@@ -25,6 +26,7 @@ const SET_BY_USERS: &[(&str, &[&str])] = &[
 /// Whether only controllers set this label, on the resources that they generate.
 pub fn is_set_by_controller(key: &str) -> bool {
     [MANAGED_BY, DELETION_GRACE_PERIOD_STARTED_AT, SERVICE_NAME, IS_HEADLESS_SERVICE, SERVICE_ACCOUNT].contains(&key)
+        || [SESSION_AFFINITY, INTERNAL_TRAFFIC_POLICY, NODE_NAME].contains(&key)
         || key.starts_with(PROPAGATED_KEY_PREFIX)
 }
 

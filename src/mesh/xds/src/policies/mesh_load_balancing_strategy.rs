@@ -4,6 +4,7 @@
 //!
 //! Without a policy, endpoints in the local zone have priority.
 
+pub(crate) mod client_affinity;
 mod locality;
 mod sessions;
 
@@ -42,6 +43,13 @@ fn edit(edit: &mut Edit<'_>) {
     endpoints(edit);
     outbound_routes(edit);
     egress_routes(edit);
+}
+
+/// Whether a rule says how to choose among the endpoints of this zone. Then the hints of Kubernetes do not apply.
+pub(crate) fn replaces_hints(rule: &policy::ResourceRule) -> bool {
+    let conf = rule.conf.typed::<LoadBalancingConf>().ok();
+    let awareness = conf.as_ref().and_then(|conf| conf.locality_awareness.as_ref());
+    awareness.is_some_and(|awareness| locality::is_disabled(awareness) || locality::has_affinity(awareness))
 }
 
 fn clusters(edit: &mut Edit<'_>) {

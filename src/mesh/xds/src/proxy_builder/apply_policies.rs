@@ -11,6 +11,7 @@ use crate::bootstrap::Feature;
 use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
 use crate::generators::{admin, direct_access, transparent_proxy};
+use crate::policies::mesh_load_balancing_strategy::client_affinity;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{self, POLICIES, Part, ProxyTraits, UnappliedPolicies, failover, guards, otel};
 use crate::proxy_config::{Layer, ResourceType, VersionedResource};
@@ -33,6 +34,7 @@ impl ProxyContext<'_> {
     ) -> Problems {
         let mut unapplied = UnappliedPolicies::default();
         policies::apply(part, &self.rules, traits, set, &mut unapplied);
+        client_affinity::apply(self.view, traits, set);
         if part.has(Origin::DynamicConfig) {
             let rules =
                 |kind: Kind| POLICIES.iter().find(|it| it.kind == kind)?.visible_rules(part, self.rules.get(&kind)?);
@@ -44,7 +46,13 @@ impl ProxyContext<'_> {
             (problems.unmatched, problems.patched_len) = (Some(outcome.unmatched), outcome.added_len);
         }
         self.add_failover(set);
+        if part.has(Origin::Prometheus) {
+            self.serve_metrics_to_pods(set);
+        }
         self.guard(part, set);
+        if part == Part::Passthrough {
+            problems.unapplied.extend(self.divert_calls_to_pods(set));
+        }
         Problems { left_out: remove_invalid(set), ..problems }
     }
 
@@ -121,7 +129,13 @@ impl ProxyContext<'_> {
             if let Some(destination) = destination {
                 own.add(&labels);
                 own.add_mentioned(&encoded.resource.body.bytes());
-                eds.push(Arc::new(EdsCluster { name: Arc::clone(&encoded.resource.name), destination, labels: own }));
+                let topology = self.view.port(&destination).map(|port| port.routing.level()).unwrap_or_default();
+                eds.push(Arc::new(EdsCluster {
+                    name: Arc::clone(&encoded.resource.name),
+                    destination,
+                    labels: own,
+                    topology,
+                }));
             }
             encoded
         });

@@ -18,7 +18,7 @@ use crate::generators::outbound::{Endpoint, EndpointLabels, load_assignment_with
 use crate::policies::{self, Part, ProxyTraits, UnappliedPolicies, guards};
 use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
-use crate::view::{EndpointSet, EndpointsVersion, MeshView};
+use crate::view::{CallerLocation, EndpointSet, EndpointsVersion, MeshView, TopologyLevel};
 
 /// A cluster that gets its endpoints from the control plane.
 #[derive(Clone, Debug)]
@@ -27,6 +27,7 @@ pub(super) struct EdsCluster {
     pub(super) destination: Kri,
     /// The labels that it or its listeners read.
     pub(super) labels: EndpointLabels,
+    pub(super) topology: TopologyLevel,
 }
 
 /// Such clusters, ordered by their unique names.
@@ -34,6 +35,8 @@ pub(super) struct EdsCluster {
 pub(super) struct EdsClusters {
     pub(super) list: Vec<Arc<EdsCluster>>,
     hash: InputsHash,
+    /// The finest level among them.
+    topology: TopologyLevel,
 }
 
 /// If a name occurs twice, the later cluster wins, with the labels of both.
@@ -47,7 +50,8 @@ impl FromIterator<Arc<EdsCluster>> for EdsClusters {
             by_name.insert(Arc::clone(&eds.name), eds);
         }
         let inputs = by_name.iter().map(|(name, eds)| (name, &eds.destination, &eds.labels));
-        Self { hash: digest(inputs.collect::<Vec<_>>()), list: by_name.into_values().collect() }
+        let topology = by_name.values().map(|eds| eds.topology).max().unwrap_or_default();
+        Self { topology, hash: digest(inputs.collect::<Vec<_>>()), list: by_name.into_values().collect() }
     }
 }
 
@@ -104,9 +108,10 @@ impl ProxyContext<'_> {
         labels: &EndpointLabels,
         former: Option<&Arc<EndpointsPart>>,
     ) -> Arc<EndpointsPart> {
-        let inputs =
-            EndpointInputs { clusters, labels, affinity: Affinity::of(self), source: self.usable_endpoints_key() };
-        self.endpoints_part(&inputs, || self.usable_endpoints(), former)
+        let location = CallerLocation::new(self.labels(), clusters.topology);
+        let source = digest((self.usable_endpoints_key(), location));
+        let inputs = EndpointInputs { clusters, labels, affinity: Affinity::of(self), source };
+        self.endpoints_part(&inputs, || self.usable_endpoints(location), former)
     }
 
     /// `None` without clusters.

@@ -1,16 +1,19 @@
 //! The endpoints of each port of a destination, and their SPIFFE IDs.
 
+mod instances;
+mod plaintext;
+pub(super) mod topology;
+
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::Labels;
 use model::address::is_ipv6;
 use model::kinds::data_source::{DataSourceType, SecureDataSource};
-use model::kinds::dataplane::{Inbound, Presence, select_endpoints};
+use model::kinds::dataplane::{Inbound, Presence};
 use model::kinds::mesh_external_service::MeshExternalService;
-use model::kinds::mesh_service::MeshServiceSelector;
+use model::kinds::mesh_service::EndpointState;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kinds::references::Material;
 use model::labels::MANAGED_BY;
@@ -18,7 +21,7 @@ use model::labels::MANAGED_BY;
 use super::dataplanes::{DataplaneEntry, HashedEndpoint};
 use super::destinations::{Destination, Details, Port};
 use super::{MeshView, ViewSettings};
-use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY};
+use crate::generators::outbound::{DestinationPort, Endpoint, Locality, OTHER_ZONE_PRIORITY, PLAINTEXT_TAG};
 use crate::protocol::Protocol;
 use crate::proxy_config::digest::{InputsHash, digest};
 
@@ -62,6 +65,7 @@ fn endpoint_of(entry: &DataplaneEntry, inbound: &Inbound) -> Option<HashedEndpoi
     address.parse::<IpAddr>().ok()?;
     let port = u16::try_from(inbound.port).ok()?;
     let mut tags = entry.resource.meta.labels.clone();
+    tags.remove(PLAINTEXT_TAG.0);
     if !inbound.protocol.is_empty() {
         tags.insert(PROTOCOL.to_owned(), inbound.parsed_protocol().as_str().to_owned());
     }
@@ -85,10 +89,11 @@ pub struct PortEndpoints {
     pub port: DestinationPort,
     /// Whether HTTP connections to it certainly end at a proxy. A TCP inbound would pass them on to its workload.
     pub proxies_serve_http: bool,
-    /// A hash of the fields above.
+    pub(crate) routing: topology::ServiceRouting,
+    /// A hash of the fields above, without the endpoints in `routing`.
     pub client_hash: InputsHash,
     pub endpoints: Arc<EndpointSet>,
-    /// Endpoints in this zone. A zone ingress forwards to them.
+    /// Endpoints in this zone that have a sidecar. A zone ingress forwards mTLS to them.
     pub local: Arc<EndpointSet>,
 }
 
@@ -115,10 +120,10 @@ impl MeshView {
         let ports = destination.ports.iter().map(|port| {
             let kri = destination.port_kri(port);
             let (spiffe_ids, endpoints, local) = match &destination.details {
-                Details::Service { selector, tls_ready, spiffe_ids, .. } if destination.is_local => {
+                Details::Service { tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
-                    let endpoints = self.local_endpoints(selector, port);
-                    (ids, Arc::clone(&endpoints), endpoints)
+                    let endpoints = self.local_endpoints(destination, port);
+                    (ids, self.with_plaintext_endpoints(destination, port, &endpoints), endpoints)
                 }
                 Details::Service { spiffe_ids, .. } => {
                     (Some(Arc::clone(spiffe_ids)), Arc::clone(&remote), Arc::clone(&none))
@@ -147,10 +152,16 @@ impl MeshView {
                     )
                 }
             };
-            let proxies_serve_http = self.proxies_serve_http(destination, port);
-            let port = DestinationPort { kri, protocol: port.protocol, spiffe_ids };
-            let client_hash = digest((&port.kri, port.protocol, &port.spiffe_ids, proxies_serve_http));
-            Arc::new(PortEndpoints { port, proxies_serve_http, client_hash, endpoints, local })
+            let mut of_members = members.iter().filter_map(|(member, _)| member.port(&port.section));
+            let has_plaintext =
+                of_members.any(|it| it.port.has_plaintext) || !self.plaintext_pods(destination, port).is_empty();
+            let proxies_serve_http = !has_plaintext && self.proxies_serve_http(destination, port);
+            let routing = self.routing(destination, port, &endpoints);
+            let balancing = (routing.has_client_affinity, routing.level());
+            let port = DestinationPort { kri, protocol: port.protocol, has_plaintext, spiffe_ids };
+            let client_hash =
+                digest((&port.kri, port.protocol, &port.spiffe_ids, has_plaintext, proxies_serve_http, balancing));
+            Arc::new(PortEndpoints { port, proxies_serve_http, routing, client_hash, endpoints, local })
         });
         DestinationEndpoints { ports: ports.collect() }
     }
@@ -172,41 +183,17 @@ impl MeshView {
     }
 
     /// The endpoints of a service of this zone. If none of them is known to run, other zones are preferred.
-    fn local_endpoints(&self, selector: &MeshServiceSelector, port: &Port) -> Arc<EndpointSet> {
-        let called = self.called_instances(selector, port);
-        if called.iter().all(|(entry, _)| entry.presence() != Presence::Serving) {
+    fn local_endpoints(&self, service: &Destination, port: &Port) -> Arc<EndpointSet> {
+        let called = self.called_instances(service, port);
+        let is_listed = self.listed_endpoints(service).is_some();
+        let are_terminating = is_listed && self.called_state(service, port) == Some(EndpointState::Terminating);
+        if are_terminating || called.iter().all(|(entry, _)| entry.presence() != Presence::Serving) {
             let all =
                 called.into_iter().map(|(_, (endpoint, _))| Endpoint { is_last_resort: true, ..endpoint.clone() });
             return EndpointSet::new(all.collect(), &self.settings);
         }
         let (endpoints, hashes) = called.into_iter().map(|(_, endpoint)| endpoint.clone()).unzip();
         EndpointSet::hashed(endpoints, hashes, &self.settings)
-    }
-
-    /// The ready inbounds that get the calls to a port of a service, with their dataplanes.
-    pub(super) fn called_instances(
-        &self,
-        selector: &MeshServiceSelector,
-        port: &Port,
-    ) -> Vec<(&DataplaneEntry, &HashedEndpoint)> {
-        let Some(target) = &port.target else { return Vec::new() };
-        let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| {
-            let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints);
-            let ready = inbounds.filter(|(inbound, _)| inbound.is_ready() && inbound.is_target_port(target));
-            ready.filter_map(move |(inbound, known)| {
-                Some((&**entry, known.get_or_init(|| endpoint_of(entry, inbound)).as_ref()?))
-            })
-        });
-        select_endpoints(found.collect(), |(entry, _)| entry.presence())
-    }
-
-    pub(super) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {
-        if let Some(reference) = selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
-            return self.dataplanes.get(&reference.name).into_iter().collect();
-        }
-        let Some(labels) = &selector.dataplane_labels else { return Vec::new() };
-        let selected = self.dataplanes.select(labels.match_labels.as_ref().unwrap_or(&Labels::new()));
-        selected.iter().filter_map(|name| self.dataplanes.get(name)).collect()
     }
 
     /// The zone ingresses of another zone. They need mTLS, so a mesh without identities has none.

@@ -30,6 +30,7 @@ pub(crate) mod vips;
 pub use dataplanes::DataplaneEntry;
 pub(crate) use dataplanes::InboundFields;
 pub use destinations::{Destination, Details, Port};
+pub(crate) use endpoints::topology::{CallerLocation, TopologyLevel};
 pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints};
 pub use identities::ZoneEgress;
 pub(crate) use mesh_view::DESTINATION_KINDS;

@@ -1,7 +1,16 @@
 //! The cases, one file for each topic.
 
+mod cni;
+mod endpoints;
+pub(crate) mod gateway_api;
+mod inbound;
+mod kubeconfig;
 mod lifecycle;
 mod list;
+mod migration;
+mod probes;
+mod service_fields;
 mod workloads;
+mod zones;
 
 pub(crate) use list::CASES;

@@ -13,15 +13,18 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use model::address::is_ipv6;
+use model::registry::MESH_LOAD_BALANCING_STRATEGY;
 use model::{Kri, Unapplied, UnappliedReason};
+use policy::Rules;
 
 use super::{EndpointSource, Selection};
 use crate::envoy::canonical_ip;
 use crate::generators::outbound::{Endpoint, OTHER_ZONE_PRIORITY, OutboundListener};
+use crate::policies::mesh_load_balancing_strategy::replaces_hints;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::Origin;
-use crate::view::{MeshView, ViewSettings};
+use crate::view::{CallerLocation, MeshView, ViewSettings};
 
 /// Where a proxy may send bytes that others choose.
 #[derive(Clone, Copy, Debug, Hash)]
@@ -54,6 +57,9 @@ pub(super) struct UsableEndpoints<'a> {
     has_identity: bool,
     takes_ipv6: bool,
     scope: AddressScope,
+    location: CallerLocation<'a>,
+    /// Its MeshLoadBalancingStrategies.
+    balancing: Option<&'a Rules>,
 }
 
 impl ProxyContext<'_> {
@@ -97,7 +103,7 @@ impl ProxyContext<'_> {
         digest((listeners, self.identity.is_some(), self.takes_ipv6_endpoints(), self.outbound_scope()))
     }
 
-    pub(super) fn usable_endpoints(&self) -> UsableEndpoints<'_> {
+    pub(super) fn usable_endpoints<'a>(&'a self, location: CallerLocation<'a>) -> UsableEndpoints<'a> {
         let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let own = self.addresses_with_outbounds();
         for listener in self.bound_outbounds() {
@@ -114,6 +120,8 @@ impl ProxyContext<'_> {
             has_identity: self.identity.is_some(),
             takes_ipv6: self.takes_ipv6_endpoints(),
             scope: self.outbound_scope(),
+            location,
+            balancing: self.rules.get(&MESH_LOAD_BALANCING_STRATEGY),
         }
     }
 }
@@ -125,7 +133,9 @@ impl EndpointSource for UsableEndpoints<'_> {
     fn select(&self, port: &Kri) -> Option<Selection<'_>> {
         const WHY: &str = "callers connect to no link-local address, to none in ipam.*.cidr, and to loopback only if they are on \
             loopback themselves: give its Dataplanes, or the MeshZoneAddress of its zone, other addresses";
-        let all = &self.view.port(port)?.endpoints;
+        let follows_hints =
+            || self.balancing.and_then(|rules| rules.to.for_destination(port)).is_none_or(|rule| !replaces_hints(rule));
+        let all = self.view.port(port)?.for_caller(self.location, follows_hints);
         if self.listeners.is_empty() && self.has_identity && all.are_remote && (self.takes_ipv6 || !all.has_ipv6) {
             return Some(Selection { all, unusable: Vec::new(), problem: None });
         }

@@ -1,0 +1,81 @@
+//! The endpoints that have no sidecar. Callers in this zone reach them in plaintext, unless the operator forbids it.
+//!
+//! Only an explicit mark makes an endpoint one of them. Whatever is unknown or late means mTLS.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use model::kinds::mesh_service::{EndpointState, PodEndpoint};
+use model::labels::{MESH, NAMESPACE, ZONE};
+use model::registry::MESH_TLS;
+use policy::Policy;
+use policy::selection::plaintext::forbidding_policy;
+
+use super::EndpointSet;
+use crate::generators::outbound::{Endpoint, Locality, PLAINTEXT_TAG};
+use crate::view::MeshView;
+use crate::view::destinations::{Destination, Port};
+
+impl MeshView {
+    /// The Pods of a service that have no sidecar on some port, in any state.
+    pub(in crate::view) fn pods_without_sidecar(&self, service: &Destination) -> impl Iterator<Item = &PodEndpoint> {
+        self.listed_endpoints(service).into_iter().flat_map(|listed| &listed.pods).filter(|pod| pod.without_sidecar)
+    }
+
+    /// The MeshTLS that forbids calls to these Pods; `None` also if there are no such Pods.
+    pub(in crate::view) fn plaintext_forbidden_by(&self, service: &Destination) -> Option<&Policy> {
+        self.pods_without_sidecar(service).next()?;
+        forbidding_policy(self.policies.of_kind(MESH_TLS)?, &self.settings.zone, &service.kri.namespace)
+    }
+
+    /// The Pods behind a port that may be called in plaintext, in any state, each with its own port.
+    pub(in crate::view) fn plaintext_pods(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, u16)> {
+        let listed = self.listed_endpoints(service).filter(|_| self.plaintext_forbidden_by(service).is_none());
+        let pods = listed.into_iter().flat_map(|listed| listed.of_port(&port.section));
+        pods.filter(|(pod, port)| pod.without_sidecar && !self.has_got_sidecar(pod, *port)).collect()
+    }
+
+    /// Whether the list is outdated: a Pod with a sidecar has the address, for example after the node has restarted.
+    /// The Pod's own Dataplane has no inbound for an excluded port.
+    fn has_got_sidecar(&self, pod: &PodEndpoint, port: u16) -> bool {
+        self.dataplanes.pods_at(&pod.address).any(|entry| {
+            *entry.resource.key.name != *pod.name || entry.spec.inbounds().iter().any(|it| it.port == u32::from(port))
+        })
+    }
+
+    /// Adds those that get calls to the endpoints with `sidecars`.
+    pub(super) fn with_plaintext_endpoints(
+        &self,
+        service: &Destination,
+        port: &Port,
+        sidecars: &Arc<EndpointSet>,
+    ) -> Arc<EndpointSet> {
+        let pods = self.plaintext_endpoints(service, port);
+        let Some(state) = pods.first().and_then(|_| self.called_state(service, port)) else {
+            return Arc::clone(sidecars);
+        };
+        let called = pods.into_iter().filter(|(pod, _)| pod.state == state).map(|(_, endpoint)| endpoint);
+        EndpointSet::new(sidecars.endpoints.iter().cloned().chain(called).collect(), &self.settings)
+    }
+
+    /// [`Self::plaintext_pods`] with their endpoints.
+    pub(super) fn plaintext_endpoints(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, Endpoint)> {
+        let zone = &*service.kri.zone;
+        let tags = [PLAINTEXT_TAG, (MESH, &*self.mesh), (ZONE, zone), (NAMESPACE, &*service.kri.namespace)];
+        let tags = Arc::new(model::Labels::from(tags.map(|(key, value)| (key.to_owned(), value.to_owned()))));
+        let endpoint = |pod: &PodEndpoint, port| Endpoint {
+            address: pod.address.clone(),
+            port,
+            weight: 1,
+            is_last_resort: pod.state == EndpointState::Terminating,
+            tags: Arc::clone(&tags),
+            locality: (!zone.is_empty()).then(|| Locality { zone: zone.to_owned(), ..Locality::default() }),
+        };
+        let pods =
+            self.plaintext_pods(service, port).into_iter().filter(|(pod, _)| pod.address.parse::<IpAddr>().is_ok());
+        pods.map(|(pod, port)| (pod, endpoint(pod, port))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;
