@@ -25,6 +25,7 @@ pub use ::server::http::Connection;
 pub use control_plane::{ExpirySource, UnappliedSource};
 pub use envoy_admin::direct_admin::DirectAdmin;
 pub use mesh_ca::acknowledger::acknowledge_trusts;
+pub use replicas::joining_endpoints::admit_joining_endpoints;
 pub use replicas::replica_admin;
 pub use replicas::replica_admin::ReplicaPeers;
 pub use replicas::replica_question::answer_replica;

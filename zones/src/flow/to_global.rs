@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::mesh_service::MeshServiceStatus;
 use model::kri::display_name;
 use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, ZONE};
 use model::{Key, Resource, Spec, registry};
@@ -42,7 +43,11 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     labels.insert(ZONE.to_owned(), zone.name.to_string());
     let name = copy_name(key, &mut labels);
     let spec = if kind == registry::DATAPLANE_INSIGHT { without_heartbeats(resource)? } else { resource.spec.clone() };
-    let status = resource.status.clone().filter(|_| kind.has_status);
+    let status = match resource.status::<MeshServiceStatus>().filter(|status| status.endpoints.is_some()) {
+        // They change often, and other zones call the ingress.
+        Some(status) => Spec::of(MeshServiceStatus { endpoints: None, ..status.clone() }).ok(),
+        None => resource.status.clone().filter(|_| kind.has_status),
+    };
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::response::Response;
-use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane::{Dataplane, InboundState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_insight::{DataplaneStat, DpVersions, MeshInsight, MeshMtlsStat, ResourceStat};
 use model::kinds::mesh_service::MeshServiceStatus;
@@ -114,7 +114,9 @@ impl Health {
         let inbounds = dataplane.inbounds();
         let ready = inbounds.iter().filter(|inbound| inbound.is_ready()).count();
         match ready {
-            all if all == inbounds.len() => Self::Online,
+            all if all == inbounds.iter().filter(|inbound| inbound.state != InboundState::Ignored).count() => {
+                Self::Online
+            }
             0 => Self::Offline,
             _ => Self::PartiallyDegraded,
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::kinds::mesh_service::MeshService;
+use model::kinds::mesh_service::{MeshService, ServiceEndpoints};
 use model::{Key, Kind, Kri, Resource, registry};
 use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
@@ -35,10 +35,12 @@ pub(crate) async fn of_service(call: Call) -> Answer {
     paging::size(&call, TITLE)?;
     let state = call.state().await?;
     let service = find(&call, &state, registry::MESH_SERVICE)?;
+    let listed = ServiceEndpoints::dataplanes_of(&service);
     let service = service.spec::<MeshService>().cloned().unwrap_or_default();
     page(&call, &state, |dataplane| {
         let selector = &service.selector;
         match (&selector.dataplane_ref, &selector.dataplane_labels) {
+            _ if listed.contains(&*dataplane.key.name) => true,
             (Some(named), _) => *dataplane.key.name == *named.name,
             (None, Some(labels)) => labels.matches(&dataplane.meta.labels),
             (None, None) => false,

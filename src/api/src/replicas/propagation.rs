@@ -12,6 +12,7 @@ use store::Revision;
 use tokio::time::{Instant, timeout_at};
 
 use crate::control_plane::RunningControlPlane;
+use crate::replicas::joining_endpoints::until_joined;
 use crate::replicas::propagation_query::{Awaited, PropagationQuery, PropagationReport, WAIT_MAX, until_revision};
 use crate::replicas::propagation_total::PropagationTotal;
 use crate::replicas::replica_admin::ReplicaReply;
@@ -71,13 +72,15 @@ pub(crate) async fn propagation(call: Call) -> Answer {
         let why = format!("revision {revision} is not known here, the newest is {newest}");
         return Err(Problem::not_found_because(TITLE, why));
     }
+    let has_joined = timeout_at(deadline, until_joined(api, &awaited)).await.is_ok();
     let wait = deadline.saturating_duration_since(Instant::now());
     let mut total = match (&api.running, &api.zones) {
         (Some(running), _) => of_all_replicas(api, &**running, &awaited, wait).await,
         (None, Some(_)) => of_all_zones(api, &awaited, wait).await,
         (None, None) => return Err(Problem::unavailable("this control plane serves no proxies")),
     };
-    total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
+    total.propagation.folded &= has_joined;
+    total.complete &= has_joined && (awaited == Awaited::Newest || total.impact.is_applied());
     Ok(json::response(&total))
 }
 

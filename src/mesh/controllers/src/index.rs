@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
-use model::kinds::mesh_service::MeshService;
+use model::kinds::mesh_service::{MeshService, ServiceEndpoints};
 use model::kinds::references::is_reserved_for_tokens;
 use model::kri::display_name;
 use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, LISTENER_ZONE_INGRESS, WORKLOAD as WORKLOAD_LABEL};
@@ -47,6 +47,8 @@ struct MeshIndex {
     selecting: SelectorIndex<Key>,
     /// Services that select one dataplane by name.
     naming: OrdMap<String, OrdSet<Key>>,
+    /// Services by the dataplanes that Kubernetes lists for them.
+    listing: OrdMap<String, OrdSet<Key>>,
     /// MeshMultiZoneServices by their selector.
     multi_zone: SelectorIndex<Key>,
     /// Workloads by display name.
@@ -210,6 +212,7 @@ impl Index {
     fn service(&mut self, change: &Change, work_set: &mut WorkSet) {
         let key = &change.key;
         work_set.services.insert(key.clone());
+        self.mesh(&key.mesh).relist(change);
         if is_status_alone(change) {
             return;
         }
@@ -277,8 +280,18 @@ impl MeshIndex {
         let labels = &dataplane.meta.labels;
         work_set.services.extend(self.selecting.candidates(labels).cloned());
         work_set.services.extend(self.naming.get(&*dataplane.key.name).into_iter().flatten().cloned());
+        work_set.services.extend(self.listing.get(&*dataplane.key.name).into_iter().flatten().cloned());
         if let Some(name) = dataplane.label(WORKLOAD_LABEL) {
             work_set.counts.extend(self.workloads.get(name).into_iter().flatten().cloned());
+        }
+    }
+
+    fn relist(&mut self, Change { key, before, after }: &Change) {
+        let [old, new] =
+            [before, after].map(|it| it.as_deref().map(ServiceEndpoints::dataplanes_of).unwrap_or_default());
+        old.difference(&new).for_each(|name| forget(&mut self.listing, name, key));
+        for name in new.difference(&old) {
+            self.listing.entry((*name).to_owned()).or_default().insert(key.clone());
         }
     }
 

@@ -19,6 +19,7 @@ use crate::replica::{gossip_payload, group_settings, replica_admin};
 use crate::server::certificates::hostname;
 use crate::server::client_limits::{SharedLimits, raise_descriptors};
 use crate::server::context::ServerContext;
+use crate::server::startup::StartupServer;
 use crate::settings::{Loaded, Mode, Settings};
 use crate::version::VERSION;
 use crate::zones::gone_instances::close_gone;
@@ -53,12 +54,13 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     } else {
         defaults::Keys::default()
     };
-    let open = crate::replica::store::open(settings, &limits).await?;
+    let (mut signals, startup) = (StopSignals::listen()?, StartupServer::start(&settings, &limits).await);
+    let open = signals.interrupt(Box::pin(crate::replica::store::open(settings, &limits, &startup.cluster))).await?;
     let settings = Arc::clone(&open.settings);
     log_settings(&settings);
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
     if let Some(cluster) = &open.cluster {
-        context.serve_webhooks(cluster.webhooks(&settings).await?, &settings)?;
+        context.serve_webhooks(signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?, &settings)?;
     }
     context.tasks.spawn(metrics::keep_histograms(recorder.clone(), context.drain.clone()));
     let default_resources = context.readiness.register("default resources");
@@ -66,9 +68,10 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let global_status = watch::Sender::new(GlobalStatus::default());
     let api = api_state(&settings, &open, proxies.as_ref(), &context, global_status.subscribe());
     let api = start_status(&settings, &open, api, &mut context);
-    context.start_group_certificate(&api, &settings).await?;
+    signals.interrupt(Box::pin(context.start_group_certificate(&api, &settings))).await?;
     let mut servers = server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
     zone_connection::start(&settings, &context.instance_id, &api, global_status, &context.tasks, context.drain.clone());
+    startup.stop().await;
     let diagnostics = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context);
     servers.push(diagnostics.await?);
     start_controllers(&settings, &open, &context, keys, default_resources)?;
@@ -91,7 +94,6 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     for server in servers {
         tasks.spawn(server);
     }
-    let mut signals = StopSignals::listen()?;
     let outcome = until_the_end(&open, &mut signals).await;
     if let (Ok(Next::Exit), Some(replica)) = (&outcome, open.replica()) {
         replica_admin::transfer_leadership(&replica).await;
@@ -139,8 +141,8 @@ fn api_state(
 ) -> ApiState {
     let store = &open.store;
     let mut state = ApiState::new(Arc::clone(store), settings.api(&context.instance_id, &hostname()));
-    if let Some(errors) = open.cluster.as_ref().map(|cluster| cluster.errors.clone()) {
-        state.unapplied_sources.push(Arc::new(move || errors.unapplied()));
+    if let Some(cluster) = &open.cluster {
+        cluster.report_to(&mut state);
     }
     if let Some(group) = &open.group {
         state.group = Some(group.clone());
@@ -193,7 +195,10 @@ fn start_status(
     context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(metrics::count_unapplied(Arc::clone(&api))));
     let state = Arc::clone(&api);
     context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(async move {
-        kubernetes_store::while_leading(state.store.leadership(), |_| api::acknowledge_trusts(&state)).await;
+        tokio::join!(
+            kubernetes_store::while_leading(state.store.leadership(), |_| api::acknowledge_trusts(&state)),
+            kubernetes_store::while_leading(state.store.leadership(), |_| api::admit_joining_endpoints(&state)),
+        );
     }));
     api
 }
@@ -245,6 +250,14 @@ impl StopSignals {
     fn listen() -> Result<Self> {
         let listen = |kind| signal(kind).context("could not listen for signals");
         Ok(Self { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
+    }
+
+    /// Runs a step of the start that may wait for long. The first process of a container must handle signals to be stopped.
+    async fn interrupt<T>(&mut self, step: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            done = step => done,
+            name = self.next() => bail!("stopped by {name} while starting"),
+        }
     }
 
     /// Waits for one, and returns its name.

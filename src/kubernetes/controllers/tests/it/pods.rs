@@ -293,3 +293,32 @@ async fn an_annotation_without_effect_is_an_event_of_the_pod() {
     let events = "/apis/events.k8s.io/v1/namespaces/shop/events?fieldSelector=reason%3DIgnoredKumaAnnotation";
     until(&cluster, events, "/items/0/regarding/name", json!("web-1")).await;
 }
+
+#[tokio::test]
+async fn a_service_keeps_its_endpoints_until_their_successors_have_joined() {
+    let Some(cluster) = cluster().await else { return };
+    create_mesh(&cluster).await;
+    let _running = start(&cluster).await;
+    let service = json!({"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}]}});
+    request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+    let slices = "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices";
+    let slice = json!({"metadata": {"name": "web", "labels": {"kubernetes.io/service-name": "web"}}, "addressType": "IPv4",
+        "ports": [{"port": 8080}], "endpoints": [{"addresses": ["10.0.0.1"]}]});
+    request(&cluster, Method::POST, slices, slice).await;
+    pod(&cluster, "web-2", "10.0.0.2").await;
+    pod(&cluster, "web-1", "10.0.0.1").await;
+    let listed = |n: u8, state: &str| json!({"name": format!("web-{n}.shop"), "address": format!("10.0.0.{n}"), "ports": {"80": 8080}, "state": state});
+    let (mesh_service, pods) = (format!("{KUMA}/meshservices/web"), "/status/endpoints/pods");
+    until(&cluster, &mesh_service, pods, json!([listed(1, "Ready")])).await;
+    until(&cluster, &format!("{KUMA}/dataplanes/web-1"), "/spec/networking/inbound/0/port", json!(8080)).await;
+
+    request(&cluster, Method::PATCH, &format!("{slices}/web"), json!({"endpoints": [{"addresses": ["10.0.0.2"]}]}))
+        .await;
+    until(&cluster, &mesh_service, pods, json!([listed(1, "Ready"), listed(2, "Joining")])).await;
+    until(&cluster, &format!("{KUMA}/dataplanes/web-2"), "/spec/networking/inbound/0/port", json!(8080)).await;
+    until(&cluster, &format!("{KUMA}/dataplanes/web-1"), "/spec/networking/inbound/1/state", json!("Ignored")).await;
+
+    let admitted = json!({"status": {"endpoints": {"pods": [listed(1, "Ready"), listed(2, "Ready")]}}});
+    request(&cluster, Method::PATCH, &mesh_service, admitted).await;
+    until(&cluster, &mesh_service, pods, json!([listed(2, "Ready")])).await;
+}

@@ -30,7 +30,7 @@ pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<
                 }
                 continue;
             }
-            let state = if target.is_ready { ListenerState::Ready } else { ListenerState::NotReady };
+            let state = if pod.is_ready() { ListenerState::Ready } else { ListenerState::NotReady };
             let listener = Listener {
                 kind,
                 address: pod.status.pod_ip.clone(),

@@ -68,9 +68,32 @@ pub struct EndpointSliceView {
     /// Its endpoints.
     #[serde(deserialize_with = "or_default")]
     pub endpoints: Vec<SliceEndpoint>,
+    /// The ports that all of them have.
+    #[serde(deserialize_with = "or_default")]
+    pub ports: Vec<SlicePort>,
+}
+
+/// A port of the endpoints in a slice.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SlicePort {
+    /// The name of the Service's port; may be empty.
+    #[serde(deserialize_with = "or_default")]
+    pub name: String,
+    /// The number at the endpoints. The API server does not check its range.
+    pub port: Option<i32>,
+    /// `TCP` when absent.
+    pub protocol: Option<String>,
 }
 
 impl EndpointSliceView {
+    /// The port of its endpoints for the TCP port of the Service with this name.
+    pub fn port(&self, name: &str) -> Option<u16> {
+        let port =
+            self.ports.iter().find(|it| it.name == name && it.protocol.as_deref().is_none_or(|it| it == "TCP"))?;
+        u16::try_from(port.port?).ok().filter(|port| *port > 0)
+    }
+
     /// Whether it belongs to a Service of its namespace.
     pub fn is_of(&self, service: &str) -> bool {
         self.service() == Some(service)
@@ -94,6 +117,29 @@ pub struct SliceEndpoint {
     pub conditions: EndpointConditions,
     /// What it is an address of.
     pub target_ref: Option<TargetObject>,
+    /// Which callers should use it.
+    #[serde(deserialize_with = "or_default")]
+    pub hints: EndpointHints,
+}
+
+/// Which callers should use an endpoint.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct EndpointHints {
+    /// Those in these topology zones.
+    #[serde(deserialize_with = "or_default")]
+    pub for_zones: Vec<HintTarget>,
+    /// Those on these nodes.
+    #[serde(deserialize_with = "or_default")]
+    pub for_nodes: Vec<HintTarget>,
+}
+
+/// A topology zone or a node.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HintTarget {
+    /// Its name.
+    pub name: String,
 }
 
 impl SliceEndpoint {
@@ -107,8 +153,12 @@ impl SliceEndpoint {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct EndpointConditions {
-    /// Absent when it is not known.
+    /// Whether it gets calls. Absent means true.
     pub ready: Option<bool>,
+    /// Whether its Pod is ready, even if it terminates. Absent means true.
+    pub serving: Option<bool>,
+    /// Whether its Pod is being deleted. Absent means false.
+    pub terminating: Option<bool>,
 }
 
 /// The object behind an endpoint.

@@ -6,8 +6,8 @@ mod pod;
 mod service;
 
 pub use cluster::{
-    EndpointConditions, EndpointSliceView, MetadataView, NodeAddress, NodeSpec, NodeStatus, NodeView, SliceEndpoint,
-    TargetObject,
+    EndpointConditions, EndpointHints, EndpointSliceView, HintTarget, MetadataView, NodeAddress, NodeSpec, NodeStatus,
+    NodeView, SliceEndpoint, SlicePort, TargetObject,
 };
 pub use metadata::{BadObject, ObjectMeta, OwnerReference, escapes_len, read, stored_len};
 pub(crate) use metadata::{check_object, or_default};

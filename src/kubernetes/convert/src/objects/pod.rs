@@ -239,6 +239,14 @@ pub struct PodAddress {
     pub ip: String,
 }
 
+impl PodView {
+    /// False if it is being deleted, or its condition `Ready` is not true. The kubelet reports that together with the address.
+    pub fn is_ready(&self) -> bool {
+        self.metadata.deletion_timestamp.is_none()
+            && self.status.conditions.iter().all(|condition| condition.kind != "Ready" || condition.status == "True")
+    }
+}
+
 impl PodStatus {
     /// Whether the Pod has ended. Its status still has its addresses, but Kubernetes gives them to other Pods.
     pub fn has_ended(&self) -> bool {

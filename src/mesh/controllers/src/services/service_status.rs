@@ -8,8 +8,8 @@ use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::{Dataplane, Presence};
 use model::kinds::mesh_identity::{self, MeshIdentity, MeshIdentityStatus, ProviderType, best_match};
 use model::kinds::mesh_service::{
-    DataplaneProxies, MeshService, MeshServiceStatus, MeshServiceTls, ServiceIdentity, ServiceIdentityType,
-    ServiceState, TlsStatus,
+    DataplaneProxies, EndpointState, MeshService, MeshServiceStatus, MeshServiceTls, ServiceEndpoints, ServiceIdentity,
+    ServiceIdentityType, ServiceState, TlsStatus,
 };
 use model::kinds::mesh_trust::MeshTrust;
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
@@ -28,12 +28,20 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         let Some(spec) = service.spec::<MeshService>() else { continue };
         let mesh_identities =
             by_mesh.entry(Arc::clone(&key.mesh)).or_insert_with(|| MeshIdentities::of(pass, &key.mesh, settings));
-        let selected = selected(pass, &key.mesh, spec);
+        let mut selected = selected(pass, &key.mesh, spec);
+        let listed = ServiceEndpoints::dataplanes_of(&service);
+        selected.retain(|dataplane| !listed.contains(&*dataplane.key.name));
+        selected
+            .extend(listed.iter().filter_map(|name| pass.state().get(&Key::new(DATAPLANE, &key.mesh, name))).cloned());
+        let ready = ready_pods(pass, &service);
         let mut proxies = DataplaneProxies::default();
         for dataplane in &selected {
             proxies.total += 1;
             proxies.connected += u32::from(is_online(pass.state(), dataplane));
-            let is_ready = dataplane.spec::<Dataplane>().is_some_and(|d| serves_all_ports(spec, d));
+            let is_ready = match &ready {
+                Some(ready) => ready.contains(&*dataplane.key.name),
+                None => dataplane.spec::<Dataplane>().is_some_and(|d| serves_all_ports(spec, d)),
+            };
             proxies.healthy += u32::from(is_ready && Presence::of(dataplane) == Presence::Serving);
         }
         let state = if proxies.healthy > 0 { ServiceState::Available } else { ServiceState::Unavailable };
@@ -50,6 +58,18 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         status.dataplane_proxies = proxies;
         pass.put_status(&service.key, status);
     }
+}
+
+/// The Dataplanes that Kubernetes lists as ready, and that have their ports; `None` if their own state decides. It does for a
+/// headless service, which also gets calls while its Pod is not ready.
+fn ready_pods<'a>(pass: &Pass, service: &'a Resource) -> Option<BTreeSet<&'a str>> {
+    let is_headless = service.label(model::labels::IS_HEADLESS_SERVICE) == Some("true");
+    let listed = ServiceEndpoints::of(service).filter(|listed| !listed.partial && !is_headless)?;
+    let ready = listed.pods.iter().filter(|pod| pod.state <= EndpointState::Joining).filter(|pod| {
+        let dataplane = pass.state().get(&Key::new(DATAPLANE, &service.key.mesh, &pod.name)).and_then(|it| it.spec());
+        dataplane.is_some_and(|dataplane| pod.ports.values().all(|port| pod.is_served_by(dataplane, *port)))
+    });
+    Some(ready.map(|pod| pod.name.as_str()).collect())
 }
 
 /// The MeshIdentities and trust domains of a mesh.

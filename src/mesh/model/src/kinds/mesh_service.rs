@@ -1,8 +1,11 @@
 //! MeshService: a destination inside the mesh, and the dataplanes behind it.
 
+mod endpoints;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::endpoints::{EndpointState, PodEndpoint, ServiceEndpoints};
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
 use super::destination_ports;
 use super::int_or_string::IntOrString;
@@ -171,6 +174,9 @@ pub struct MeshServiceStatus {
     pub hostname_generators: Vec<HostnameGeneratorStatus>,
     /// Numbers of its dataplanes.
     pub dataplane_proxies: DataplaneProxies,
+    /// The endpoints of its Kubernetes Service; see [`ServiceEndpoints::of`]. Kuma does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoints: Option<ServiceEndpoints>,
 }
 
 text_enum! {

@@ -117,6 +117,8 @@ pub(super) fn labels_of(resource: &Resource) -> Labels {
 pub(super) struct Dataplanes {
     by_name: OrdMap<Arc<str>, Arc<DataplaneEntry>>,
     by_label: LabelIndex<Arc<str>>,
+    /// Address and name of the dataplanes of Pods.
+    pod_addresses: OrdSet<(Arc<str>, Arc<str>)>,
     /// Dataplanes with direct access to others.
     direct_access: OrdSet<Arc<str>>,
     /// Zone ingresses and egresses.
@@ -136,6 +138,12 @@ impl Dataplanes {
         self.zone_proxies.iter().filter_map(|name| self.by_name.get(name))
     }
 
+    /// The dataplanes of Pods at an address. There are several while that of a former Pod is not yet deleted.
+    pub(super) fn pods_at(&self, address: &str) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
+        let later = self.pod_addresses.range((Arc::<str>::from(address), Arc::<str>::from(""))..);
+        later.take_while(move |(own, _)| **own == *address).filter_map(|(_, name)| self.get(name))
+    }
+
     /// Names of the dataplanes with all these labels.
     pub(super) fn select(&self, wanted: &Labels) -> OrdSet<Arc<str>> {
         self.by_label.select(wanted)
@@ -150,6 +158,12 @@ impl Dataplanes {
         if gone.as_ref().map(|gone| &gone.labels) != entry.map(|entry| &entry.labels) {
             gone.iter().for_each(|gone| self.by_label.remove(name, &gone.labels));
             entry.iter().for_each(|entry| self.by_label.insert(name, &entry.labels));
+        }
+        if let Some(gone) = &gone {
+            self.pod_addresses.remove(&(Arc::<str>::from(gone.spec.address()), Arc::clone(name)));
+        }
+        if let Some(pod) = entry.filter(|entry| entry.labels.contains_key(model::labels::SERVICE_ACCOUNT)) {
+            self.pod_addresses.insert((pod.spec.address().into(), Arc::clone(name)));
         }
         for (names, is_member) in [
             (&mut self.direct_access, entry.is_some_and(|entry| entry.has_direct_access())),

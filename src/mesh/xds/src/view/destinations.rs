@@ -7,7 +7,9 @@ use imbl::{OrdMap, OrdSet};
 use model::kinds::int_or_string::IntOrString;
 use model::kinds::mesh_external_service::{MeshExternalService, MeshExternalServiceStatus};
 use model::kinds::mesh_multi_zone_service::{MeshMultiZoneService, MeshMultiZoneServiceStatus};
-use model::kinds::mesh_service::{MeshService, MeshServiceSelector, MeshServiceStatus, ServiceState, TlsStatus};
+use model::kinds::mesh_service::{
+    MeshService, MeshServiceSelector, MeshServiceStatus, ServiceEndpoints, ServiceState, TlsStatus,
+};
 use model::{Key, Kind, Kri, Labels, Resource, registry};
 use policy::label_index::SelectorIndex;
 
@@ -194,6 +196,10 @@ pub(super) struct Destinations {
     by_selector: SelectorIndex<Key>,
     /// Local services that select one dataplane by name.
     by_dataplane: OrdMap<Arc<str>, OrdSet<Key>>,
+    /// Local services by the dataplanes that Kubernetes lists for them.
+    by_listed: OrdMap<Arc<str>, OrdSet<Key>>,
+    /// Local services by the addresses of their Pods without sidecars.
+    by_plaintext_address: OrdMap<Arc<str>, OrdSet<Key>>,
     /// Services of other zones, by zone.
     remote: OrdMap<Arc<str>, OrdSet<Key>>,
     /// MeshMultiZoneServices by their MeshServices.
@@ -271,9 +277,32 @@ impl Destinations {
         Some(gone)
     }
 
-    /// Local services that may select a dataplane with this name and these labels.
+    /// Replaces the dataplanes that Kubernetes lists for a service.
+    pub(super) fn relist(&mut self, key: &Key, old: &BTreeSet<&str>, new: &BTreeSet<&str>) {
+        old.difference(new).for_each(|name| forget(&mut self.by_listed, &Arc::from(*name), key));
+        for name in new.difference(old) {
+            self.by_listed.entry(Arc::from(*name)).or_default().insert(key.clone());
+        }
+    }
+
+    /// Replaces the addresses of a service's Pods without sidecars, given its old and new list.
+    pub(super) fn relist_plaintext(&mut self, key: &Key, lists: [Option<&ServiceEndpoints>; 2]) {
+        let [old, new] = lists.map(|list| list.into_iter().flat_map(|it| &it.pods).filter(|pod| pod.without_sidecar));
+        old.for_each(|pod| forget(&mut self.by_plaintext_address, &Arc::from(pod.address.as_str()), key));
+        for pod in new {
+            self.by_plaintext_address.entry(pod.address.as_str().into()).or_default().insert(key.clone());
+        }
+    }
+
+    /// Local services that list a Pod without a sidecar at this address.
+    pub(super) fn with_plaintext_at(&self, address: &str) -> impl Iterator<Item = &Key> {
+        self.by_plaintext_address.get(address).into_iter().flatten()
+    }
+
+    /// Local services that list or may select a dataplane with this name and these labels.
     pub(super) fn candidates<'a>(&'a self, name: &str, labels: &'a Labels) -> impl Iterator<Item = &'a Key> {
-        self.by_selector.candidates(labels).chain(self.by_dataplane.get(name).into_iter().flatten())
+        let by_name = self.by_dataplane.get(name).into_iter().chain(self.by_listed.get(name));
+        self.by_selector.candidates(labels).chain(by_name.flatten())
     }
 
     /// Local services that select this dataplane by its name.

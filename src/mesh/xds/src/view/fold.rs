@@ -6,6 +6,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::kinds::config::{Config, VIRTUAL_RANGES};
 use model::kinds::dataplane::ListenerType;
+use model::kinds::mesh_service::ServiceEndpoints;
 use model::kinds::references::authority_secrets;
 use model::{Change, Key, Kind, Kri, Resource, registry};
 use policy::{Policy, PolicyTargets};
@@ -87,7 +88,10 @@ impl<'a> Fold<'a> {
         self.view.invalid.remove(key);
         match key.kind {
             kind if kind == registry::DATAPLANE => self.dataplane(key, after),
-            kind if kind.is_destination => self.destination(key, after),
+            kind if kind.is_destination => {
+                self.listed_endpoints(key, [stored.as_ref(), after]);
+                self.destination(key, after);
+            }
             kind if kind.is_policy => self.policy(key, after, stored.as_ref()),
             kind if kind == registry::MESH_IDENTITY => self.identity(key, after),
             kind if kind == registry::MESH_TRUST => self.trust(key, after),
@@ -128,6 +132,7 @@ impl<'a> Fold<'a> {
         self.for_scopes.dataplanes.insert(Arc::clone(&key.name));
         for entry in [&gone, &entry].into_iter().flatten() {
             self.stale.extend(self.view.destinations.candidates(&key.name, &entry.labels).cloned());
+            self.stale.extend(self.view.destinations.with_plaintext_at(entry.spec.address()).cloned());
             self.are_egresses_stale |= entry.spec.is_zone_proxy();
             if entry.spec.has_listener(ListenerType::ZoneIngress) {
                 self.view.dataplanes.touch_zone_proxies(ListenerType::ZoneIngress, &mut self.touched);
@@ -138,6 +143,18 @@ impl<'a> Fold<'a> {
         let headless: Vec<_> = headless.filter_map(|service| self.view.resources.get(&service.key)).cloned().collect();
         for service in &headless {
             self.destination(&service.key, Some(service));
+        }
+    }
+
+    /// Notes a change of the endpoints that Kubernetes lists, given the old and the new version of a service.
+    fn listed_endpoints(&mut self, key: &Key, versions: [Option<&Arc<Resource>>; 2]) {
+        let [old, new] = versions.map(|service| ServiceEndpoints::of(service?));
+        if old != new {
+            self.view.destinations.relist_plaintext(key, [old, new]);
+            let [old, new] = versions.map(|it| it.map(|it| ServiceEndpoints::dataplanes_of(it)).unwrap_or_default());
+            self.view.destinations.relist(key, &old, &new);
+            self.for_scopes.relisted.insert(key.clone());
+            self.stale.insert(key.clone());
         }
     }
 
@@ -323,7 +340,11 @@ impl<'a> Fold<'a> {
 
     fn finish(mut self) -> (MeshView, Touched) {
         self.apply_targets();
+        let has_new_tls = self.policies.contains_key(&registry::MESH_TLS);
         let policies = self.apply_policies();
+        if has_new_tls {
+            self.refresh_plaintext();
+        }
         if self.are_egresses_stale {
             let proxies = self.view.dataplanes.zone_proxies();
             let egresses = zone_egresses(proxies, &self.view.identities, &self.view.settings);
@@ -346,6 +367,16 @@ impl<'a> Fold<'a> {
             affected::touch(view, &self.changed, &policies, &mut self.touched);
         }
         (self.view, self.touched)
+    }
+
+    /// Reads the services that have Pods without sidecars again, because MeshTLS decides whether these get calls.
+    fn refresh_plaintext(&mut self) {
+        let mixed = self.view.destinations().filter(|it| self.view.pods_without_sidecar(it).next().is_some());
+        let mixed: Vec<_> = mixed.filter_map(|service| self.view.resources.get(&service.key)).cloned().collect();
+        for service in &mixed {
+            self.stale.insert(service.key.clone());
+            self.destination(&service.key, Some(service));
+        }
     }
 
     /// Determines the endpoints of changed destinations again. MeshMultiZoneServices come last, because

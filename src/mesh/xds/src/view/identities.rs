@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::kinds::dataplane::{ListenerState, ListenerType, select_endpoints};
-use model::kinds::mesh_identity::{accepted_id, best_match};
+use model::kinds::mesh_identity::{MeshIdentity, accepted_id, best_match};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::{Labels, Resource};
 use pem::{EncodeConfig, LineEnding, Pem};
@@ -27,6 +27,11 @@ pub(super) type Identities = OrdMap<Arc<str>, Arc<Resource>>;
 /// The MeshIdentity that applies to a dataplane with these labels.
 pub(super) fn identity_of<'a>(identities: &'a Identities, labels: &Labels) -> Option<&'a Arc<Resource>> {
     best_match(identities.values(), labels)
+}
+
+/// Whether a MeshIdentity gives certificates, and not only SPIFFE IDs.
+pub(super) fn has_provider(identity: &Arc<Resource>) -> bool {
+    identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some())
 }
 
 /// A MeshTrust whose bundles were read. Envoy gets all CAs in one secret, and would reject all of them for one that it cannot

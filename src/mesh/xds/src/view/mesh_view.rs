@@ -6,14 +6,13 @@ use std::sync::{Arc, OnceLock};
 use imbl::OrdMap;
 use model::kinds::config::{CA_VERSION_FOR_PROXIES, VIRTUAL_RANGES};
 use model::kinds::mesh_identity;
-use model::kinds::mesh_service::MeshService;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
 use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
 
 use super::dataplanes::{DataplaneEntry, Dataplanes};
 use super::destinations::Destinations;
-use super::scope::{AccessTable, ScopeGroups, ServiceAddresses};
+use super::scope::{AccessTable, MeshedPods, ScopeGroups, ServiceAddresses};
 use super::versions::Versions;
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, vips};
@@ -44,6 +43,7 @@ pub struct MeshView {
     pub(super) zone_egresses: Arc<Vec<ZoneEgress>>,
     pub(super) policies: Arc<Policies>,
     pub(super) scopes: ScopeGroups,
+    pub(super) pods: MeshedPods,
     /// Who may call each destination; `None` unless a MeshScope has the mode `Permitted`.
     pub(super) access: Option<AccessTable>,
     /// Computed on first use.
@@ -74,6 +74,7 @@ impl MeshView {
             zone_egresses: Arc::default(),
             policies: Arc::default(),
             scopes: ScopeGroups::default(),
+            pods: MeshedPods::default(),
             access: None,
             service_addresses: Arc::default(),
             vips: Arc::default(),
@@ -161,11 +162,6 @@ impl MeshView {
     /// The dataplanes that are zone ingresses or egresses.
     pub(crate) fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
         self.dataplanes.zone_proxies()
-    }
-
-    /// The dataplanes that a service selects, by name, healthy or not.
-    pub fn dataplanes_of(&self, service: &MeshService) -> Vec<&Arc<DataplaneEntry>> {
-        self.selected_dataplanes(&service.selector)
     }
 
     /// The destination with this identifier. The section is ignored.
@@ -286,6 +282,7 @@ impl MeshView {
             ("trusted CAs", self.trusted_cas == other.trusted_cas),
             ("zone egresses", self.zone_egresses == other.zone_egresses),
             ("scopes", self.scopes.is_same(&other.scopes)),
+            ("Pods", self.pods.by_dataplane == other.pods.by_dataplane),
             ("permitted callers", self.access == other.access),
             ("policies", policies(self) == policies(other)),
             ("invalid", self.invalid == other.invalid),

@@ -2,6 +2,7 @@
 //! be built from what there is, and who is not touched runs what it ran before.
 
 mod cost;
+mod listed;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -72,7 +73,14 @@ fn backends() -> Vec<Vec<Value>> {
     vec![
         vec![dataplane("backend", "10.0.1.1"), dataplane("backend", "10.0.1.2"), backend_down],
         vec![dataplane("db", "10.0.2.1"), dataplane("db", "not-an-address")],
-        vec![service("backend", "backend", "241.0.0.1"), backend_tcp, backend_plain, backend_other],
+        vec![
+            service("backend", "backend", "241.0.0.1"),
+            backend_tcp,
+            backend_plain,
+            backend_other,
+            listed::listing(["Terminating", "Ready"]),
+            listed::listing(["Ready", "Joining"]),
+        ],
         vec![service("db", "db", "241.0.0.2"), service("db", "db", "")],
         vec![of_pod("backend", "10.0.1.1"), of_pod("backend", "10.0.1.2")],
     ]

@@ -77,7 +77,9 @@ impl MeshView {
             let mut of_family = vips.filter(|vip| vip.is_ipv4() == address.is_ipv4()).peekable();
             of_family.peek().is_none() || of_family.any(|vip| vip == address)
         });
-        if !is_confirmed {
+        // A Pod without a sidecar is reached through the passthrough. A listener without endpoints prevents that.
+        let is_blocked = address.is_none() && self.plaintext_forbidden_by(&service).is_some();
+        if !is_confirmed && !is_blocked {
             service.vips.clear();
         }
         service

@@ -158,6 +158,11 @@ impl AccessTable {
                     let inbounds = entry.spec.inbounds().iter().filter(|inbound| inbound.is_target_port(target));
                     found.extend(inbounds.map(|inbound| rules(entry, &inbound.address, inbound.port)));
                 }
+                for (pod, port) in view.listed_endpoints(service).iter().flat_map(|it| it.of_port(&port.section)) {
+                    found.extend(view.listed_instance(pod, port).map(|(entry, _)| rules(entry, "", port.into())));
+                    // Nothing enforces permissions there.
+                    found.extend(pod.without_sidecar.then_some(None));
+                }
             }
             (Details::Service { .. }, _) => found.push(None),
             (Details::External(_), _) => {

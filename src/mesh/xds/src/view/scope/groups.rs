@@ -10,6 +10,7 @@ use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 
 use super::callers::terminated;
+use super::pods::PodTable;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::view::vips::vip_outbounds;
 use crate::view::{
@@ -33,6 +34,8 @@ pub(super) struct Group {
     members: OrdSet<Arc<str>>,
     /// Computed on first use, and kept until a destination in the scope changes.
     outbounds: Arc<OnceLock<Outbounds>>,
+    /// The same, until one of their Pods changes too. Unused if the scope has all destinations.
+    pub(super) pods: Arc<OnceLock<Arc<PodTable>>>,
 }
 
 impl Group {
@@ -69,7 +72,7 @@ impl ScopeGroups {
         let group = self.groups.entry(id).or_insert_with(|| {
             selectors(&scope).for_each(|labels| self.by_labels.insert(&id, labels));
             self.by_id.extend(id_entries(&scope, id));
-            Group { scope: Arc::new(scope), members: OrdSet::new(), outbounds: Arc::default() }
+            Group { scope: Arc::new(scope), members: OrdSet::new(), outbounds: Arc::default(), pods: Arc::default() }
         });
         group.members.insert(Arc::clone(name));
         self.by_dataplane.insert(Arc::clone(name), id);
@@ -89,10 +92,10 @@ impl ScopeGroups {
         }
     }
 
-    /// Discards the cached outbounds of a group.
+    /// Discards the cached outbounds and Pods of a group.
     pub(super) fn invalidate(&mut self, id: InputsHash) {
         if let Some(group) = self.groups.get_mut(&id) {
-            group.outbounds = Arc::default();
+            (group.outbounds, group.pods) = Default::default();
         }
     }
 
@@ -139,6 +142,16 @@ impl MeshView {
         group.outbounds.get_or_init(|| self.one_for_each_address(list())).clone()
     }
 
+    /// The Pods whose addresses a dataplane calls with mTLS.
+    pub(crate) fn reachable_pods(&self, entry: &DataplaneEntry, shadow: Shadow) -> Arc<PodTable> {
+        let group = self.group_of(entry, shadow);
+        if group.scope.all {
+            return self.table_of_all_pods();
+        }
+        let table = || self.table_of_services(self.ports_in(&group.scope).into_iter().map(|(service, _)| service));
+        Arc::clone(group.pods.get_or_init(table))
+    }
+
     /// With shadow policies, a dataplane gets a temporary group.
     fn group_of(&self, entry: &DataplaneEntry, shadow: Shadow) -> Group {
         let id = self.scopes.by_dataplane.get(entry.name()).filter(|_| shadow == Shadow::Excluded);
@@ -146,6 +159,7 @@ impl MeshView {
             scope: Arc::new(self.resolve_scope(entry, shadow)),
             members: OrdSet::new(),
             outbounds: Arc::default(),
+            pods: Arc::default(),
         })
     }
 

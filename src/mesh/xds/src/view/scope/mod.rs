@@ -4,9 +4,11 @@ mod access;
 mod addresses;
 mod callers;
 mod groups;
+mod pods;
 mod update;
 
 pub(super) use access::AccessTable;
 pub(crate) use addresses::ServiceAddresses;
 pub(super) use groups::ScopeGroups;
+pub(super) use pods::MeshedPods;
 pub(super) use update::ScopeChanges;

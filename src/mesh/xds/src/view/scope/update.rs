@@ -17,6 +17,8 @@ pub(in crate::view) struct ScopeChanges {
     pub(in crate::view) dataplanes: BTreeSet<Arc<str>>,
     /// Changes of endpoints do not count.
     pub(in crate::view) destinations: BTreeSet<Key>,
+    /// Services for which Kubernetes lists other endpoints.
+    pub(in crate::view) relisted: BTreeSet<Key>,
     /// Whether a MeshIdentity has changed.
     pub(in crate::view) identities: bool,
 }
@@ -47,6 +49,9 @@ impl ScopeChanges {
         let changed = changed.flatten().map(|destination| destination.kri.clone()).collect();
         let calling = [before, &*view].map(|view| view.groups_calling(&changed));
         calling.into_iter().flatten().for_each(|id| view.scopes.invalidate(id));
+        if view.settings.kubernetes {
+            super::pods::update(&self.affected(&[], &[], view), before, view, touched);
+        }
 
         if self.destinations.iter().any(|key| addresses_of(before, key) != addresses_of(view, key)) {
             view.service_addresses = Arc::default();
@@ -77,7 +82,7 @@ impl ScopeChanges {
                 let kinds = [MESH_TLS, MESH_TRAFFIC_PERMISSION];
                 let deciding = policies.iter().filter(|policy| kinds.contains(&policy.resource.key.kind));
                 let awaiting = deciding.flat_map(|policy| table.awaiting(policy));
-                let destinations = awaiting.chain(&self.destinations).cloned().collect();
+                let destinations = awaiting.chain(&self.destinations).chain(&self.relisted).cloned().collect();
                 (table, self.affected(policies, &kinds, view), destinations)
             }
             None => (

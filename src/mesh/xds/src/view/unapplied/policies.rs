@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use model::UnappliedReason::{ConfinedToNamespace, InvalidResource, NoIdentity, NoMatch, UnresolvedReference};
 use model::kinds::conditions::{ConditionStatus, ConditionsStatus};
-use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::target_ref::{BackendRef, RefKind};
 use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::{Kri, Resource, Unapplied};
@@ -14,6 +13,7 @@ use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::warnings::{KnownTrustDomains, label_hint};
 
+use crate::view::identities::has_provider;
 use crate::view::{DataplaneEntry, MeshView, Mode, Touched};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
@@ -57,10 +57,6 @@ fn unsafe_producer_field(policy: &Policy) -> Option<Unapplied> {
     let first = model::producer::validate(key.kind, spec, &policy.kri.namespace).0.into_iter().next()?;
     let message = format!("it applies only to clients in its own namespace: {}: {}", first.field, first.message);
     Some(Unapplied::new(key, ConfinedToNamespace, message))
-}
-
-fn has_provider(identity: &Arc<Resource>) -> bool {
-    identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some())
 }
 
 fn without_identity(view: &MeshView, policy: &Policy, plaintext: &[&Arc<DataplaneEntry>]) -> Option<Unapplied> {

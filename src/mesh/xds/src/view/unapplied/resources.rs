@@ -12,7 +12,7 @@ use model::{Key, Resource, Unapplied, names, registry, shortened};
 use policy::backend::Unresolved;
 use policy::warnings::label_hint;
 
-use super::{policies, scopes, services};
+use super::{plaintext, policies, scopes, services};
 use crate::view::{BackendSelector, DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
@@ -30,6 +30,7 @@ impl MeshView {
         policies::check(self, &mut found);
         scopes::check(self, &mut found);
         services::check(self, &mut found);
+        plaintext::check(self, &mut found);
         found.sort();
         found.dedup();
         found

@@ -11,7 +11,7 @@ use model::kinds::destination::HostnameGeneratorStatus;
 use model::kinds::mesh_external_service::MeshExternalServiceStatus;
 use model::kinds::mesh_identity::{MeshIdentity, ProviderType};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
-use model::kinds::mesh_service::{GENERATOR, MeshService, MeshServiceStatus};
+use model::kinds::mesh_service::{EndpointState, GENERATOR, MeshService, MeshServiceStatus};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::labels::MANAGED_BY;
 use model::spiffe::SpiffeId;
@@ -30,6 +30,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
         found.extend(instance_with_other_ports(view, service));
         found.extend(instance_without_http(view, service));
+        found.extend(pod_without_inbound(view, service));
         found.extend(offline_endpoints(view, service));
         let mut report = |reason, message: &str| found.push(Unapplied::new(&service.key, reason, message));
         // A headless service has the address of its Pod, while that runs.
@@ -104,10 +105,23 @@ fn instance_without_http(view: &MeshView, service: &Destination) -> Option<Unapp
     Some(Unapplied::new(&service.key, InvalidResource, message))
 }
 
+/// Reports a Pod that Kubernetes would call, and the mesh cannot. Headless services also list Pods that are still starting.
+fn pod_without_inbound(view: &MeshView, service: &Destination) -> Option<Unapplied> {
+    let listed = view.listed_endpoints(service).filter(|_| !is_headless(service))?;
+    let ready = listed.pods.iter().filter(|pod| pod.state == EndpointState::Ready && !pod.without_sidecar);
+    let mut ports = ready.flat_map(|pod| pod.ports.values().map(move |port| (pod, *port)));
+    let (pod, port) = ports.find(|(pod, port)| view.listed_instance(pod, *port).is_none())?;
+    let message = format!(
+        "the ready Pod {:?} gets no calls, because it has no Dataplane with the port {port} in this mesh; see the events of \
+         the Pod, and its label kuma.io/mesh",
+        pod.name
+    );
+    Some(Unapplied::new(&service.key, NoMatch, message))
+}
+
 fn offline_endpoints(view: &MeshView, service: &Destination) -> Option<Unapplied> {
-    let Details::Service { selector, .. } = &service.details else { return None };
     let ports = service.ports.iter().filter(|_| service.is_local);
-    let called = ports.flat_map(|port| view.called_instances(selector, port)).map(|(entry, _)| entry);
+    let called = ports.flat_map(|port| view.called_instances(service, port)).map(|(entry, _)| entry);
     let offline: BTreeSet<_> =
         called.filter(|it| it.presence().offline_since().is_some()).map(|it| it.name()).collect();
     let (count, first) = (offline.len(), offline.first()?);

@@ -1,0 +1,6 @@
+//! The endpoints of a MeshService, from the EndpointSlices of its Service.
+
+pub(super) mod handover;
+pub(super) mod slices;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,38 @@
+//! The ports of a Pod whose traffic bypasses its sidecar.
+
+use std::collections::BTreeSet;
+
+use transparent_proxy::{DirectionConfig, PortList, TproxySettings};
+
+use crate::annotations::{Annotations, EXCLUDE_INBOUND_PORTS, PROBE_PROXY_PORT, TRANSPARENT_PROXY_CONFIG};
+use crate::injector::SIDECAR;
+use crate::objects::{PodView, PortRef};
+
+/// Each port is sent to all callers. The address of a Pod with more is called like one outside the mesh.
+const LISTED_PORTS_MAX: usize = 1024;
+
+/// The ports on which the sidecar gets no traffic, whether the Pod or the operator has excluded them.
+pub(super) fn excluded_ports(pod: &PodView) -> BTreeSet<u16> {
+    let annotated = || pod.metadata.annotations.get(EXCLUDE_INBOUND_PORTS)?.parse::<PortList>().ok();
+    redirection(pod).map(|inbound| inbound.exclude_ports).or_else(annotated).into_iter().flat_map(|it| it.0).collect()
+}
+
+/// `excludedInboundPorts` of a Dataplane, from the settings that the Pod was injected with. The ports that every sidecar has for
+/// the kubelet are left out.
+pub(super) fn for_dataplane(pod: &PodView) -> Vec<u16> {
+    let annotations = Annotations(&pod.metadata.annotations);
+    let Some(inbound) = redirection(pod) else { return Vec::new() };
+    let sidecar = pod.spec.containers.iter().chain(&pod.spec.init_containers).find(|it| it.name == SIDECAR);
+    let readiness = sidecar.and_then(|it| Some(&it.readiness_probe.as_ref()?.http_get.as_ref()?.port));
+    let probes: Option<u16> = annotations.text(PROBE_PROXY_PORT).and_then(|port| port.parse().ok());
+    let mut ports = inbound.exclude_ports.0;
+    ports.retain(|port| *port > 0 && probes != Some(*port) && readiness != Some(&PortRef::Number(*port)));
+    if inbound.enabled && ports.len() <= LISTED_PORTS_MAX { ports } else { vec![0] }
+}
+
+fn redirection(pod: &PodView) -> Option<DirectionConfig> {
+    let text = pod.metadata.annotations.get(TRANSPARENT_PROXY_CONFIG)?;
+    let mut merged = transparent_proxy::defaults();
+    transparent_proxy::merge(&mut merged, model::yaml::read(text).ok()?);
+    Some(TproxySettings::read(&merged).ok()?.redirect.inbound)
+}

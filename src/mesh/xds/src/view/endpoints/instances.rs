@@ -1,0 +1,81 @@
+//! The instances of the services of this zone, and which of them get calls.
+//!
+//! For a Kubernetes Service, its EndpointSlices decide. For other services, the selector, the state of inbounds and the presence
+//! of proxies do.
+
+use std::sync::Arc;
+
+use model::Labels;
+use model::kinds::dataplane::{Inbound, select_endpoints};
+use model::kinds::mesh_service::{EndpointState, MeshServiceSelector, PodEndpoint, ServiceEndpoints};
+
+use super::endpoint_of;
+use crate::view::MeshView;
+use crate::view::dataplanes::{DataplaneEntry, HashedEndpoint};
+use crate::view::destinations::{Destination, Details, Port};
+
+/// An inbound as an endpoint, with its dataplane.
+pub(in crate::view) type Instance<'a> = (&'a DataplaneEntry, &'a HashedEndpoint);
+
+impl MeshView {
+    /// The endpoints that Kubernetes lists for a service. They are no part of [`Destination`], whose changes cost more.
+    pub(in crate::view) fn listed_endpoints(&self, service: &Destination) -> Option<&ServiceEndpoints> {
+        ServiceEndpoints::of(self.resources.get(&service.key)?)
+    }
+
+    /// The inbound of a listed Pod; `None` if it has no sidecar, or its Dataplane lacks the address or the port.
+    pub(in crate::view) fn listed_instance(&self, pod: &PodEndpoint, port: u16) -> Option<Instance<'_>> {
+        let entry = self.dataplanes.get(&pod.name).filter(|entry| pod.is_served_by(&entry.spec, port))?;
+        instances(entry, |inbound| inbound.port == u32::from(port)).next()
+    }
+
+    /// The state of the endpoints of a port that get calls, with or without sidecars; `None` if none does.
+    pub(in crate::view) fn called_state(&self, service: &Destination, port: &Port) -> Option<EndpointState> {
+        let listed = self.listed_endpoints(service).into_iter().flat_map(|listed| listed.of_port(&port.section));
+        let usable = listed.filter(|(pod, port)| self.listed_instance(pod, *port).is_some());
+        let usable = usable.chain(self.plaintext_pods(service, port));
+        let selected = self.selected_instances(service, port).first().map(|_| EndpointState::Ready);
+        EndpointState::called(usable.map(|(pod, _)| pod.state).chain(selected))
+    }
+
+    /// The inbounds that get the calls to a port of a service.
+    pub(in crate::view) fn called_instances(&self, service: &Destination, port: &Port) -> Vec<Instance<'_>> {
+        let Some(listed) = self.listed_endpoints(service).filter(|listed| !listed.partial) else {
+            return self.selected_instances(service, port);
+        };
+        let state = self.called_state(service, port);
+        let called = listed.of_port(&port.section).filter(|(pod, _)| Some(pod.state) == state);
+        let mut called: Vec<_> = called.filter_map(|(pod, port)| self.listed_instance(pod, port)).collect();
+        // A Pod has two entries while the ports of its Service change.
+        called.dedup_by_key(|(_, (_, hash))| *hash);
+        called
+    }
+
+    /// The inbounds that get calls because the selector matches them; none if Kubernetes lists all endpoints.
+    fn selected_instances(&self, service: &Destination, port: &Port) -> Vec<Instance<'_>> {
+        let (Details::Service { selector, .. }, Some(target)) = (&service.details, &port.target) else {
+            return Vec::new();
+        };
+        if self.listed_endpoints(service).is_some_and(|listed| !listed.partial) {
+            return Vec::new();
+        }
+        let is_called = |inbound: &Inbound| inbound.is_ready() && inbound.is_target_port(target);
+        let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| instances(entry, is_called));
+        select_endpoints(found.collect(), |(entry, _)| entry.presence())
+    }
+
+    pub(in crate::view) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {
+        if let Some(reference) = selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
+            return self.dataplanes.get(&reference.name).into_iter().collect();
+        }
+        let Some(labels) = &selector.dataplane_labels else { return Vec::new() };
+        let selected = self.dataplanes.select(labels.match_labels.as_ref().unwrap_or(&Labels::new()));
+        selected.iter().filter_map(|name| self.dataplanes.get(name)).collect()
+    }
+}
+
+fn instances(entry: &DataplaneEntry, is_wanted: impl Fn(&Inbound) -> bool) -> impl Iterator<Item = Instance<'_>> {
+    let inbounds = entry.spec.inbounds().iter().zip(&entry.endpoints).filter(move |(inbound, _)| is_wanted(inbound));
+    inbounds
+        .filter_map(move |(inbound, known)| Some((entry, known.get_or_init(|| endpoint_of(entry, inbound)).as_ref()?)))
+}

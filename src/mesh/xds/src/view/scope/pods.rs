@@ -1,0 +1,122 @@
+//! The Pods that a proxy can call by their addresses: all, or those of the services in its scope.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+use imbl::OrdMap;
+use model::Timestamp;
+use model::kinds::mesh_identity::{accepted_id, selects};
+
+use crate::policies::pod_addresses::table::{MeshedPod, SHARDS, shard_of};
+use crate::proxy_config::digest::{InputsHash, digest};
+use crate::view::identities::has_provider;
+use crate::view::{DataplaneEntry, Destination, Details, MeshView, Touched};
+
+/// All Pods that accept mTLS. It is empty outside Kubernetes, where proxies choose their own addresses and may share one.
+#[derive(Clone, Debug, Default)]
+pub(in crate::view) struct MeshedPods {
+    pub(in crate::view) by_dataplane: OrdMap<Arc<str>, PodEntry>,
+    /// Computed on first use.
+    table: Arc<OnceLock<Arc<PodTable>>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::view) struct PodEntry {
+    pod: Arc<MeshedPod>,
+    hash: InputsHash,
+    shard: usize,
+    creation_time: Timestamp,
+}
+
+/// The Pods of one scope.
+#[derive(Debug)]
+pub(crate) struct PodTable {
+    /// The Pods of each shard, ordered by their unique addresses, and a hash of them.
+    pub(crate) shards: [(Vec<Arc<MeshedPod>>, InputsHash); SHARDS],
+    /// A hash of all shards.
+    pub(crate) hash: InputsHash,
+}
+
+impl PodTable {
+    /// Of two Pods with one address, the older one has released it.
+    fn of<'a>(entries: impl Iterator<Item = &'a PodEntry>) -> Arc<Self> {
+        let mut shards: [BTreeMap<IpAddr, &PodEntry>; SHARDS] = Default::default();
+        for entry in entries {
+            let owner = shards[entry.shard].entry(entry.pod.address).or_insert(entry);
+            if entry.creation_time > owner.creation_time {
+                *owner = entry;
+            }
+        }
+        let shards = shards.map(|shard| {
+            let (pods, hashes): (Vec<_>, Vec<_>) = shard.values().map(|it| (Arc::clone(&it.pod), it.hash)).unzip();
+            (pods, digest(hashes))
+        });
+        Arc::new(Self { hash: digest(shards.each_ref().map(|(_, hash)| *hash)), shards })
+    }
+}
+
+impl MeshView {
+    pub(super) fn table_of_all_pods(&self) -> Arc<PodTable> {
+        Arc::clone(self.pods.table.get_or_init(|| PodTable::of(self.pods.by_dataplane.values())))
+    }
+
+    /// The Pods that these destinations select, ready or not.
+    pub(super) fn table_of_services<'a>(&self, services: impl Iterator<Item = &'a Destination>) -> Arc<PodTable> {
+        let local = services.filter(|service| service.is_local && !service.vips.is_empty());
+        let selected = local.flat_map(|service| match &service.details {
+            Details::Service { selector, .. } => self.selected_dataplanes(selector),
+            Details::External(_) | Details::MultiZone(_) => Vec::new(),
+        });
+        PodTable::of(selected.filter_map(|entry| self.pods.by_dataplane.get(entry.name())))
+    }
+
+    fn pod_entry(&self, entry: &DataplaneEntry) -> Option<PodEntry> {
+        let redirection = entry.spec.networking.as_ref()?.transparent_proxying.as_ref();
+        let excluded_ports = redirection.map(|it| it.excluded_inbound_ports.clone()).unwrap_or_default();
+        // A proxy keeps its certificate while a better match is not ready.
+        let identities = || self.identities().filter(|identity| selects(identity, &entry.labels));
+        if entry.spec.is_zone_proxy() || excluded_ports.contains(&0) || !identities().any(has_provider) {
+            return None;
+        }
+        let ids = identities().filter_map(|it| accepted_id(it, &entry.resource, &entry.labels, &self.settings.zone));
+        let pod = MeshedPod { address: entry.spec.address().parse().ok()?, spiffe_ids: ids.collect(), excluded_ports };
+        let creation_time = entry.resource.meta.creation_time;
+        Some(PodEntry { hash: digest(&pod), shard: shard_of(pod.address), creation_time, pod: Arc::new(pod) })
+    }
+}
+
+/// Reads these dataplanes again, and marks the proxies whose table changes. Readiness changes no table.
+pub(super) fn update(dataplanes: &BTreeSet<Arc<str>>, before: &MeshView, view: &mut MeshView, touched: &mut Touched) {
+    let (mut services, mut has_changed) = (BTreeSet::new(), false);
+    for name in dataplanes {
+        let pod = view.dataplane(name).and_then(|entry| view.pod_entry(entry));
+        let is_same = pod.as_ref() == before.pods.by_dataplane.get(name);
+        let labels = [before, &*view].map(|view| view.dataplane(name).map(|entry| &entry.labels));
+        if is_same && (pod.is_none() || labels[0] == labels[1]) {
+            continue;
+        }
+        let selecting = labels.into_iter().flatten().flat_map(|labels| view.destinations.candidates(name, labels));
+        services.extend(selecting.filter_map(|key| view.destinations.get(key)).map(|service| service.kri.clone()));
+        has_changed |= !is_same;
+        match pod {
+            Some(pod) => view.pods.by_dataplane.insert(Arc::clone(name), pod),
+            None => view.pods.by_dataplane.remove(name),
+        };
+    }
+    for id in view.groups_calling(&services) {
+        if let Some(group) = view.scopes.groups.get_mut(&id).filter(|group| !group.scope.all) {
+            group.pods = Arc::default();
+            group.touch(touched);
+        }
+    }
+    if has_changed {
+        view.pods.table = Arc::default();
+        let groups = &view.scopes.groups;
+        if groups.values().all(|group| group.scope.all) {
+            *touched = Touched::All;
+        } else {
+            groups.values().filter(|group| group.scope.all).for_each(|group| group.touch(touched));
+        }
+    }
+}
