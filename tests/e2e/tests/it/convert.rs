@@ -68,8 +68,10 @@ async fn a_converted_mesh_keeps_its_identities_permissions_and_canary() -> Resul
     let (code, output, errors) = kumactl.run(&["convert", "--partial", "-f", "-"], &with_unknown_kind).await?;
     assert!(code == Some(1) && output.is_empty() && errors.contains("Refused: MeshOPA old/a"), "{output}{errors}");
 
-    let output = kumactl.ok(&["convert", "-f", "-"], &input).await?;
-    kumactl.ok(&["apply", "-f", "-"], &output).await?;
+    let (code, output, errors) = kumactl.run(&["convert", "-f", "-"], &input).await?;
+    assert_eq!(code, Some(0), "{errors}");
+    let (code, _, errors) = kumactl.run(&["apply", "-f", "-"], &output).await?;
+    assert_eq!(code, Some(0), "{errors}");
     let mut proxies = Vec::new();
     for resource in model::yaml::read_all(&output)?.into_iter().filter(|resource| resource["type"] == "Dataplane") {
         proxies.push(Proxy::launch_dataplane(&sandbox, &control_plane, resource).await?);

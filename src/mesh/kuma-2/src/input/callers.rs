@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use model::Labels;
-use model::labels::NAMESPACE;
+use model::labels::{NAMESPACE, ZONE};
 use serde_json::{Value, json};
 
 use super::inventory::Inventory;
 use super::selectors::OldRef;
 use super::source::OldResource;
-use super::tags::{ANY, ClusterTag, KnownProxy, SERVICE, without_any_service};
+use super::tags::{ANY, ClusterTag, KnownProxy, PROTOCOL, SERVICE, without_any_service};
 use crate::report::{Result, refuse};
 
 /// Clients by their SPIFFE ID. Two sets are disjoint, or one covers the other.
@@ -42,13 +42,12 @@ impl CallerSet {
 
     pub(crate) fn of_tags(inventory: &Inventory<'_>, field: &str, tags: &Labels) -> Result<Vec<Self>> {
         let tags = without_any_service(tags);
-        if let Some((key, _)) =
-            tags.iter().find(|(key, value)| *value == ANY || *key != SERVICE && !inventory.has_kubernetes)
-        {
+        let is_known = |key: &str| key == SERVICE || inventory.has_kubernetes && key != ZONE && key != PROTOCOL;
+        if let Some((key, _)) = tags.iter().find(|(key, value)| *value == ANY || !is_known(key)) {
             return refuse(
                 field,
                 format!(
-                    "a SPIFFE ID does not have the tag {key}: give these clients a service name of their own, and select them by it"
+                    "a SPIFFE ID does not have the tag {key}: select the clients only by their service, and give them one of their own if needed"
                 ),
             );
         }

@@ -106,7 +106,7 @@ impl Entry<'_> {
         let [own, other] =
             [self, loser].map(|entry| leaves("", entry.item.get("rules").unwrap_or(&entry.item["default"])));
         let own_value = |path: &String| own.iter().find(|(own, _)| own == path).map(|(_, value)| value);
-        let was_replaced = matches!(self.draft.old_rank, OldRank::Tags { .. });
+        let was_replaced = [self, loser].iter().all(|entry| matches!(entry.draft.old_rank, OldRank::Tags { .. }));
         let disagree = other.iter().any(|(path, value)| own_value(path).is_some_and(|own| own != value));
         if was_replaced && (self.draft.kind == registry::MESH_PROXY_PATCH || items(&loser.item["rules"]).len() > 1) {
             Some(Difference::Added)

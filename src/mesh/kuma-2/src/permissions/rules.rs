@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::labels::ZONE;
 use model::registry;
 use serde_json::{Value, json};
 
@@ -122,9 +123,26 @@ fn subtract(job: &mut ResourceJob<'_>, decision: &Decision, denials: &[&Decision
         outcomes.push((proxy, section, remaining_callers(inventory, &decision.callers, &own)));
         targets.entry(narrowed(&decision.target, proxy, section, denials)).or_insert(outcomes.len() - 1);
     }
+    // Labels such as the zone, or those of a node, are set when a proxy runs. The input may not show who has them.
+    let is_unknown = |target: &&ProxyTarget| {
+        target.labels.contains_key(ZONE)
+            || !inventory.proxies.iter().any(|proxy| has_all(&proxy.labels, &target.labels))
+    };
+    let unknown: Vec<_> = denials.iter().map(|denial| &denial.target).filter(is_unknown).collect();
     let mut grants = Vec::new();
     for (target, index) in targets {
         let (proxy, _, callers) = &outcomes[index];
+        let may_apply =
+            |other: &&&ProxyTarget| !has_all(&proxy.labels, &other.labels) && other.intersection(&target).is_some();
+        if let Some(ProxyTarget { labels, .. }) = unknown.iter().find(may_apply) {
+            omit(
+                job,
+                format!(
+                    "another permission restricts it for {labels:?}, and the input does not show which proxies have these labels: add them, or select by service"
+                ),
+            );
+            continue;
+        }
         // A proxy that lacks a label cannot be selected without the proxies that have it.
         if outcomes.iter().any(|(other, section, own)| target.selects(other, section) && own != callers) {
             omit(

@@ -61,6 +61,10 @@ fn a_refused_restriction_withholds_its_mesh() {
 fn other_refusals_leave_the_rest_of_the_mesh() {
     for (resources, reason) in [
         ("type: MeshGateway, name: a", "gateway of your choice"),
+        (
+            "type: TrafficPermission, name: a, sources: CART, destinations: [{match: {kuma.io/zone: east}}]",
+            "does not show",
+        ),
         ("type: VirtualOutbound, name: a", "HostnameGenerator"),
         ("type: Timeout, name: a, sources: ALL, destinations: ALL, conf: {http: {timeout: 1s}}", "conf.http.timeout"),
         ("type: TrafficPermission, name: a, sources: [{match: {version: v1}}], destinations: CART", "sources[0]"),

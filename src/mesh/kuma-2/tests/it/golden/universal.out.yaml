@@ -6,7 +6,6 @@
 # ExternalService default/bank: is now at bank.extsvc.mesh.local:443; calls to it need mTLS, a zone egress, and a MeshTrafficPermission that selects the egress
 # ExternalService default/bank: networking.address: calls to the real host name no longer use this resource or its TLS: allow them with a MeshPassthrough
 # TrafficRoute default/api: conf.http: a prefix now matches whole segments: /api matches /api and /api/a, but not /api2
-# TrafficRoute default/api: now inherits the fields that it does not set from Mesh default
 # Timeout default/cart: now inherits the fields that it does not set from Timeout default/all
 # FaultInjection default/cart: destinations: the protocol tag is left out: the policy applies to HTTP, HTTP/2 and gRPC
 # ProxyTemplate default/cart: conf.modifications[0].cluster.match.name: the names and tags of Envoy's resources have changed, so this may match nothing: match by origin, or by a name from kumactl inspect dataplane --type config-dump
