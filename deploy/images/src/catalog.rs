@@ -6,11 +6,11 @@ use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
 use crate::archive::Image;
-use crate::binaries::strip;
+use crate::binaries::{libraries, strip};
 use crate::files::{Files, find_program};
 
 /// Their names, as the Helm chart has them.
-pub const IMAGES: [&str; 5] = ["kuma-cp", "kuma-dp", "kuma-init", "kuma-injector", "kumactl"];
+pub const IMAGES: [&str; 6] = ["kuma-cni", "kuma-cp", "kuma-dp", "kuma-init", "kuma-injector", "kumactl"];
 
 /// The authorities that public servers are checked by.
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -48,6 +48,9 @@ impl Catalog {
         if !IMAGES.contains(&name) {
             bail!("{name}: no such image, there are {}", IMAGES.join(", "));
         }
+        if name == "kuma-cni" {
+            return self.cni();
+        }
         let mut files = Files::default();
         files.add_text("/etc/passwd", USERS);
         files.add_shared_directory("/tmp");
@@ -65,6 +68,22 @@ impl Catalog {
         }
         let user = if name == "kuma-init" { "0:0" } else { USER };
         Ok(Image { files, command: vec![place], user: user.to_owned() })
+    }
+
+    /// The plugin and its installer, at the paths of Kuma's image.
+    fn cni(&self) -> Result<Image> {
+        let plugin = strip(&self.bin_dir.join("kuma-cni"), self.stripped.path())?;
+        if !libraries(&plugin)?.is_empty() {
+            bail!(
+                "kuma-cni needs shared libraries that nodes may lack. Install the static C library (libc6-dev or \
+                 glibc-static), run `cargo clean --release -p kuma-cni`, and build again"
+            );
+        }
+        let mut files = Files::default();
+        files.add_shared_directory("/tmp");
+        files.add_program(&plugin, "/opt/cni/bin/kuma-cni")?;
+        files.add_program(&strip(&self.bin_dir.join("install-cni"), self.stripped.path())?, "/install-cni")?;
+        Ok(Image { files, command: vec!["/install-cni".to_owned()], user: "0:0".to_owned() })
     }
 }
 

@@ -18,10 +18,12 @@ spec:
     {{- toYaml $cp.podSecurityContext | nindent 4 }}
   nodeSelector:
     {{- toYaml $cp.nodeSelector | nindent 4 }}
-  {{- with $cp.tolerations }}
   tolerations:
+    # Only the control plane removes this taint from nodes, once they have the CNI plugin.
+    - {key: NodeReadiness, operator: Exists, effect: NoSchedule}
+    {{- with $cp.tolerations }}
     {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- end }}
   affinity:
     {{- if $cp.affinity }}
     {{- tpl (toYaml $cp.affinity) . | nindent 4 }}

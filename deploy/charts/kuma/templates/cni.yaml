@@ -1,5 +1,9 @@
 {{- if and .Values.cni.enabled (not (include "kuma.isUniversal" .)) }}
 {{- $cni := .Values.cni }}
+{{- $isChained := eq (print $cni.chained) "true" }}
+{{- $netDir := $cni.netDir | default (ternary "/etc/cni/net.d" "/etc/cni/multus/net.d" $isChained) }}
+{{- $binDir := $cni.binDir | default (ternary "/opt/cni/bin" "/var/lib/cni/bin" $isChained) }}
+{{- $confName := $cni.confName | default (ternary "" "kuma-cni.conf" $isChained) }}
 {{- $name := printf "%s-cni" (include "kuma.name" .) }}
 {{- $selector := dict "app" $name "app.kubernetes.io/name" $name "app.kubernetes.io/instance" .Release.Name }}
 apiVersion: v1
@@ -83,6 +87,8 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       priorityClassName: system-node-critical
+      # It must start without the plugin, to repair it or to replace its expired token.
+      hostNetwork: true
       # On every node, before all other Pods.
       tolerations:
         - {operator: Exists, effect: NoSchedule}
@@ -105,11 +111,12 @@ spec:
         - name: install-cni
           image: {{ include "kuma.image" (dict "root" . "image" $cni.image) }}
           imagePullPolicy: {{ $cni.image.imagePullPolicy }}
-          # The plugin finds it by this name, and adds its lines to the log.
           command: [/install-cni]
           env:
-            - {name: CNI_CONF_NAME, value: {{ $cni.confName | quote }}}
-            - {name: CNI_NET_DIR, value: {{ $cni.netDir | quote }}}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: CNI_CONF_NAME, value: {{ $confName | quote }}}
+            - {name: CNI_NET_DIR, value: {{ $netDir | quote }}}
             - {name: CHAINED_CNI_PLUGIN, value: {{ $cni.chained | quote }}}
             - {name: CNI_LOG_LEVEL, value: {{ $cni.logLevel | quote }}}
             - name: CNI_NETWORK_CONFIG
@@ -126,7 +133,8 @@ spec:
             - {name: cni-net-dir, mountPath: /host/etc/cni/net.d}
             - {name: tmp, mountPath: /tmp}
       volumes:
-        - {name: cni-bin-dir, hostPath: {path: {{ $cni.binDir }}}}
-        - {name: cni-net-dir, hostPath: {path: {{ $cni.netDir }}}}
+        # If the runtime looked for the plugin in another directory, no Pod could start: so a missing one is not created.
+        - {name: cni-bin-dir, hostPath: {path: {{ $binDir }}, type: Directory}}
+        - {name: cni-net-dir, hostPath: {path: {{ $netDir }}}}
         - {name: tmp, emptyDir: {}}
 {{- end }}

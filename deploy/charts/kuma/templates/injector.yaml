@@ -140,8 +140,10 @@ spec:
             - {name: diagnostics, containerPort: 5680}
           livenessProbe:
             httpGet: {path: /healthy, port: 5680}
+            timeoutSeconds: 10
           readinessProbe:
             httpGet: {path: /ready, port: 5680}
+            timeoutSeconds: 10
             periodSeconds: 2
           securityContext:
             {{- toYaml .Values.controlPlane.containerSecurityContext | nindent 12 }}

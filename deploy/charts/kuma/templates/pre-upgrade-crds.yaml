@@ -60,20 +60,10 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      initContainers:
-        - name: write
-          image: {{ include "kuma.image" (dict "root" . "image" .Values.kumactl.image) }}
-          args: [install, crds, --output-file=/crds/crds.yaml]
-          securityContext:
-            {{- toYaml .Values.controlPlane.containerSecurityContext | nindent 12 }}
-          volumeMounts: [{name: crds, mountPath: /crds}]
       containers:
         - name: apply
-          image: {{ include "kuma.image" (dict "root" . "image" .Values.kubectl.image) }}
-          args: [apply, --server-side, --force-conflicts, --filename=/crds/crds.yaml]
+          image: {{ include "kuma.image" (dict "root" . "image" .Values.kumactl.image) }}
+          args: [install, crds, --apply]
           securityContext:
             {{- toYaml .Values.controlPlane.containerSecurityContext | nindent 12 }}
-          volumeMounts: [{name: crds, mountPath: /crds}]
-      volumes:
-        - {name: crds, emptyDir: {}}
 {{- end }}

@@ -114,8 +114,13 @@ items:
           containers:
             # The sidecar is the proxy. It is injected; a Pod needs a container of its own all the same.
             - name: pause
-              {{- $image := mergeOverwrite (deepCopy $.Values.zoneProxyImage) ($proxy.image | default dict) }}
+              {{- with mergeOverwrite (deepCopy ($.Values.zoneProxyImage | default dict)) ($proxy.image | default dict) }}
+              {{- $image := mergeOverwrite (dict "registry" "registry.k8s.io" "repository" "pause" "tag" "3.10") . }}
               image: {{ with $image.registry }}{{ . }}/{{ end }}{{ $image.repository }}:{{ $image.tag }}
+              {{- else }}
+              image: {{ include "kuma.image" (dict "root" $ "image" $.Values.kumactl.image) }}
+              args: [pause]
+              {{- end }}
               imagePullPolicy: {{ $proxy.imagePullPolicy | default "IfNotPresent" }}
               securityContext:
                 runAsNonRoot: true
@@ -125,7 +130,7 @@ items:
                 allowPrivilegeEscalation: false
                 capabilities: {drop: [ALL]}
               resources:
-                {{- toYaml ($pod.containerResources | default (dict "requests" (dict "cpu" "10m" "memory" "16Mi") "limits" (dict "memory" "16Mi"))) | nindent 16 }}
+                {{- toYaml ($pod.containerResources | default (dict "requests" (dict "cpu" "10m" "memory" "16Mi") "limits" (dict "memory" "64Mi"))) | nindent 16 }}
 {{- if $proxy.hpa.enabled }}
 ---
 apiVersion: autoscaling/v2

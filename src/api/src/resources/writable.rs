@@ -7,6 +7,7 @@ use crate::settings::Settings;
 
 const ON_GLOBAL: &str = "On global control plane you can not modify dataplane resources with 'kumactl apply' or via the HTTP API. You can still use 'kumactl' or the HTTP API to modify them on the zone control plane.\n";
 const ON_ZONE: &str = "On zone control plane you can only modify zone resources with 'kumactl apply' or via the HTTP API. You can still use 'kumactl' or the HTTP API to modify the rest of the resource on the global control plane.\n";
+const ON_KUBERNETES: &str = "On Kubernetes, modify resources with 'kubectl'. Resources that come from a global control plane can only be modified there.\n";
 
 /// Whether the kind is read-only here.
 pub(crate) fn is_read_only(kind: Kind, settings: &Settings) -> bool {
@@ -22,6 +23,7 @@ pub(crate) fn is_read_only(kind: Kind, settings: &Settings) -> bool {
 pub(crate) fn elsewhere(site: &Site) -> &'static str {
     match site {
         Site::Global => ON_GLOBAL,
+        Site::Zone { kubernetes: true, .. } => ON_KUBERNETES,
         Site::Zone { .. } => ON_ZONE,
     }
 }

@@ -3,20 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{AsyncBufRead, AsyncReadExt};
+use futures::{AsyncBufRead, AsyncReadExt, TryStreamExt};
 use http::{Method, Request};
+use http_body_util::BodyExt;
 use kube::Client;
 use kube::core::Status;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
+use crate::backoff::Retries;
 use crate::collection::{Collection, ObjectList, PAGE_SIZE};
 use crate::json_parts::{field, parts};
 use crate::lenient::{Lenient, text_of};
 use crate::outage::Outage;
 
 /// How long an answer may take. The API server itself gives up after a minute.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The longest answer, in bytes. Kubernetes stores objects of 3 MiB at most, which can be six times as long in JSON.
 const ANSWER_LEN_MAX: usize = 32 << 20;
@@ -30,6 +32,9 @@ pub enum ApiError {
     /// There was no connection, so nothing was done.
     #[error("no connection to the API server: {0}")]
     NotSent(String),
+    /// Its certificate is not trusted, so nothing was done.
+    #[error("the API server is not trusted ({0}): correct its address or its CA in the kubeconfig")]
+    Untrusted(String),
     /// No answer came, or one that cannot be read. Whether anything was done is not known.
     #[error("no answer from the API server: {0}")]
     NoAnswer(String),
@@ -60,6 +65,15 @@ impl ApiError {
         self.status().is_some_and(|status| [429, 503].contains(&status.code))
     }
 
+    /// Whether the API server is unreachable, slow or failing, so that the same request may succeed later.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Refused(status) => matches!(status.code, 408 | 429 | 500..),
+            Self::NotSent(_) | Self::NoAnswer(_) => true,
+            Self::Untrusted(_) => false,
+        }
+    }
+
     /// How long the API server wants to be left alone.
     pub fn retry_after(&self) -> Option<Duration> {
         let seconds = self.status()?.details.as_ref()?.retry_after_seconds;
@@ -76,7 +90,9 @@ impl ApiError {
 #[derive(Clone)]
 pub struct KubernetesApi {
     client: Client,
-    outage: Arc<Outage>,
+    pub(crate) outage: Arc<Outage>,
+    /// How long a request is repeated after transient errors.
+    retry_limit: Duration,
 }
 
 impl std::fmt::Debug for KubernetesApi {
@@ -87,7 +103,30 @@ impl std::fmt::Debug for KubernetesApi {
 
 impl KubernetesApi {
     pub(crate) fn new(client: Client) -> Self {
-        Self { client, outage: Arc::default() }
+        Self { client, outage: Arc::default(), retry_limit: Duration::ZERO }
+    }
+
+    /// A client that repeats each request after transient errors for up to `limit`, and then returns the last error.
+    /// `Duration::MAX` never gives up. A write may take effect twice.
+    #[must_use]
+    pub fn retrying(&self, limit: Duration) -> Self {
+        Self { retry_limit: limit, ..self.clone() }
+    }
+
+    /// What a process that is starting answers to its readiness probe, with the most recent transient error.
+    pub fn waiting_message(&self) -> String {
+        let error = self.outage.last_error().map(|error| format!(" (last error: {error})"));
+        format!("waiting for the Kubernetes API server{}", error.unwrap_or_default())
+    }
+
+    /// Describes the watch that has been interrupted longest, unless all watches of this client work.
+    pub fn stalled_watch(&self) -> Option<String> {
+        self.outage.stalled_watch()
+    }
+
+    /// Whether the API server, or its etcd, is failing as a whole.
+    pub async fn is_failing(&self) -> bool {
+        self.fetch(Method::GET, "/readyz", "", &Value::Null).await.is_err_and(|error| error.is_transient())
     }
 
     /// Reads the object at a path.
@@ -144,6 +183,15 @@ impl KubernetesApi {
         self.send(Method::PATCH, path, "application/merge-patch+json", changes).await
     }
 
+    /// Creates or updates an object by server-side apply. `manager` takes over the fields that others own.
+    ///
+    /// # Errors
+    /// When the result is refused.
+    pub async fn apply(&self, path: &str, manager: &str, object: &Value) -> Result<(), ApiError> {
+        let path = format!("{path}?fieldManager={manager}&force=true");
+        self.send::<IgnoredAny>(Method::PATCH, &path, "application/apply-patch+yaml", object).await.map(drop)
+    }
+
     /// Deletes an object, if it is still the one that `preconditions` describe (`uid`, `resourceVersion`). What it owns is
     /// deleted later by Kubernetes. The answer is the object when somebody still has to clean up, otherwise a status.
     ///
@@ -174,6 +222,7 @@ impl KubernetesApi {
         admits: fn(&str) -> bool,
     ) -> Result<ObjectList<T>, ApiError> {
         let (mut all, mut page_size) = (ObjectList::default(), PAGE_SIZE);
+        let mut retries = Retries::new(self.retry_limit);
         loop {
             let path = collection.list_path(&all.metadata.next, page_size);
             let text = match self.fetch(Method::GET, &path, "", &Value::Null).await {
@@ -187,8 +236,13 @@ impl KubernetesApi {
                     page_size = page_size.div_ceil(16);
                     continue;
                 }
-                page => page?,
+                Err(error) => {
+                    retries.pause_after(error).await?;
+                    continue;
+                }
+                Ok(page) => page,
             };
+            retries = Retries::new(self.retry_limit);
             // Few requests fail if the next objects are as large as these.
             if text.len() < ANSWER_LEN_MAX / 4 {
                 page_size = PAGE_SIZE.min(2 * page_size);
@@ -210,7 +264,13 @@ impl KubernetesApi {
         media_type: &'static str,
         body: &Value,
     ) -> Result<T, ApiError> {
-        let text = self.fetch(method, path, media_type, body).await?;
+        let mut retries = Retries::new(self.retry_limit);
+        let text = loop {
+            match self.fetch(method.clone(), path, media_type, body).await {
+                Ok(text) => break text,
+                Err(error) => retries.pause_after(error).await?,
+            }
+        };
         Lenient::of(&text, |_| true)
             .read()
             .ok_or_else(|| ApiError::NoAnswer(format!("{path}: the answer cannot be read")))
@@ -235,8 +295,7 @@ impl KubernetesApi {
             let read = self.open(request).await?.take(ANSWER_LEN_MAX as u64).read_to_end(&mut answer).await;
             read.map(|_| answer).map_err(|error| ApiError::NoAnswer(root_cause(&error)))
         };
-        let late = |_| Err(ApiError::NoAnswer(format!("none within {} s", REQUEST_TIMEOUT.as_secs())));
-        let answer = self.noted(tokio::time::timeout(REQUEST_TIMEOUT, read).await.unwrap_or_else(late))?;
+        let answer = self.in_time(Box::pin(read)).await?;
         if answer.len() == ANSWER_LEN_MAX {
             return Err(ApiError::NoAnswer(format!("{path}: the answer is too long")));
         }
@@ -245,24 +304,57 @@ impl KubernetesApi {
 
     /// Sends a request, and returns the body of a successful answer.
     pub(crate) async fn open(&self, request: Request<Vec<u8>>) -> Result<impl AsyncBufRead + Unpin + use<>, ApiError> {
-        self.client.request_stream(request).await.map(Box::pin).map_err(classify)
+        let (head, body) = self.client.send(request.map(Into::into)).await.map_err(classify)?.into_parts();
+        if head.status.as_u16() >= 400 {
+            return Err(refusal(&head, &body.collect_bytes().await.unwrap_or_default()));
+        }
+        Ok(Box::pin(body.into_data_stream().map_err(std::io::Error::other)).into_async_read())
     }
 
-    /// Notes whether the API server answered.
-    pub(crate) fn noted<T>(&self, answer: Result<T, ApiError>) -> Result<T, ApiError> {
+    /// Limits the time of a request, and notes whether the API server answered.
+    pub(crate) async fn in_time<T>(&self, request: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+        let late = |_| Err(ApiError::NoAnswer(format!("none within {} s", REQUEST_TIMEOUT.as_secs())));
+        let answer = tokio::time::timeout(REQUEST_TIMEOUT, request).await.unwrap_or_else(late);
         match &answer {
-            Ok(_) | Err(ApiError::Refused(_)) => self.outage.end(),
-            Err(error) => self.outage.begin(error),
+            Err(error) if error.is_transient() => self.outage.failed(error),
+            _ => self.outage.answered(),
         }
         answer
     }
 }
 
+/// The error in a response. Load balancers and API Priority and Fairness send plain text, and the pause only as a header.
+fn refusal(head: &http::response::Parts, body: &[u8]) -> ApiError {
+    let status = serde_json::from_slice::<Status>(body).ok().filter(|status| status.code != 0);
+    let mut status = status.unwrap_or_else(|| {
+        let message = format!("{}: {:.200}", head.status, String::from_utf8_lossy(body).trim());
+        Status::failure(&message, "").with_code(head.status.as_u16())
+    });
+    let seconds =
+        head.headers.get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+    if let Some(seconds) = seconds.filter(|_| status.details.is_none()) {
+        status.details = serde_json::from_value(json!({"retryAfterSeconds": seconds})).ok();
+    }
+    ApiError::Refused(status.boxed())
+}
+
+/// Whether the certificate of the server is the cause. `io::Error::source` skips the error that it wraps.
+fn is_untrusted(error: &(dyn std::error::Error + 'static)) -> bool {
+    match error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref) {
+        Some(inner) => is_untrusted(inner),
+        None => {
+            matches!(error.downcast_ref(), Some(rustls::Error::InvalidCertificate(_)))
+                || error.source().is_some_and(is_untrusted)
+        }
+    }
+}
+
 /// What an error of the client means for the one who asked.
-fn classify(error: kube::Error) -> ApiError {
+pub(crate) fn classify(error: kube::Error) -> ApiError {
     use hyper_util::client::legacy::Error as HttpError;
     match error {
         kube::Error::Api(status) => ApiError::Refused(status),
+        kube::Error::Service(error) if is_untrusted(&*error) => ApiError::Untrusted(root_cause(&*error)),
         kube::Error::Service(error) => match error.downcast_ref::<HttpError>() {
             Some(http) if http.is_connect() => ApiError::NotSent(root_cause(&*error)),
             _ => ApiError::NoAnswer(root_cause(&*error)),
@@ -282,6 +374,27 @@ mod tests {
     use kube::client::Body;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_transient_errors_are_retried_and_not_before_retry_after() {
+        for (codes, succeeds, seconds) in [
+            (&[429, 500, 504, 200][..], true, 9..11),
+            (&[503, 403, 200], true, 6..7),
+            (&[403, 200], false, 0..1),
+            (&[404, 200], false, 0..1),
+            (&[429; 30], false, 40..61),
+        ] {
+            let mut left = codes.iter();
+            let server = tower::service_fn(move |_: Request<Body>| {
+                let response = http::Response::builder().status(*left.next().unwrap()).header("retry-after", "3");
+                std::future::ready(response.body(Body::from(b"1".to_vec())))
+            });
+            let api = KubernetesApi::new(Client::new(server, "default")).retrying(Duration::from_secs(60));
+            let began = tokio::time::Instant::now();
+            assert_eq!(api.get::<u8>("/version").await.is_ok(), succeeds, "{codes:?}");
+            assert!(seconds.contains(&began.elapsed().as_secs()), "{codes:?}: {:?}", began.elapsed());
+        }
+    }
 
     #[tokio::test]
     async fn large_objects_are_listed_in_small_pages() {

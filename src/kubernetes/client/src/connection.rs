@@ -27,6 +27,9 @@ pub enum ConnectError {
     /// Neither a kubeconfig nor the files of a Pod tell where the API server is.
     #[error("the address of the API server is unknown: outside of a Pod, set KUBECONFIG to a kubeconfig file ({0})")]
     Unknown(#[from] kube::config::InferConfigError),
+    /// The kubeconfig is missing or invalid, or lacks the context.
+    #[error("cannot use the kubeconfig; check KUBECONFIG and `kubectl config get-contexts`: {0}")]
+    Kubeconfig(#[from] Box<kube::config::KubeconfigError>),
     /// Certificates or credentials cannot be used.
     #[error("the API server cannot be reached with this configuration: {0}")]
     Unusable(#[from] Box<kube::Error>),

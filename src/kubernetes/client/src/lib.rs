@@ -9,6 +9,7 @@ mod connection;
 mod json_parts;
 mod lenient;
 mod outage;
+mod port_forward;
 mod server_verifier;
 mod watcher;
 
@@ -18,4 +19,5 @@ pub use collection::{Collection, ObjectList, is_object_name};
 pub use connection::{ConnectError, connect};
 pub use kube::core::Status;
 pub use lenient::SmallObject;
+pub use port_forward::{PortForwarder, current_context};
 pub use watcher::{WatchEvent, Watched, Watcher};

@@ -18,9 +18,12 @@ use crate::collection::{Collection, ObjectList};
 use crate::json_parts::field;
 use crate::lenient::Lenient::{self, Read, Unreadable};
 use crate::lenient::text_of;
+use crate::outage::WatchHealth;
 
 /// A watch that ends earlier without a change did not work.
 const SHORTEST_WATCH: Duration = Duration::from_secs(10);
+/// The API server ends each watch within five minutes. An older one is stuck in a proxy, and is opened again.
+const LONGEST_WATCH: Duration = Duration::from_secs(330);
 
 /// An object that can be followed.
 pub trait Watched: DeserializeOwned + Clone + Send + 'static {
@@ -50,6 +53,7 @@ pub struct Watcher<T> {
     collection: Collection,
     phase: Phase<T>,
     backoff: Backoff,
+    health: WatchHealth,
     /// The last refusal that was logged.
     refusal: Option<String>,
 }
@@ -89,7 +93,10 @@ fn event<T: Watched>(line: &str) -> Result<RawEvent<Lenient<T>>, serde_json::Err
 impl<T: Watched> Watcher<T> {
     /// Begins with everything that there is.
     pub fn new(api: KubernetesApi, collection: Collection) -> Self {
-        Self { api, collection, phase: Phase::Unknown, backoff: Backoff::default(), refusal: None }
+        // A long list continues at the page that failed.
+        let api = api.retrying(Duration::MAX);
+        let health = api.outage.register(&collection.path);
+        Self { api, collection, phase: Phase::Unknown, backoff: Backoff::default(), health, refusal: None }
     }
 
     /// Begins with the changes after a list that somebody has read.
@@ -128,7 +135,9 @@ impl<T: Watched> Watcher<T> {
         let request =
             Request::get(self.collection.watch_path(&version)).header(ACCEPT_ENCODING, "identity").body(Vec::new());
         let request = request.map_err(|error| ApiError::NotSent(error.to_string()))?;
-        let events = events(self.api.noted(self.api.open(request).await)?);
+        let events = events(self.api.in_time(Box::pin(self.api.open(request))).await?);
+        let events = events.take_until(tokio::time::sleep(LONGEST_WATCH)).boxed();
+        self.health.established();
         self.phase = Phase::Following { version, events, began: Instant::now(), is_quiet: true };
         Ok(())
     }
@@ -146,6 +155,7 @@ impl<T: Watched> Watcher<T> {
             }
             None => {
                 self.phase = Phase::Known(std::mem::take(version));
+                self.health.interrupted(None);
                 return Ok(None);
             }
         };
@@ -195,6 +205,7 @@ impl<T: Watched> Watcher<T> {
 
     /// Decides where to go on after an error, and waits.
     async fn recover(&mut self, error: &ApiError) {
+        self.health.interrupted(Some(error));
         let version = match &mut self.phase {
             Phase::Unknown => None,
             Phase::Known(version) | Phase::Following { version, .. } => Some(std::mem::take(version)),
@@ -205,7 +216,7 @@ impl<T: Watched> Watcher<T> {
             return;
         }
         if let ApiError::Refused(status) = error
-            && !error.is_overload()
+            && !error.is_transient()
             && self.refusal.as_ref() != Some(&status.message)
         {
             let path = &self.collection.path;

@@ -1,17 +1,23 @@
 //! The HTTP client for a control plane.
 
+mod tunnel;
+
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use failover::{AddressList, ConnectFailure, Connector, SendError};
+use hyper::body::Bytes;
 use identity::client_tls::{Trust, client_config};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::config::ApiServer;
+use self::tunnel::Tunnel;
+pub(crate) use self::tunnel::{ADMIN_TOKEN, ClusterAddress};
+use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL};
 use crate::version::VERSION;
 
 /// Timeout for uploads.
@@ -80,8 +86,21 @@ impl std::error::Error for ApiError {}
 /// A client of one control plane.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
-    connector: Connector,
+    transport: Transport,
     timeout: Duration,
+}
+
+#[derive(Clone, Debug)]
+enum Transport {
+    /// `is_default` means that nobody has configured an address.
+    Direct {
+        connector: Connector,
+        is_default: bool,
+    },
+    Kubernetes {
+        tunnel: Arc<Tunnel>,
+        headers: HeaderMap,
+    },
 }
 
 /// A response and its status.
@@ -97,26 +116,51 @@ impl Client {
     /// # Errors
     /// If the URL, the certificates or the headers are invalid.
     pub(crate) fn new(server: &ApiServer, timeout: Duration) -> Result<Self> {
-        let connector = Connector::new(addresses(&server.url)?, tls(server)?).with_headers(headers(server)?);
-        Ok(Self { connector, timeout })
+        let headers = headers(server)?;
+        let transport = match ClusterAddress::parse(&server.url) {
+            Some(address) => Transport::Kubernetes { tunnel: Arc::new(Tunnel::new(address)?), headers },
+            None => Transport::Direct {
+                connector: Connector::new(addresses(&server.url)?, tls(server)?).with_headers(headers),
+                is_default: server.url == LOCAL_URL,
+            },
+        };
+        Ok(Self { transport, timeout })
     }
 
+    /// `head` has the method and the headers.
     async fn request(
         &self,
-        method: Method,
+        head: http::request::Builder,
         path: &str,
-        build: impl Fn(RequestBuilder) -> RequestBuilder,
+        body: Option<Bytes>,
+        timeout: Duration,
     ) -> Result<Response> {
-        let is_write = method != Method::GET;
-        let timed =
-            |request: RequestBuilder| if self.timeout.is_zero() { request } else { request.timeout(self.timeout) };
-        let sent = self.connector.send(method, path, |request| build(timed(request))).await;
-        sent.map_err(|error| match &error {
-            SendError::Unreachable(all) => anyhow!("{error}. {}", all.cause().remedy("--address", "--ca-cert-file")),
-            SendError::Interrupted { .. } if is_write => {
-                anyhow!("{error}. The change may have been applied: check that before you repeat it")
+        let mut request = head.body(body)?;
+        let (connector, is_default) = match &self.transport {
+            Transport::Direct { connector, is_default } => (connector, *is_default),
+            Transport::Kubernetes { tunnel, headers } => {
+                // `Url` escapes the characters that `Uri` refuses.
+                let url: http::Uri = reqwest::Url::parse(&format!("{LOCAL_URL}{path}"))?.as_str().parse()?;
+                *request.uri_mut() = url.path_and_query().cloned().map(http::Uri::from).unwrap_or_default();
+                request.headers_mut().extend(headers.clone());
+                return Ok(Box::pin(tunnel.send(request.map(Option::unwrap_or_default), timeout)).await?.into());
             }
-            SendError::Interrupted { .. } => error.into(),
+        };
+        let build = |mut built: RequestBuilder| {
+            if !timeout.is_zero() {
+                built = built.timeout(timeout);
+            }
+            if let Some(body) = request.body() {
+                built = built.body(body.clone());
+            }
+            built.headers(request.headers().clone())
+        };
+        connector.send(request.method().clone(), path, build).await.map_err(|error| match &error {
+            SendError::Unreachable(_) if is_default => {
+                anyhow!("{error}. Check that the control plane runs on this machine. {HOW_TO_CONFIGURE}")
+            }
+            SendError::Unreachable(all) => anyhow!("{error}. {}", all.cause().remedy("--address", "--ca-cert-file")),
+            SendError::Interrupted { .. } => unanswered(&error.to_string(), request.method() != Method::GET),
         })
     }
 
@@ -125,12 +169,11 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached.
     pub(crate) async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Answer> {
-        let with_body = |request: RequestBuilder| match &body {
-            Some(body) => request.header("Content-Type", "application/json").body(body.clone()),
-            None => request,
-        };
-        let response =
-            self.request(method, path, |request| with_body(request).header("Accept", "application/json")).await?;
+        let mut head = http::Request::builder().method(method).header("Accept", "application/json");
+        if body.is_some() {
+            head = head.header("Content-Type", "application/json");
+        }
+        let response = self.request(head, path, body.map(Bytes::from), self.timeout).await?;
         let status = response.status();
         let body = response.text().await.map_err(explain)?;
         Ok(Answer { status, body })
@@ -141,7 +184,7 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached or returns an error.
     pub(crate) async fn download(&self, path: &str) -> Result<reqwest::Response> {
-        let response = self.request(Method::GET, path, |request| request).await?;
+        let response = self.request(http::Request::builder(), path, None, self.timeout).await?;
         if response.status().as_u16() < 400 {
             return Ok(response);
         }
@@ -155,11 +198,9 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached or returns an error.
     pub(crate) async fn upload(&self, path: &str, body: Vec<u8>) -> Result<String> {
-        let build = |request: RequestBuilder| {
-            let request = request.header("Accept", "application/json").timeout(UPLOAD_TIMEOUT);
-            request.header("Content-Type", "application/octet-stream").body(body.clone())
-        };
-        let response = self.request(Method::POST, path, build).await?;
+        let head = http::Request::builder().method(Method::POST).header("Accept", "application/json");
+        let head = head.header("Content-Type", "application/octet-stream");
+        let response = self.request(head, path, Some(body.into()), UPLOAD_TIMEOUT).await?;
         let status = response.status();
         let body = response.text().await.map_err(explain)?;
         Answer { status, body }.success()
@@ -201,6 +242,12 @@ impl Answer {
             _ => anyhow!("({}): {}", self.status.as_u16(), self.body),
         }
     }
+}
+
+/// The error of a request that may have arrived.
+fn unanswered(why: &str, is_write: bool) -> anyhow::Error {
+    let advice = if is_write { ". The change may have been applied: check that before you repeat it" } else { "" };
+    anyhow!("{why}{advice}")
 }
 
 /// Returns only the innermost cause, because the outer ones say nothing more.

@@ -1,6 +1,7 @@
 //! The configuration of kumactl: the known control planes, and which one is active.
 
 pub(crate) mod commands;
+pub(crate) mod connect;
 mod file;
 
 use anyhow::{Result, bail};
@@ -73,7 +74,13 @@ pub(crate) struct Header {
     pub(crate) value: String,
 }
 
-const NOT_SET: &str = "active Control Plane is not set. Use `kumactl config control-planes add` to add a Control Plane and make it active";
+/// The address in the default configuration.
+pub(crate) const LOCAL_URL: &str = "http://localhost:5681";
+
+/// The remedy when nothing answers at [`LOCAL_URL`].
+pub(crate) const HOW_TO_CONFIGURE: &str = "For one in Kubernetes, run `kumactl connect`; for any other, `kumactl config control-planes add --name NAME --address URL`";
+
+const NOT_SET: &str = "active Control Plane is not set. Use `kumactl config control-planes add` to add a Control Plane and make it active, or `kumactl connect` for one in Kubernetes";
 const BROKEN: &str = "apparently, configuration is broken. Use `kumactl config control-planes add` to add a Control \
                       Plane and make it active";
 
@@ -86,7 +93,7 @@ impl Config {
             control_planes: vec![ControlPlane {
                 name: name.clone(),
                 coordinates: Coordinates {
-                    api_server: ApiServer { url: "http://localhost:5681".to_owned(), ..ApiServer::default() },
+                    api_server: ApiServer { url: LOCAL_URL.to_owned(), ..ApiServer::default() },
                 },
             }],
             current_context: name,
@@ -105,7 +112,8 @@ impl Config {
         let name = if named.is_empty() { &context.control_plane } else { named };
         match self.control_planes.iter().find(|cp| cp.name == *name) {
             Some(control_plane) => Ok(control_plane),
-            None => bail!(BROKEN),
+            None if named.is_empty() => bail!(BROKEN),
+            None => bail!("{BROKEN}. If {named} is a Kubernetes context, run `kumactl connect --context {named}`"),
         }
     }
 }
@@ -118,7 +126,7 @@ mod tests {
     fn the_active_control_plane_is_that_of_the_current_context() {
         let mut config = Config::local();
         assert_eq!(config.active("").unwrap().coordinates.api_server.url, "http://localhost:5681");
-        assert_eq!(config.active("other").unwrap_err().to_string(), BROKEN);
+        assert!(config.active("other").unwrap_err().to_string().starts_with(BROKEN));
         config.current_context.clear();
         assert_eq!(config.active("").unwrap_err().to_string(), NOT_SET);
     }

@@ -29,7 +29,8 @@ pub(crate) fn print(flags: &DemoFlags) {
     print!("{}", model::yaml::to_string_multiple(&manifests(&flags.namespace, &flags.zone)));
 }
 
-fn manifests(namespace: &str, zone: &str) -> Vec<Value> {
+/// The objects of the demo.
+pub(crate) fn manifests(namespace: &str, zone: &str) -> Vec<Value> {
     let redis = json!({
         "name": "redis",
         "image": REDIS,

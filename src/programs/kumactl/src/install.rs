@@ -7,6 +7,9 @@ use crate::chart::{self, ControlPlaneFlags, CrdFlags};
 use crate::demo::{self, DemoFlags};
 use crate::transparent_proxy::{self, InstallFlags, UninstallFlags, ValidatorFlags};
 
+/// Kuma's injector and ours pass this `--config-file` to the validator, because Kuma's kumactl must be able to create one.
+const INJECTED_CONFIG_FILE: &str = "/tmp/.kumactl";
+
 /// `install`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum InstallCommand {
@@ -33,10 +36,10 @@ pub(crate) enum UninstallCommand {
 ///
 /// # Errors
 /// If a flag or value cannot be used, or this machine cannot be changed.
-pub(crate) fn install(command: &InstallCommand, config_file: &str) -> Result<()> {
+pub(crate) async fn install(command: &InstallCommand, config_file: &str) -> Result<()> {
     match command {
         InstallCommand::ControlPlane(flags) => chart::print_control_plane(flags),
-        InstallCommand::Crds(flags) => chart::print_crds(flags),
+        InstallCommand::Crds(flags) => chart::install_crds(flags).await,
         InstallCommand::Demo(flags) => {
             demo::print(flags);
             Ok(())
@@ -44,7 +47,7 @@ pub(crate) fn install(command: &InstallCommand, config_file: &str) -> Result<()>
         InstallCommand::TransparentProxy(_) if !config_file.is_empty() => {
             bail!("--config-file does not name transparent proxy settings since Kuma 3.0: use --config {config_file}")
         }
-        InstallCommand::TransparentProxyValidator(_) if !config_file.is_empty() => {
+        InstallCommand::TransparentProxyValidator(_) if !["", INJECTED_CONFIG_FILE].contains(&config_file) => {
             bail!(
                 "--config-file does not name transparent proxy settings: use --transparent-proxy-config {config_file}"
             )
@@ -70,8 +73,17 @@ mod tests {
 
     use crate::cli::{Cli, Command};
 
-    #[test]
-    fn transparent_proxy_settings_are_never_dropped() {
+    #[tokio::test]
+    async fn the_validator_accepts_the_flags_of_the_injector() {
+        let line = "kumactl install transparent-proxy-validator --config-file=/tmp/.kumactl --transparent-proxy-config=/missing";
+        let cli = Cli::parse_from(line.split(' '));
+        let Command::Install { command } = cli.command else { panic!("not install") };
+        let error = super::install(&command, &cli.global.config_file).await.unwrap_err();
+        assert!(format!("{error:#}").contains("/missing"), "{error:#}");
+    }
+
+    #[tokio::test]
+    async fn transparent_proxy_settings_are_never_dropped() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "redirect: {inbound: {excludePort: [22]}}").unwrap();
         for (flag, expected) in [("--config-file", "use --config "), ("--config", "did you mean \"excludePorts\"")] {
@@ -84,7 +96,7 @@ mod tests {
                 file.path().to_str().unwrap(),
             ]);
             let Command::Install { command } = cli.command else { panic!("not install") };
-            let error = super::install(&command, &cli.global.config_file).unwrap_err();
+            let error = super::install(&command, &cli.global.config_file).await.unwrap_err();
             assert!(format!("{error:#}").contains(expected), "{error:#}");
         }
     }

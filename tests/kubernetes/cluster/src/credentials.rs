@@ -26,10 +26,15 @@ pub(crate) fn write(directory: &Path, address: Ipv4Addr) -> Result<String> {
     let key = KeyPair::generate()?;
     let certificate = CertificateParams::new(names)?.signed_by(&key, &authority)?;
     let of_accounts = KeyPair::generate()?;
+    // A user without rights, who authenticates with a client certificate.
+    let (mut user, user_key) = (CertificateParams::default(), KeyPair::generate()?);
+    user.distinguished_name.push(DnType::CommonName, "certificate-user");
     for (name, text) in [
         ("ca.crt", authority.pem()),
         ("server.crt", certificate.pem()),
         ("server.key", key.serialize_pem()),
+        ("user.crt", user.signed_by(&user_key, &authority)?.pem()),
+        ("user.key", user_key.serialize_pem()),
         ("accounts.pub", of_accounts.public_key_pem()),
         ("accounts.key", of_accounts.serialize_pem()),
         ("tokens.csv", format!("{ADMIN_TOKEN},admin,admin,\"system:masters\"\n")),

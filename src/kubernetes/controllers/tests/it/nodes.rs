@@ -12,14 +12,19 @@ async fn a_node_takes_pods_while_the_cni_plugin_is_there() {
     request(&cluster, Method::POST, "/api/v1/nodes", json!({"metadata": {"name": "a"}})).await;
     let _running = start(&cluster).await;
     let node = "/api/v1/nodes/a";
-    until(&cluster, node, "/spec/taints/1/key", json!("NodeReadiness")).await;
     let pods = "/api/v1/namespaces/shop/pods";
-    let pod = json!({"metadata": {"name": "cni", "labels": {"app": "kuma-cni"}},
-        "spec": {"nodeName": "a", "containers": [{"name": "install-cni", "image": "cni"}]}});
-    request(&cluster, Method::POST, pods, pod).await;
-    for (is_ready, taint) in [("True", Value::Null), ("False", json!("NodeReadiness"))] {
+    for name in ["a", "b"] {
+        let pod = json!({"metadata": {"name": name, "labels": {"app": "kuma-cni"}},
+            "spec": {"nodeName": name, "containers": [{"name": "install-cni", "image": "cni"}]}});
+        request(&cluster, Method::POST, pods, pod).await;
+    }
+    let tainted = || json!("NodeReadiness");
+    // At the end the plugin works on no node.
+    for (pod, is_ready, taint) in
+        [("b", "True", tainted()), ("a", "True", Value::Null), ("a", "False", tainted()), ("b", "False", Value::Null)]
+    {
         let status = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": is_ready}]});
-        request(&cluster, Method::PATCH, &format!("{pods}/cni/status"), json!({"status": status})).await;
+        request(&cluster, Method::PATCH, &format!("{pods}/{pod}/status"), json!({"status": status})).await;
         until(&cluster, node, "/spec/taints/1/key", taint).await;
     }
 }

@@ -12,7 +12,9 @@ use super::init_container::{BASE_VOLUME, CUSTOM_VOLUME};
 use super::options::PodOptions;
 use super::settings::{InjectorSettings, ProxyDefaults};
 use super::{init_container, probes, sidecar, traffic};
-use crate::annotations::{Annotations, ENVOY_ADMIN_PORT, PROBE_PROXY_PORT, SIDECAR_INJECTED, TRANSPARENT_PROXY_CONFIG};
+use crate::annotations::{
+    Annotations, ENVOY_ADMIN_PORT, PROBE_PROXY_PORT, PROBE_WARNINGS, SIDECAR_INJECTED, TRANSPARENT_PROXY_CONFIG,
+};
 use crate::objects::{PodView, ServiceView, check_object, read};
 
 /// Which container `kubectl logs` means.
@@ -34,6 +36,8 @@ pub struct InjectionFacts<'a> {
     pub container_patches: &'a BTreeMap<String, ContainerPatchSpec>,
     /// Settings of transparent proxying: `config.yaml` of the ConfigMap in the system namespace.
     pub transparent_proxy: Option<&'a str>,
+    /// A random text for this Pod. Without it, nobody can call its lifecycle hooks through the sidecar.
+    pub hook_token: &'a str,
 }
 
 /// What becomes of a Pod.
@@ -75,16 +79,18 @@ pub fn inject(
     annotate(&mut patched, &view, &redirection, &options)?;
     patched["metadata"]["labels"][model::labels::MESH] = mesh.into();
     append(&mut patched["spec"]["volumes"], volumes(&options));
-    let probes = match options.probe_proxy_port {
-        0 => BTreeSet::new(),
-        port => probes::redirect(&mut patched, port, defaults.has_native_sidecars)?,
-    };
-    let sidecar = sidecar::container(&view, mesh, &probes, &options, settings, defaults)?;
-    let sidecar = sidecar_patches.apply(sidecar)?;
+    let probes =
+        probes::redirect(&mut patched, options.probe_proxy_port, facts.hook_token, defaults.has_native_sidecars)?;
+    if !probes.warnings.is_empty() {
+        // As much as fits into an event.
+        patched["metadata"]["annotations"][PROBE_WARNINGS] = format!("{:.1000}", probes.warnings.join("; ")).into();
+    }
+    let sidecar = sidecar::container(&view, mesh, &probes.lines, &options, settings, defaults)?;
+    let sidecar = sidecar_patches.apply(if redirection.cni_mode { restricted(sidecar, pod) } else { sidecar })?;
     let init = if !redirection.cni_mode {
         Some(init_patches.apply(init_container::redirecting(&options, settings))?)
     } else if redirection.redirect.inbound.enabled {
-        Some(init_patches.apply(init_container::validating(&options, settings))?)
+        Some(init_patches.apply(restricted(init_container::validating(&options, settings), pod))?)
     } else {
         None
     };
@@ -104,6 +110,18 @@ fn leave_out_own_ports(
         probes::probed_ports(pod, defaults.has_native_sidecars).into_iter().for_each(|port| excluded.add(port));
     }
     excluded.add(defaults.readiness_port);
+}
+
+/// Adds what the Pod Security level `restricted` requires. A seccomp profile of the Pod is inherited, since it may be stricter.
+fn restricted(mut container: Value, pod: &Value) -> Value {
+    let context = &mut container["securityContext"];
+    if context["runAsUser"] != 0 {
+        context["runAsNonRoot"] = true.into();
+    }
+    if pod["spec"]["securityContext"]["seccompProfile"].is_null() {
+        context["seccompProfile"] = json!({"type": "RuntimeDefault"});
+    }
+    container
 }
 
 fn annotate(

@@ -38,6 +38,7 @@ fn injected_with(
     change: impl FnOnce(&mut InjectorSettings, &mut ProxyDefaults),
 ) -> Result<Injection, InjectionError> {
     let facts = InjectionFacts {
+        hook_token: "token",
         namespace_labels: &BTreeMap::from([("kuma.io/sidecar-injection".to_owned(), "enabled".to_owned())]),
         meshes: &BTreeSet::from(["default".to_owned()]),
         services: &[read(&json!({
@@ -148,6 +149,21 @@ fn the_admin_port_and_the_networks_of_a_pod_are_kept() {
     assert_eq!(pod["metadata"]["annotations"]["kuma.io/envoy-admin-port"], "9000");
     assert_eq!(pod["metadata"]["annotations"]["k8s.v1.cni.cncf.io/networks"], "own,kuma-cni");
     assert_eq!(names(&pod["spec"]["initContainers"]), ["kuma-validation", "kuma-sidecar", "migrate"]);
+}
+
+#[test]
+fn with_the_cni_plugin_injected_containers_are_restricted() {
+    for (of_pod, expected) in
+        [(Value::Null, json!({"type": "RuntimeDefault"})), (json!({"type": "Localhost"}), Value::Null)]
+    {
+        let mut pod = pod(json!({}));
+        pod["spec"]["securityContext"] = json!({"seccompProfile": of_pod});
+        let result = injected_with(&pod, |settings, _| settings.cni_enabled = true);
+        let Ok(Injection::Injected(pod)) = result else { panic!("{result:?}") };
+        for context in [0, 1].map(|i| &pod["spec"]["initContainers"][i]["securityContext"]) {
+            assert_eq!((&context["runAsNonRoot"], &context["seccompProfile"]), (&json!(true), &expected));
+        }
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Files that others read at any moment: each is there as a whole, or as it was before.
+//! Files that others read at any moment: each is there as a whole, or as it was before, also after a power loss.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -21,6 +21,7 @@ pub(super) fn write(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(path.parent().unwrap_or(Path::new("/")))?;
     file.write_all(content)?;
     file.as_file().set_permissions(Permissions::from_mode(mode))?;
+    file.as_file().sync_all()?;
     file.persist(path)?;
     Ok(())
 }
@@ -33,6 +34,7 @@ pub(super) fn copy_program(from: &Path, to: &Path) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(to.parent().unwrap_or(Path::new("/")))?;
     io::copy(&mut File::open(from)?, &mut file)?;
     file.as_file().set_permissions(Permissions::from_mode(PROGRAM_MODE))?;
+    file.as_file().sync_all()?;
     file.persist(to)?;
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Installs the plugin, and repairs what other programs of the node change.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Parser;
@@ -14,7 +15,7 @@ use super::settings::InstallerSettings;
 /// Exit code for a failed installation.
 const FAILED: u8 = 2;
 
-/// Runs `install-cni` until it is told to stop. Then the plugin is removed.
+/// Runs `install-cni` until it is told to stop. Then the plugin is removed, unless the node or the container restarts.
 pub fn main() -> ExitCode {
     let settings = InstallerSettings::parse();
     if settings.is_ready {
@@ -51,9 +52,24 @@ async fn run(settings: &InstallerSettings) -> Result<()> {
         kept = keep(&node, settings) => return kept,
         () = stopped => {}
     }
+    if will_restart(settings).await {
+        tracing::info!("keeping the plugin, because this Pod is not being deleted");
+        return Ok(());
+    }
     tracing::info!("removing the plugin");
     node.clean_up();
     Ok(())
+}
+
+/// Whether the Pod of this program stays. After a reboot, Pods that start before it need the plugin.
+async fn will_restart(settings: &InstallerSettings) -> bool {
+    /// Well within the grace period of 5 s. Without an answer the plugin is removed, since an abandoned one blocks all Pods.
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    let read = async {
+        let path = format!("/api/v1/namespaces/{}/pods/{}", settings.pod_namespace, settings.pod_name.as_ref()?);
+        kubernetes_client::connect(None).await.ok()?.get::<serde_json::Value>(&path).await.ok()
+    };
+    matches!(tokio::time::timeout(TIMEOUT, read).await, Ok(Some(pod)) if pod["metadata"]["deletionTimestamp"].is_null())
 }
 
 /// Keeps the configuration and the token as they should be. Ends only when it should not stay, or on an error.
@@ -73,7 +89,7 @@ async fn keep(node: &CniNode<'_>, settings: &InstallerSettings) -> Result<()> {
                     if is_ready {
                         tracing::info!("the plugin is in place");
                     } else {
-                        tracing::warn!(directory = %settings.net_dir_of_node.display(), "waiting for the network of the cluster");
+                        tracing::warn!(directory = %settings.net_dir_of_node.display(), "waiting for the network of the cluster; if it stays missing, check cni.netDir and cni.confName");
                     }
                 }
                 if is_ready && !settings.stays {

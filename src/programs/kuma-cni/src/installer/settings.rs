@@ -62,6 +62,12 @@ pub(super) struct InstallerSettings {
     /// Whether to go on after the installation. Otherwise the plugin stays when this program ends.
     #[arg(long, env = "SLEEP", default_value_t = true, action = ArgAction::Set)]
     pub(super) stays: bool,
+    /// The Pod of this program. If it is set, the plugin stays on the node until this Pod is deleted.
+    #[arg(long, env = "POD_NAME")]
+    pub(super) pod_name: Option<String>,
+    /// The namespace of that Pod.
+    #[arg(long, env = "POD_NAMESPACE", default_value = "kube-system")]
+    pub(super) pod_namespace: String,
     /// The plugin.
     #[arg(long, default_value = "/opt/cni/bin/kuma-cni")]
     pub(super) plugin: PathBuf,

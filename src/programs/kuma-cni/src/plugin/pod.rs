@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use kube::Config;
 use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
-use kubernetes_client::Backoff;
 use kubernetes_convert::objects::PodView;
-use tokio::time::Instant;
 
 use super::protocol::CniError;
 
@@ -24,19 +22,7 @@ pub(super) async fn find(kubeconfig: &Path, namespace: &str, name: &str) -> Resu
     let config = Config::from_custom_kubeconfig(read_kubeconfig(kubeconfig)?, &KubeConfigOptions::default()).await?;
     let api = kubernetes_client::connect(Some(config)).await?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
-    let (deadline, mut backoff) = (Instant::now() + TIMEOUT, Backoff::default());
-    loop {
-        let error = match api.get(&path).await {
-            Ok(pod) => return Ok(pod),
-            Err(error) => error,
-        };
-        let next = Instant::now() + backoff.failed(error.retry_after());
-        if next > deadline {
-            return Err(error.into());
-        }
-        tracing::warn!(%error, "could not read the Pod, will retry");
-        tokio::time::sleep_until(next).await;
-    }
+    Ok(api.retrying(TIMEOUT).get(&path).await?)
 }
 
 /// The plugin runs as root, and with Multus the owner of a namespace may be able to name the kubeconfig, and read the error. So it may

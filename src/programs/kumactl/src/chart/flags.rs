@@ -12,9 +12,9 @@ use super::values;
 /// `install crds`.
 #[derive(Debug, Args)]
 pub(crate) struct CrdFlags {
-    /// write to this file instead of standard output
+    /// apply them to the cluster of the kubeconfig instead of printing them
     #[arg(long)]
-    pub(crate) output_file: Option<PathBuf>,
+    pub(crate) apply: bool,
 }
 
 /// `install control-plane`. Most flags stand for a value of the Helm chart.

@@ -174,9 +174,57 @@ fn values_without_effect_get_a_warning() {
         ("controlPlane.replica=3", "controlPlane.replica has no effect (did you mean replicas?)"),
         ("meshes[0].ingress.enable=true", "meshes[0].ingress.enable has no effect (did you mean enabled?)"),
         ("egress.replicas=2", "meshes[].egress"),
+        ("cni.enabled=true", "set cni.chained=true"),
         ("postgres.port=1", "controlPlane.raft"),
     ] {
         assert!(warnings(setting).contains(expected), "{setting}: {}", warnings(setting));
+    }
+}
+
+/// The repositories of all containers, also of those that the control plane injects.
+fn images(value: &Value) -> BTreeSet<String> {
+    let is_variable = value["name"].as_str().is_some_and(|name| name.ends_with("_IMAGE"));
+    let own =
+        value[if is_variable { "value" } else { "image" }].as_str().and_then(|image| image.split([':', '@']).next());
+    let children =
+        value.as_array().into_iter().flatten().chain(value.as_object().into_iter().flat_map(|it| it.values()));
+    children.flat_map(images).chain(own.map(str::to_owned)).collect()
+}
+
+#[test]
+fn the_docs_list_all_images() {
+    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    let all = "global.image.registry=ours,cni.enabled=true,injector.enabled=true,meshes[0].name=a,meshes[0].ingress.enabled=true,meshes[0].egress.enabled=true";
+    let data = json!({"Values": values::read(&[], &json!({}), &[all.to_owned()]).unwrap(),
+        "Release": {"Name": "a", "Namespace": "a", "Service": "Helm"}, "Chart": {"Name": "a", "Version": "1", "AppVersion": "1"}});
+    let mut needed = BTreeSet::new();
+    // From the directory, because kumactl does not embed the hooks.
+    for path in fs::read_dir(root.join("deploy/charts/kuma/templates")).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.extension().is_some_and(|extension| extension == "yaml") {
+            let text = super::templates::render("template", &fs::read_to_string(path).unwrap(), &data).unwrap();
+            needed.extend(images(&json!(model::yaml::read_all(&text).unwrap())));
+        }
+    }
+    let docs = fs::read_to_string(root.join("docs/kubernetes.md")).unwrap();
+    let section = docs.split("\n## ").find(|section| section.starts_with("Images")).unwrap();
+    let listed =
+        section.lines().filter_map(|line| Some(format!("ours/{}", line.strip_prefix("| `")?.split_once('`')?.0)));
+    assert_eq!(needed, listed.collect());
+    for image in images(&json!(crate::demo::manifests("a", "a"))) {
+        assert!(section.contains(&format!("`{image}`")), "{image}");
+    }
+}
+
+#[test]
+fn the_cni_directories_follow_the_mode() {
+    for (flag, expected) in [
+        ("--cni-chained", ["/opt/cni/bin", "/etc/cni/net.d"]),
+        ("--cni-chained=false", ["/var/lib/cni/bin", "/etc/cni/multus/net.d"]),
+        ("--set=cni.chained=true,cni.binDir=/a", ["/a", "/etc/cni/net.d"]),
+    ] {
+        let manifests = render(&["--cni-enabled", flag]).unwrap();
+        let volumes = &named(&manifests, "DaemonSet", "kuma-cni-node")["spec"]["template"]["spec"]["volumes"];
+        assert_eq!([0, 1].map(|i| volumes[i]["hostPath"]["path"].as_str().unwrap()), expected);
     }
 }
 
@@ -250,6 +298,7 @@ fn helm_makes_the_same_of_the_chart() {
         "meshes[0].name=default,meshes[0].ingress.enabled=true,meshes[0].egress.enabled=true,meshes[0].egress.hpa.enabled=true",
         "controlPlane.autoscaling.enabled=true,controlPlane.ingress.enabled=true,controlPlane.serviceMonitor.enabled=true",
         "controlPlane.tls.general.certManager.enabled=true,nameOverride=mesh,controlPlane.envVars.A=1,controlPlane.zone=east",
+        "cni.enabled=true,cni.chained=true,meshes[0].name=a,meshes[0].egress.enabled=true,zoneProxyImage.registry=b",
         "cni.enabled=true,cni.podAnnotations.a=1,cni.affinity.nodeAffinity={}",
         "controlPlane.environment=universal,controlPlane.mode=global,controlPlane.replicas=3,controlPlane.raft.secretName=a,controlPlane.tls.general.secretName=b",
         "controlPlane.tls.kdsZoneClient.create=true,controlPlane.tls.kdsZoneClient.cert=x,controlPlane.hostNetwork=true,global.image.registry=a/b",

@@ -7,7 +7,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::client::{ApiError, Client};
+use crate::client::{ApiError, Client, ClusterAddress};
 use crate::commands::unapplied::{SETTLE_TIME, list, split_connections, summary};
 use crate::commands::wait::{lines, offline_meshes, unheard};
 use crate::config::ApiServer;
@@ -66,6 +66,7 @@ const CHECKS: &[fn(&Facts) -> Option<Finding>] = &[
     user,
     encryption,
     certificate,
+    port_forwards,
     writes,
     proxies_without_token,
     volatile_store,
@@ -140,6 +141,10 @@ fn user(facts: &Facts) -> Option<Finding> {
     let User { name, groups } = &facts.user;
     let groups = groups.as_deref().unwrap_or_default();
     if groups.iter().any(|group| group == UNAUTHENTICATED) && !writes_are_open(facts).unwrap_or(true) {
+        if ClusterAddress::parse(&facts.server.url).is_some() {
+            let remedy = "secrets and tokens need the right to read the Secret admin-user-token of the control plane";
+            return warning("you are not authenticated: you can read everything except secrets", remedy);
+        }
         return warning("you are not authenticated: you can read, but not write", HOW_TO_AUTHENTICATE);
     }
     Some(Finding::Fine(format!("you are {name}, in the groups {}", groups.join(", "))))
@@ -166,6 +171,13 @@ fn certificate(facts: &Facts) -> Option<Finding> {
     }
     let what = "the certificate of the control plane is not verified (--skip-verify)";
     warning(what, "pass its certificate authority with --ca-cert-file")
+}
+
+fn port_forwards(facts: &Facts) -> Option<Finding> {
+    ClusterAddress::parse(&facts.server.url)
+        .filter(|_| facts.config["apiServer"]["authn"]["localhostIsAdmin"] == true)?;
+    let what = "everybody who may use 'kubectl port-forward' to the control plane is its administrator";
+    warning(what, "set apiServer.authn.localhostIsAdmin to false, as the Helm chart does")
 }
 
 /// Whether everybody who can connect may write; `None` if the control plane does not say.

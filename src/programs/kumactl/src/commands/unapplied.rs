@@ -19,8 +19,11 @@ pub(super) fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
 
 /// Splits items into those about connections and credentials, and those about resources.
 pub(super) fn split_connections(items: &[Value]) -> (Vec<Value>, Vec<Value>) {
-    use UnappliedReason::{ClientRefused, CredentialExpired, CredentialExpiring, LockedOut, ZoneDisconnected};
-    let reasons = [ClientRefused, CredentialExpired, CredentialExpiring, LockedOut, ZoneDisconnected];
+    use UnappliedReason::{
+        ClientRefused, CredentialExpired, CredentialExpiring, KubernetesUnavailable, LockedOut, ZoneDisconnected,
+    };
+    let reasons =
+        [ClientRefused, CredentialExpired, CredentialExpiring, KubernetesUnavailable, LockedOut, ZoneDisconnected];
     items.iter().cloned().partition(|item| reasons.iter().any(|reason| item["reason"] == reason.name()))
 }
 

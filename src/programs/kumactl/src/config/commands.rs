@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail};
 
 use super::{ApiServer, ConfigFile, Context, ControlPlane, Coordinates, Header};
 use crate::cli::{AddFlags, ConfigCommand, ControlPlanesCommand};
-use crate::client::Client;
+use crate::client::{Client, ClusterAddress};
 use crate::key_values;
 use crate::output::table;
 
@@ -78,9 +78,14 @@ async fn add(file: &mut ConfigFile, flags: AddFlags, timeout: Duration) -> Resul
     if !flags.skip_check {
         check(&control_plane.coordinates.api_server, timeout).await?;
     }
+    activate(file, control_plane, flags.overwrite)
+}
+
+/// Saves a control plane as the active one.
+pub(super) fn activate(file: &mut ConfigFile, control_plane: ControlPlane, overwrite: bool) -> Result<()> {
     let config = &mut file.config;
-    let name = &flags.name;
-    if flags.overwrite {
+    let name = &control_plane.name.clone();
+    if overwrite {
         config.control_planes.retain(|cp| cp.name != *name);
         config.contexts.retain(|context| context.name != *name);
     } else if config.control_planes.iter().any(|cp| cp.name == *name) {
@@ -98,7 +103,9 @@ async fn add(file: &mut ConfigFile, flags: AddFlags, timeout: Duration) -> Resul
 
 /// The control plane described by the flags.
 fn described(flags: &AddFlags) -> Result<ControlPlane> {
-    crate::client::addresses(&flags.address)?;
+    if ClusterAddress::parse(&flags.address).is_none() {
+        crate::client::addresses(&flags.address)?;
+    }
     if flags.client_cert_file.is_empty() != flags.client_key_file.is_empty() {
         bail!("Both --client-cert-file and --client-key-file needs to be specified");
     }

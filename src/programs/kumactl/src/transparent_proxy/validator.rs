@@ -44,7 +44,7 @@ fn check(server: IpAddr, target: IpAddr, port: u16) -> Result<()> {
         }
     }
     bail!(
-        "validation failed: client failed to connect to the verification server after retries - most likely the transparent proxy is not established correctly, please check CNI logs"
+        "validation failed: client failed to connect to the verification server after retries - most likely the transparent proxy is not established correctly, please check CNI logs. If this Pod started before the CNI plugin was ready on its node, delete the Pod"
     )
 }
 

@@ -111,6 +111,11 @@ impl Node {
             }],
         });
         fs::create_dir(self.directory.join("cni")).context("could not make a directory")?;
+        // Our plugin is installed beside the others, which must not change this machine.
+        fs::create_dir(self.directory.join("cni-bin")).context("could not make a directory")?;
+        for plugin in fs::read_dir("/usr/lib/cni")?.flatten() {
+            std::os::unix::fs::symlink(plugin.path(), self.directory.join("cni-bin").join(plugin.file_name()))?;
+        }
         self.write("cni/pods.conflist", &network.to_string())?;
         let settings = format!(
             r#"version = 2
@@ -120,7 +125,7 @@ sandbox_image = "registry.k8s.io/pause:3.10"
 # A machine may forbid to lower the score of a process.
 restrict_oom_score_adj = true
 [plugins."io.containerd.grpc.v1.cri".cni]
-bin_dir = "/usr/lib/cni"
+bin_dir = "{directory}/cni-bin"
 conf_dir = "{directory}/cni"
 "#
         );
@@ -131,7 +136,7 @@ conf_dir = "{directory}/cni"
         self._processes.push(containerd);
         for image in fs::read_dir(self.directory.join("images")).context("could not list images")? {
             let image = image.context("could not list images")?.path();
-            run(&format!("ctr --address {CONTAINERD} --namespace k8s.io images import {}", image.display())).await?;
+            import_image(&image).await?;
         }
         Ok(())
     }
@@ -174,4 +179,9 @@ conf_dir = "{directory}/cni"
         fs::write(&path, text).with_context(|| format!("could not write {name}"))?;
         Ok(path.display().to_string())
     }
+}
+
+/// Makes the image in an archive available to Pods.
+pub(crate) async fn import_image(archive: &Path) -> Result<()> {
+    run(&format!("ctr --address {CONTAINERD} --namespace k8s.io images import {}", archive.display())).await.map(drop)
 }

@@ -15,7 +15,6 @@ pub(super) fn write(me: &Path, envoy: &Path, tools: &Path, output: &Path) -> Res
     let catalog = Catalog::new(me.parent().context("this executable has no directory")?, envoy)?;
     let mut all = vec![
         ("registry.k8s.io/pause:3.10".to_owned(), image(busybox()?, &["/bin/sleep", "infinity"])),
-        ("registry.k8s.io/kubectl:v1.36.3".to_owned(), kubectl(tools)?),
         ("workload:test".to_owned(), workload(me, tools)?),
     ];
     for name in IMAGES {
@@ -25,14 +24,6 @@ pub(super) fn write(me: &Path, envoy: &Path, tools: &Path, output: &Path) -> Res
         images::write(image, name, &output.join(format!("{i}.tar")))?;
     }
     Ok(())
-}
-
-fn kubectl(tools: &Path) -> Result<Image> {
-    let mut files = Files::default();
-    files.add_program(&tools.join("kubectl"), "/usr/bin/kubectl")?;
-    // Brings the dynamic loader, which the packaged kubectl needs although ldd lists none for it.
-    files.add_program(&find_program("true", "coreutils")?, "/usr/bin/true")?;
-    Ok(image(files, &["/usr/bin/kubectl"]))
 }
 
 /// This program, a shell, and real servers with their clients.

@@ -1,0 +1,219 @@
+//! Requests to a control plane in Kubernetes, through a port-forward to one of its Pods.
+//!
+//! Kubernetes decides what the user may do: connecting needs `pods/portforward`, and only a user who may read the Secret with
+//! the admin token is more than anonymous. The credentials of the kubeconfig go to the API server only.
+
+use std::fmt;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use http::{HeaderValue, Method, Request, Response, header};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Bytes;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
+use kubernetes_client::{ApiError, Collection, PortForwarder, is_object_name};
+use serde_json::Value;
+use tokio::sync::OnceCell;
+use tokio::time::Instant;
+
+const SCHEME: &str = "kubernetes://";
+/// The name of the container, and the HTTP port of the API, in the Helm chart.
+const CONTAINER: &str = "control-plane";
+const API_PORT: u16 = 5681;
+/// The Secret with the token of the administrator.
+pub(crate) const ADMIN_TOKEN: &str = "admin-user-token";
+/// Long enough for a Pod to be replaced. After that, a request fails with its last error.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(45);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Where a control plane runs. The configuration has it as `kubernetes://NAMESPACE/CONTEXT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClusterAddress {
+    pub(crate) namespace: String,
+    /// A context of the kubeconfig.
+    pub(crate) context: String,
+}
+
+impl ClusterAddress {
+    /// `None` for any other URL.
+    pub(crate) fn parse(url: &str) -> Option<Self> {
+        let (namespace, context) = url.strip_prefix(SCHEME)?.split_once('/')?;
+        Some(Self { namespace: namespace.to_owned(), context: context.to_owned() })
+    }
+}
+
+impl fmt::Display for ClusterAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{SCHEME}{}/{}", self.namespace, self.context)
+    }
+}
+
+/// Why an attempt has no response.
+enum Failure {
+    /// The same would happen again.
+    Final(anyhow::Error),
+    /// No Pod took the request.
+    NotSent(anyhow::Error),
+    /// The request may have arrived.
+    Interrupted(hyper::Error),
+}
+
+type Connection = SendRequest<Full<Bytes>>;
+
+/// Connects at its first request, and again when its Pod is gone.
+pub(super) struct Tunnel {
+    address: ClusterAddress,
+    forwarder: OnceCell<PortForwarder>,
+    /// `None` for a user who may not read the admin token.
+    authorization: OnceCell<Option<HeaderValue>>,
+    idle: Mutex<Option<Connection>>,
+}
+
+impl fmt::Debug for Tunnel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Tunnel({})", self.address)
+    }
+}
+
+impl Tunnel {
+    pub(super) fn new(address: ClusterAddress) -> Result<Self> {
+        ensure!(is_object_name(&address.namespace), "{:?} is not the name of a namespace", address.namespace);
+        Ok(Self { address, forwarder: OnceCell::new(), authorization: OnceCell::new(), idle: Mutex::default() })
+    }
+
+    /// Sends a request; a `timeout` of zero means none. A write that may have arrived is not repeated.
+    pub(super) async fn send(&self, request: Request<Bytes>, timeout: Duration) -> Result<Response<Bytes>> {
+        let forwarder = self.forwarder.get_or_try_init(|| PortForwarder::new(&self.address.context)).await;
+        let forwarder = forwarder.map_err(|error| anyhow!("{error}"))?;
+        let is_write = request.method() != Method::GET;
+        let unanswered = |why: &dyn fmt::Display| {
+            super::unanswered(&format!("no response from the control plane at {}: {why}", self.address), is_write)
+        };
+        let timeout = if timeout.is_zero() { Duration::MAX } else { timeout };
+        let (started, mut is_first) = (Instant::now(), true);
+        loop {
+            let attempt =
+                tokio::time::timeout(timeout.saturating_sub(started.elapsed()), self.attempt(forwarder, &request));
+            let error = match attempt.await.map_err(|_| unanswered(&"timeout (--api-timeout)"))? {
+                Ok(response) => return Ok(response),
+                Err(Failure::Final(error)) => return Err(error),
+                Err(Failure::Interrupted(error)) if is_write => return Err(unanswered(&error)),
+                Err(Failure::Interrupted(error)) => unanswered(&error),
+                Err(Failure::NotSent(error)) => error,
+            };
+            if started.elapsed() + RETRY_PAUSE >= REPLACEMENT_TIMEOUT.min(timeout) {
+                return Err(error);
+            }
+            if std::mem::take(&mut is_first) {
+                eprintln!("Retrying: {error:#}");
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn attempt(&self, forwarder: &PortForwarder, request: &Request<Bytes>) -> Result<Response<Bytes>, Failure> {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(connection) = &mut idle
+            && connection.ready().await.is_err()
+        {
+            idle = None;
+        }
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => self.connect(forwarder).await?,
+        };
+        let mut request = request.clone().map(Full::new);
+        // The request arrives from localhost. With this host it gets no rights for that, even with `localhostIsAdmin`.
+        request.headers_mut().insert(header::HOST, HeaderValue::from_static("kuma-control-plane"));
+        let authorization = self.authorization.get_or_try_init(|| self.admin_authorization(forwarder)).await;
+        if let Some(value) = authorization.map_err(Failure::Final)? {
+            request.headers_mut().entry(header::AUTHORIZATION).or_insert(value.clone());
+        }
+        let (head, body) = connection.send_request(request).await.map_err(Failure::Interrupted)?.into_parts();
+        let body = body.collect().await.map_err(Failure::Interrupted)?.to_bytes();
+        *self.idle.lock().unwrap_or_else(PoisonError::into_inner) = Some(connection);
+        Ok(Response::from_parts(head, body))
+    }
+
+    async fn connect(&self, forwarder: &PortForwarder) -> Result<Connection, Failure> {
+        let namespace = &self.address.namespace;
+        let pods =
+            forwarder.api().list::<Value>(&Collection::new(format!("/api/v1/namespaces/{namespace}/pods"))).await;
+        let mut pods = pods.map_err(|error| Failure::Final(self.explain(&error)))?.items;
+        pods.retain(|pod| items(&pod["spec"]["containers"]).any(|container| container["name"] == CONTAINER));
+        if pods.is_empty() {
+            let context = &self.address.context;
+            return Err(Failure::Final(anyhow!(
+                "the namespace {namespace} of the context {context} has no control plane Pod. Choose another with \
+                 `kumactl connect --context CONTEXT --namespace NAMESPACE`"
+            )));
+        }
+        let mut failure = anyhow!("no control plane Pod is ready; see `kubectl -n {namespace} get pods`");
+        for name in pods.iter().filter(|pod| is_serving(pod)).filter_map(|pod| pod["metadata"]["name"].as_str()) {
+            match forwarder.open(namespace, name, API_PORT).await {
+                Ok(stream) => {
+                    let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(Failure::Interrupted)?;
+                    // It ends when `connection` is dropped, and requests return its errors.
+                    tokio::spawn(driver);
+                    return Ok(connection);
+                }
+                Err(error) if is_forbidden(&error) => return Err(Failure::Final(self.explain(&error))),
+                Err(error) => failure = anyhow!("could not connect to the Pod {name}: {error}"),
+            }
+        }
+        Err(Failure::NotSent(failure))
+    }
+
+    async fn admin_authorization(&self, forwarder: &PortForwarder) -> Result<Option<HeaderValue>> {
+        let path = format!("/api/v1/namespaces/{}/secrets/{ADMIN_TOKEN}", self.address.namespace);
+        let secret: Value = match forwarder.api().get(&path).await {
+            Err(error) if is_forbidden(&error) || error.is_not_found() => return Ok(None),
+            secret => secret.with_context(|| format!("could not read the Secret {ADMIN_TOKEN}"))?,
+        };
+        let token = secret["data"]["value"].as_str().and_then(|value| BASE64_STANDARD.decode(value).ok());
+        let value = token.and_then(|token| HeaderValue::try_from([&b"Bearer "[..], token.trim_ascii()].concat()).ok());
+        value.map(Some).with_context(|| format!("the Secret {ADMIN_TOKEN} has no token in its key `value`"))
+    }
+
+    fn explain(&self, error: &ApiError) -> anyhow::Error {
+        let ClusterAddress { namespace, context } = &self.address;
+        if !is_forbidden(error) {
+            return anyhow!("Kubernetes context {context}: {error}");
+        }
+        anyhow!(
+            "{error}. kumactl shows all namespaces, so it needs a Role in {namespace}: `list` on pods, `get` and `create` on \
+             pods/portforward. Without it, use `kubectl get` and `kubectl describe` for your own resources"
+        )
+    }
+}
+
+fn is_forbidden(error: &ApiError) -> bool {
+    error.status().is_some_and(|status| status.code == 403)
+}
+
+fn is_serving(pod: &Value) -> bool {
+    pod["metadata"]["deletionTimestamp"].is_null()
+        && items(&pod["status"]["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True")
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_keeps_any_name_of_a_context() {
+        for context in ["admin@prod", "arn:aws:eks:eu-west-1:1:cluster/prod", "a b,c"] {
+            let address = ClusterAddress { namespace: "mesh".to_owned(), context: context.to_owned() };
+            assert_eq!(ClusterAddress::parse(&address.to_string()), Some(address));
+        }
+        assert_eq!(ClusterAddress::parse("https://kubernetes/a"), None);
+    }
+}
