@@ -14,6 +14,8 @@ pub const DYNAMIC_CONFIG: &str = "system_dynamicconfig";
 pub const SPIRE_AGENT: &str = "system_identity_sds-spire-agent";
 /// Cluster for direct connections to other dataplanes.
 pub const DIRECT_ACCESS: &str = "direct_access";
+/// Cluster and filter chain for calls to the addresses of Pods.
+pub const POD_ADDRESSES: &str = "self_pod_addresses";
 /// Cluster without endpoints, for redirected connections without a destination.
 pub const NO_DESTINATION_INBOUND: &str = "self_transparentproxy_no_destination_inbound";
 /// How the names of [`passthrough_inbound`] begin.
@@ -65,7 +67,7 @@ pub fn takes_calls(listener: &str) -> bool {
 
 /// Whether permissions decide who may use this listener.
 pub fn has_permissions(listener: &str) -> bool {
-    listener.starts_with(INBOUND) || listener.starts_with(ZONE_EGRESS)
+    [INBOUND, ZONE_EGRESS, PASSTHROUGH_INBOUND].iter().any(|prefix| listener.starts_with(prefix))
 }
 
 /// Makes a name valid in statistics: characters outside `[a-zA-Z0-9_-]` become `_`.

@@ -35,11 +35,14 @@ pub enum ResourceType {
     Route,
     /// `envoy.extensions.transport_sockets.tls.v3.Secret`.
     Secret,
+    /// `envoy.config.core.v3.TypedExtensionConfig`: a filter that changes without its listener (ECDS).
+    ExtensionConfig,
 }
 
 impl ResourceType {
     /// All of them, in order.
-    pub const ALL: [Self; 5] = [Self::Cluster, Self::Endpoint, Self::Listener, Self::Route, Self::Secret];
+    pub const ALL: [Self; 6] =
+        [Self::Cluster, Self::Endpoint, Self::Listener, Self::Route, Self::Secret, Self::ExtensionConfig];
 
     pub const fn type_url(self) -> &'static str {
         match self {
@@ -48,6 +51,7 @@ impl ResourceType {
             Self::Listener => "type.googleapis.com/envoy.config.listener.v3.Listener",
             Self::Route => "type.googleapis.com/envoy.config.route.v3.RouteConfiguration",
             Self::Secret => "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
+            Self::ExtensionConfig => "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig",
         }
     }
 

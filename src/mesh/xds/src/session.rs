@@ -37,7 +37,7 @@ pub use message::{
 };
 
 use crate::proxy_config::{ProxyConfig, ResourceType, TypeConfig};
-use ResourceType::{Cluster, Endpoint, Listener, Route, Secret};
+use ResourceType::{Cluster, Endpoint, ExtensionConfig, Listener, Route, Secret};
 use type_state::{Part, TypeState};
 
 /// Maximum number of names of one type that a proxy may have or subscribe to.
@@ -54,7 +54,7 @@ const WITHHELD_REMOVALS_MAX: usize = 256;
 const SMALL_LEN_MAX: usize = 16;
 
 /// The order in which new and changed resources are sent.
-const ADDITION_ORDER: [ResourceType; 5] = [Cluster, Endpoint, Secret, Listener, Route];
+const ADDITION_ORDER: [ResourceType; 6] = [Cluster, Endpoint, Secret, ExtensionConfig, Listener, Route];
 
 /// The xDS session of one stream.
 #[derive(Clone, Debug)]
@@ -308,11 +308,13 @@ impl Session {
     /// is kept.
     fn next_removals(&mut self, offer: &Offer) -> Option<DeltaResponse> {
         let has_news = |state: &mut TypeState, config| state.has_additions(config) || state.in_flight().has_upserts();
-        let is_busy = [Listener, Route, Secret].into_iter().any(|ty| has_news(self.type_state(ty), offer.of(ty)));
+        let is_busy = [Listener, Route, Secret, ExtensionConfig]
+            .into_iter()
+            .any(|ty| has_news(self.type_state(ty), offer.of(ty)));
         if is_busy || self.type_state(Listener).is_due(offer.of(Listener)) || self.keeps_last_good(offer) {
             return None;
         }
-        for ty in [Cluster, Endpoint, Secret] {
+        for ty in [Cluster, Endpoint, Secret, ExtensionConfig] {
             if self.type_state(ty).has_removals(offer.of(ty)) {
                 let has_room = self.type_state(ty).in_flight().has_room();
                 return has_room.then(|| self.send(ty, Part::Removals, offer));

@@ -1,5 +1,5 @@
 //! Annotations by which ingress controllers send requests to the address of a Service, where their own sidecar balances
-//! them. Otherwise they send them to the Pods, whose addresses are no part of the mesh.
+//! them. Otherwise they send them to the Pods, without the routes and policies of the Service.
 
 use std::collections::BTreeMap;
 

@@ -39,8 +39,13 @@ pub struct ReportedEnvoy {
 impl ReportedEnvoy {
     /// Whether it is known to be older than 1.39.1, the first version that this control plane is made for.
     pub(super) fn is_old(&self) -> bool {
+        self.is_before([1, 39, 1])
+    }
+
+    /// Whether it is known to be older than this version.
+    pub(super) fn is_before(&self, version: [u32; 3]) -> bool {
         let numbers = self.version.split(['.', '-', '+']).take(3).map(|number| number.parse().unwrap_or(0_u32));
-        !self.version.is_empty() && numbers.lt([1, 39, 1])
+        !self.version.is_empty() && numbers.lt(version)
     }
 }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::{FilterStateValue, filter_state_value};
+
 use super::internal_addresses::InternalAddresses;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::cluster::{
@@ -18,7 +20,8 @@ use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_connection_manager::{RouteSpecifier, UpgradeConfig};
 use crate::envoy::http::grpc_stats::v3::FilterConfig as GrpcStats;
 use crate::envoy::http::router::v3::Router;
-use crate::envoy::listener::{ListenerFilter, listener_filter};
+use crate::envoy::listener::listener_filter_chain_match_predicate::{MatchSet, Rule};
+use crate::envoy::listener::{ListenerFilter, ListenerFilterChainMatchPredicate, listener_filter};
 use crate::envoy::matcher::{StringMatcher, string_matcher::MatchPattern};
 use crate::envoy::route::{
     Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, route::Action, route_action::ClusterSpecifier,
@@ -28,7 +31,7 @@ use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::upstream_http::HttpProtocolOptions;
 use crate::envoy::upstream_http::http_protocol_options::explicit_http_config::ProtocolConfig;
 use crate::envoy::upstream_http::http_protocol_options::{ExplicitHttpConfig, UpstreamProtocolOptions};
-use crate::envoy::{BoolValue, ads_source, core, pack, seconds, string_struct};
+use crate::envoy::{BoolValue, ads_source, core, pack, seconds, string_struct, types};
 use crate::names::stat_name;
 use crate::protocol::Protocol;
 use crate::resource_set::http_filter_of;
@@ -54,6 +57,47 @@ pub fn tls_inspector() -> ListenerFilter {
     ListenerFilter {
         name: "envoy.filters.listener.tls_inspector".to_owned(),
         config_type: Some(listener_filter::ConfigType::TypedConfig(pack(&TlsInspector::default()))),
+        ..Default::default()
+    }
+}
+
+/// The listener filter after which other filters see the address that the client has called.
+pub(crate) fn original_dst() -> ListenerFilter {
+    use envoy_types::pb::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
+    ListenerFilter {
+        name: "envoy.filters.listener.original_dst".to_owned(),
+        config_type: Some(listener_filter::ConfigType::TypedConfig(pack(&OriginalDst::default()))),
+        ..Default::default()
+    }
+}
+
+/// The condition that disables a listener filter for these ports; `None` without ports.
+pub(crate) fn is_any_port(ports: &[u16]) -> Option<ListenerFilterChainMatchPredicate> {
+    let is = |port: &u16| {
+        let start = i32::from(*port);
+        let range = types::Int32Range { start, end: start + 1 };
+        ListenerFilterChainMatchPredicate { rule: Some(Rule::DestinationPortRange(range)) }
+    };
+    match ports {
+        [] => None,
+        [port] => Some(is(port)),
+        ports => {
+            let rules = ports.iter().map(is).collect();
+            Some(ListenerFilterChainMatchPredicate { rule: Some(Rule::OrMatch(MatchSet { rules })) })
+        }
+    }
+}
+
+/// Stores a formatted text in the filter state. `factory` is empty for the keys that Envoy defines.
+pub(crate) fn filter_state_value(key: &str, factory: &str, format: &str) -> FilterStateValue {
+    let specifier = Some(core::data_source::Specifier::InlineString(format.to_owned()));
+    let source = core::DataSource { specifier, ..Default::default() };
+    let format = Some(core::substitution_format_string::Format::TextFormatSource(source));
+    let format = core::SubstitutionFormatString { format, omit_empty_values: true, ..Default::default() };
+    FilterStateValue {
+        key: Some(filter_state_value::Key::ObjectKey(key.to_owned())),
+        factory_key: factory.to_owned(),
+        value: Some(filter_state_value::Value::FormatString(format)),
         ..Default::default()
     }
 }

@@ -3,8 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use envoy_types::pb::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
 use model::kinds::tls_version::TlsVersion;
 
+use crate::envoy::cluster::cluster::TransportSocketMatch;
 use crate::envoy::core::config_source::ConfigSourceSpecifier;
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
 use crate::envoy::core::{
@@ -19,7 +21,7 @@ use crate::envoy::tls::{
     CertificateValidationContext, CommonTlsContext, DownstreamTlsContext, SdsSecretConfig, SubjectAltNameMatcher,
     TlsParameters, UpstreamTlsContext,
 };
-use crate::envoy::{BoolValue, ads_source, pack};
+use crate::envoy::{BoolValue, ads_source, pack, string_struct};
 use crate::names::{SPIRE_AGENT, TRUST_BUNDLE};
 
 /// Name of the secret with the CAs of all trust domains, from a SPIRE agent.
@@ -114,10 +116,19 @@ impl TlsIdentity {
         if sans.is_empty() {
             sans.push(exact_san(SanType::Uri, ""));
         }
+        self.client(sni, sans, None)
+    }
+
+    /// The same for any trusted workload. Each connection must name the SPIFFE IDs that it accepts.
+    pub(crate) fn upstream_to_any(&self, sni: &str, params: Option<TlsParameters>) -> UpstreamTlsContext {
+        self.client(sni, vec![prefix_san(SanType::Uri, "spiffe://")], params)
+    }
+
+    fn client(&self, sni: &str, sans: Vec<SubjectAltNameMatcher>, params: Option<TlsParameters>) -> UpstreamTlsContext {
         UpstreamTlsContext {
             sni: sni.to_owned(),
             common_tls_context: Some(CommonTlsContext {
-                tls_params: Some(client_params(TlsParameters::default())),
+                tls_params: Some(client_params(params.unwrap_or_default())),
                 ..self.common(sans, vec![MESH_ALPN.to_owned()])
             }),
             ..Default::default()
@@ -181,6 +192,16 @@ pub fn transport_socket<T: prost::Message + prost::Name>(context: &T) -> Transpo
     TransportSocket {
         name: "envoy.transport_sockets.tls".to_owned(),
         config_type: Some(transport_socket::ConfigType::TypedConfig(pack(context))),
+    }
+}
+
+/// Makes a cluster connect without TLS to the endpoints that have this tag.
+pub(crate) fn plaintext_match(name: &str, tag: (&str, &str)) -> TransportSocketMatch {
+    let config_type = Some(transport_socket::ConfigType::TypedConfig(pack(&RawBuffer::default())));
+    TransportSocketMatch {
+        name: name.to_owned(),
+        r#match: Some(string_struct([tag])),
+        transport_socket: Some(TransportSocket { name: "envoy.transport_sockets.raw_buffer".to_owned(), config_type }),
     }
 }
 

@@ -24,7 +24,7 @@ pub enum IpFamily {
 }
 
 impl IpFamily {
-    const fn version(self) -> u8 {
+    pub(crate) const fn version(self) -> u8 {
         match self {
             Self::V4 => 4,
             Self::V6 => 6,

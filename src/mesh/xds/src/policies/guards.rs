@@ -169,8 +169,10 @@ pub(crate) fn keep_sockets_private(set: &mut ResourceSet) {
 
 /// Envoy would connect to a TCP workload for every anonymous client, and wait for his TLS handshake without end.
 pub(crate) fn wait_for_handshakes(set: &mut ResourceSet) {
-    let listeners =
-        set.listeners.values_mut().filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress));
+    let listeners = set
+        .listeners
+        .values_mut()
+        .filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress | Origin::Transparent));
     for chain in listeners.flat_map(|listener| &mut listener.chains).filter(|chain| chain.terminates_tls()) {
         chain.chain.transport_socket_connect_timeout.get_or_insert(seconds(HANDSHAKE_TIMEOUT_S));
         if let Some(proxy) = chain.tcp_proxy_mut().filter(|proxy| proxy.max_early_data_bytes.is_none()) {

@@ -6,14 +6,17 @@
 mod chains;
 mod matchers;
 
+use std::collections::BTreeSet;
+
 use model::kinds::mesh_passthrough::{PassthroughConf, PassthroughMode};
 use model::registry;
 
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::listener::listener_filter::ConfigType;
-use crate::envoy::listener::listener_filter_chain_match_predicate::{MatchSet, Rule};
+use crate::envoy::listener::listener_filter_chain_match_predicate::Rule;
 use crate::envoy::listener::{ListenerFilter, ListenerFilterChainMatchPredicate};
-use crate::envoy::{Any, pack, types};
+use crate::envoy::pack;
+use crate::generators::envoy_builders::{is_any_port, original_dst, tls_inspector};
 use crate::generators::transparent_proxy::IpFamily;
 use crate::names::passthrough_outbound;
 use matchers::Matchers;
@@ -56,8 +59,9 @@ fn replace_chains(edit: &mut Edit<'_>, matchers: &Matchers, family: IpFamily, na
         return;
     }
     listener.chains = made;
+    listener.listener.continue_on_listener_filters_timeout = true;
     let filters = &mut listener.listener.listener_filters;
-    for filter in inspectors(&matchers.mysql_ports()) {
+    for filter in inspectors(matchers) {
         if filters.iter().all(|present| present.name != filter.name) {
             filters.push(filter);
         }
@@ -65,39 +69,25 @@ fn replace_chains(edit: &mut Edit<'_>, matchers: &Matchers, family: IpFamily, na
     clusters.into_iter().for_each(|cluster| edit.set.add_cluster(cluster));
 }
 
-/// Listener filters that detect destination and protocol. They are disabled for MySQL, where the server
-/// speaks first and the detection would wait forever.
-fn inspectors(mysql_ports: &[u16]) -> [ListenerFilter; 3] {
+/// Listener filters that detect destination and protocol. They wait for the client, also in calls within the mesh. So they are
+/// disabled for MySQL, where the server speaks first, and for ports that no match applies to.
+fn inspectors(matchers: &Matchers) -> [ListenerFilter; 3] {
     use envoy_types::pb::envoy::extensions::filters::listener::http_inspector::v3::HttpInspector;
-    use envoy_types::pb::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
-    use envoy_types::pb::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
-    let filter = |name: &str, config: Any, filter_disabled| ListenerFilter {
-        name: format!("envoy.filters.listener.{name}"),
-        config_type: Some(ConfigType::TypedConfig(config)),
-        filter_disabled,
-    };
-    let disabled = is_any_of(mysql_ports);
-    [
-        filter("original_dst", pack(&OriginalDst::default()), None),
-        filter("tls_inspector", pack(&TlsInspector::default()), disabled.clone()),
-        filter("http_inspector", pack(&HttpInspector::default()), disabled),
-    ]
-}
-
-fn is_any_of(ports: &[u16]) -> Option<ListenerFilterChainMatchPredicate> {
-    let is = |port: &u16| {
-        let start = i32::from(*port);
-        let range = types::Int32Range { start, end: start + 1 };
-        ListenerFilterChainMatchPredicate { rule: Some(Rule::DestinationPortRange(range)) }
-    };
-    match ports {
-        [] => None,
-        [port] => Some(is(port)),
-        ports => {
-            let rules = ports.iter().map(is).collect();
-            Some(ListenerFilterChainMatchPredicate { rule: Some(Rule::OrMatch(MatchSet { rules })) })
+    let mysql_ports = matchers.mysql_ports();
+    let filter_disabled = match matchers.list.iter().map(|matcher| matcher.port).collect::<Option<BTreeSet<_>>>() {
+        None => is_any_port(&mysql_ports),
+        Some(ports) => {
+            let inspected: Vec<_> = ports.into_iter().filter(|port| !mysql_ports.contains(port)).collect();
+            let others = is_any_port(&inspected).map_or(Rule::AnyMatch(true), |ports| Rule::NotMatch(Box::new(ports)));
+            Some(ListenerFilterChainMatchPredicate { rule: Some(others) })
         }
-    }
+    };
+    let http = ListenerFilter {
+        name: "envoy.filters.listener.http_inspector".to_owned(),
+        config_type: Some(ConfigType::TypedConfig(pack(&HttpInspector::default()))),
+        filter_disabled: filter_disabled.clone(),
+    };
+    [original_dst(), ListenerFilter { filter_disabled, ..tls_inspector() }, http]
 }
 
 #[cfg(test)]

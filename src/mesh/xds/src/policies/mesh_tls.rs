@@ -4,8 +4,11 @@
 //!
 //! Without a valid policy, inbounds accept only mTLS.
 
+mod other_ports;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::kinds::mesh_tls::{TlsConf, TlsMode};
 use model::registry;
@@ -15,7 +18,7 @@ use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::core::transport_socket;
 use crate::envoy::listener::FilterChainMatch;
 use crate::envoy::tls::{TlsParameters, UpstreamTlsContext};
-use crate::envoy::{pack, unpack};
+use crate::envoy::{duration, pack, unpack};
 use crate::generators::envoy_builders::tls_inspector;
 use crate::generators::inbound::{self, InboundListener};
 use crate::generators::tls::{
@@ -25,11 +28,16 @@ use crate::generators::transparent_proxy::{self, IpFamily};
 use crate::names;
 use crate::resource_set::{Chain, ListenerResource};
 
+/// How long a permissive port waits for the TLS handshake of a sidecar. This covers one retransmission of TCP. After it the
+/// workload gets the bytes as they are: a late sidecar fails its handshake, sends nothing of its application, and tries again.
+const HANDSHAKE_WAIT: Duration = Duration::from_millis(300);
+
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_TLS,
     edits: &[
         (Part::Inbounds, &[Reads::InboundRules]),
         (Part::Passthrough, &[Reads::InboundRules]),
+        (Part::OtherPorts, &[Reads::InboundRules]),
         (Part::Outbound, &[]),
     ],
     edit,
@@ -48,7 +56,11 @@ fn edit(edit: &mut Edit<'_>) {
             strict_ports.insert(inbound.port);
         }
     }
-    restrict_passthrough(edit, &strict_ports);
+    if edit.part == Part::OtherPorts {
+        other_ports::protect(edit, identity, &strict_ports);
+    } else {
+        restrict_passthrough(edit, &strict_ports);
+    }
     if let Some(params) = edit.proxy.upstream_tls {
         set_upstream_params(edit, params);
     }
@@ -89,6 +101,7 @@ fn protect<'a>(
     listener.chains = match plain {
         Some(plain) => {
             listener.listener.listener_filters.push(tls_inspector());
+            wait_for_first_bytes(listener);
             vec![
                 matching(plain, "raw_buffer", &[]),
                 matching(passed_through, "tls", &[]),
@@ -97,6 +110,13 @@ fn protect<'a>(
         }
         None => vec![secured],
     };
+}
+
+/// Serves a silent client as one without a sidecar: it may wait for the greeting of the server. No client of HTTP does, so these
+/// ports keep Envoy's long timeout.
+fn wait_for_first_bytes(ListenerResource { listener, protocol, .. }: &mut ListenerResource) {
+    listener.continue_on_listener_filters_timeout = true;
+    listener.listener_filters_timeout = (!protocol.is_http()).then(|| duration(HANDSHAKE_WAIT));
 }
 
 fn matching(mut chain: Chain, transport: &str, alpn: &[&str]) -> Chain {

@@ -1,6 +1,6 @@
 //! MeshTrafficPermission: access control for inbounds.
 //! Resource: Kuma `MeshTrafficPermission`. Touches: the RBAC filter of every filter chain that terminates
-//! the mTLS of the mesh, on inbounds and on a zone egress.
+//! the mTLS of the mesh, on inbounds, on the other ports of a Pod, and on a zone egress.
 //!
 //! Everything that no policy allows is denied, even without any policy. An invalid policy denies
 //! everyone.
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::registry;
-use policy::{InboundRule, InboundRules};
+use policy::InboundRule;
 
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
@@ -25,32 +25,37 @@ use matcher::{Permission, Permissions};
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 
-pub(super) const POLICY: PolicyPlugin =
-    PolicyPlugin { kind: registry::MESH_TRAFFIC_PERMISSION, edits: &[(Part::Inbounds, &[Reads::InboundRules])], edit };
+pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
+    kind: registry::MESH_TRAFFIC_PERMISSION,
+    edits: &[(Part::Inbounds, &[Reads::InboundRules]), (Part::OtherPorts, &[Reads::InboundRules])],
+    edit,
+};
 
 fn edit(edit: &mut Edit<'_>) {
     if edit.proxy.identity.is_none() {
         return;
     }
-    let listeners = edit.set.listeners.values_mut();
-    for listener in listeners.filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress)) {
-        let rules = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
-        let mut permissions = permissions(rules, edit.unapplied);
-        if listener.origin == Origin::Inbound {
+    let for_all_ports = edit.rules_for_all_ports();
+    for listener in edit.set.listeners.values_mut() {
+        let rules: Vec<_> = if matches!(listener.origin, Origin::Inbound | Origin::Egress) {
+            let own = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
+            own.into_iter().flat_map(|own| &own.rules).collect()
+        } else if edit.part == Part::OtherPorts {
+            for_all_ports.clone()
+        } else {
+            continue;
+        };
+        let mut permissions = Permissions(rules.iter().map(|rule| permission(rule, edit.unapplied)).collect());
+        if listener.origin != Origin::Egress {
             permissions.remove_external_services();
         }
         for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
             let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
-            let longest = rules.and_then(|rules| rules.rules.iter().max_by_key(denials));
+            let longest = rules.iter().copied().max_by_key(denials);
             edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), why);
         }
         protect(listener, &permissions);
     }
-}
-
-fn permissions(rules: Option<&InboundRules>, unapplied: &mut UnappliedPolicies) -> Permissions {
-    let rules = rules.map(|rules| rules.rules.as_slice()).unwrap_or_default();
-    Permissions(rules.iter().map(|rule| permission(rule, unapplied)).collect())
 }
 
 fn permission(rule: &InboundRule, unapplied: &mut UnappliedPolicies) -> Permission {

@@ -27,6 +27,7 @@ pub mod mesh_tls;
 pub mod mesh_trace;
 pub mod mesh_traffic_permission;
 pub(crate) mod otel;
+pub(crate) mod pod_addresses;
 mod predicate;
 mod registry;
 mod scope;

@@ -1,11 +1,16 @@
-//! Converts matches of clients into Envoy's matching API.
+//! Converts matches of clients and connections into Envoy's matching API.
 
 use model::kinds::matches::{Match, SniMatchType, SpiffeMatchType};
 
+use crate::envoy::core::CidrRange;
 use crate::envoy::pack;
 use envoy_types::pb::envoy::extensions::filters::common::matcher::action::v3::SkipFilter;
-use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::ServerNameInput;
+use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::{
+    DestinationIpInput, DestinationPortInput, ServerNameInput,
+};
 use envoy_types::pb::envoy::extensions::matching::common_inputs::ssl::v3::UriSanInput;
+use envoy_types::pb::envoy::extensions::matching::input_matchers::ip::v3::Ip;
+use envoy_types::pb::google::protobuf::StringValue;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use envoy_types::pb::xds::r#type::matcher::v3::StringMatcher;
@@ -70,7 +75,36 @@ pub(super) fn skip_filter_if(predicate: Predicate) -> Matcher {
     Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), ..Default::default() }
 }
 
-pub(super) fn all_of(predicate: Vec<Predicate>) -> Predicate {
+/// The matcher of a listener that chooses the first of these filter chains whose predicate holds.
+pub(super) fn choose_chain<'a>(chains: impl IntoIterator<Item = (Predicate, &'a str)>) -> Matcher {
+    let matchers = chains.into_iter().map(|(predicate, name)| {
+        let on_match = Some(on_match::OnMatch::Action(extension(name, &StringValue { value: name.to_owned() })));
+        FieldMatcher { predicate: Some(predicate), on_match: Some(OnMatch { on_match, ..Default::default() }) }
+    });
+    let list = MatcherList { matchers: matchers.collect() };
+    Matcher { matcher_type: Some(MatcherType::MatcherList(list)), on_no_match: None }
+}
+
+/// Matches connections to a port.
+pub(super) fn is_to_port(port: u32) -> Predicate {
+    single(extension("port", &DestinationPortInput {}), MatchPattern::Exact(port.to_string()))
+}
+
+/// Matches connections to these addresses.
+pub(super) fn is_to_ranges(stat_prefix: &str, cidr_ranges: Vec<CidrRange>) -> Predicate {
+    let ranges = Ip { cidr_ranges, stat_prefix: stat_prefix.to_owned() };
+    let predicate = SinglePredicate {
+        input: Some(extension("address", &DestinationIpInput {})),
+        matcher: Some(single_predicate::Matcher::CustomMatch(extension("services", &ranges))),
+    };
+    Predicate { match_type: Some(MatchType::SinglePredicate(predicate)) }
+}
+
+/// Matches if all predicates do. There must be at least one.
+pub(super) fn all_of(mut predicate: Vec<Predicate>) -> Predicate {
+    if predicate.len() == 1 {
+        return predicate.remove(0);
+    }
     Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate })) }
 }
 
@@ -78,7 +112,7 @@ fn uri_san(pattern: MatchPattern) -> Predicate {
     single(extension("envoy.matching.inputs.uri_san", &UriSanInput {}), pattern)
 }
 
-fn server_name(pattern: MatchPattern) -> Predicate {
+pub(super) fn server_name(pattern: MatchPattern) -> Predicate {
     single(extension("envoy.matching.inputs.server_name", &ServerNameInput {}), pattern)
 }
 

@@ -27,6 +27,8 @@ pub enum Part {
     Endpoints,
     /// Listeners and clusters for redirected connections that match no inbound or outbound.
     Passthrough,
+    /// The listeners of the inbound passthrough of a Pod with an identity. They have permissions, so fewer proxies share them.
+    OtherPorts,
     /// The listener with the documents for kuma-dp: DNS names, metrics, collectors.
     Documents,
     /// The rest, which proxies do not share: admin, Prometheus, clusters of collectors, and what patches add.
@@ -44,7 +46,8 @@ impl Part {
             || match origin {
                 Origin::Inbound => self == Self::Inbounds,
                 Origin::Outbound => self == Self::Outbound,
-                Origin::Transparent | Origin::MeshPassthrough => self == Self::Passthrough,
+                Origin::Transparent => matches!(self, Self::Passthrough | Self::OtherPorts),
+                Origin::MeshPassthrough => self == Self::Passthrough,
                 Origin::DynamicConfig => self == Self::Documents,
                 _ => matches!(self, Self::Base | Self::ExtendedBase),
             }
@@ -121,6 +124,7 @@ impl ProxyTraits<'_> {
                 let address = if is_ipv6(self.address) { "::" } else { "0.0.0.0" };
                 Self { address, inbounds, passthrough, ..self.anonymous() }
             }
+            Part::OtherPorts => Self { inbounds, passthrough, ..self.anonymous() },
             Part::Documents => Self { name: "", address: "", ..*self },
         }
     }

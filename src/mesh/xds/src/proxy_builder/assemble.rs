@@ -84,6 +84,10 @@ pub(super) struct ProxyParts {
     pub(super) outbounds: Keyed<Adapted<OutboundPart>>,
     pub(super) inbounds: Keyed<Adapted<EncodedPart>>,
     pub(super) passthrough: Keyed<Arc<EncodedPart>>,
+    /// `None` unless the proxy is the sidecar of a Pod, and has an identity.
+    pub(super) other_ports: Option<Keyed<Arc<EncodedPart>>>,
+    /// `None` unless the proxy calls the addresses of Pods with mTLS.
+    pub(super) pod_table: Option<Keyed<Arc<Layer>>>,
     pub(super) documents: Keyed<Arc<DocumentsPart>>,
     pub(super) base: Keyed<Arc<EncodedPart>>,
     pub(super) secrets: Arc<EncodedPart>,
@@ -96,7 +100,8 @@ impl ProxyParts {
     /// Unchanged lists are taken from the former configuration. If nothing has changed, it is returned itself.
     pub(super) fn assemble(&self, proxy: &ProxyContext<'_>, former: Option<&Arc<ProxyConfig>>) -> Arc<ProxyConfig> {
         let (outbounds, inbounds, others) = (&self.outbounds.part, &self.inbounds.part, self.others());
-        let clusters = [&outbounds.clusters, &inbounds.clusters].into_iter().chain(others.map(|part| &part.clusters));
+        let clusters =
+            [&outbounds.clusters, &inbounds.clusters].into_iter().chain(others.clone().map(|part| &part.clusters));
         let listeners =
             [&outbounds.listeners, &inbounds.listeners].into_iter().chain(others.map(|part| &part.listeners));
         let types = [
@@ -104,6 +109,7 @@ impl ProxyParts {
             (ResourceType::Endpoint, self.endpoint_config()),
             (ResourceType::Listener, TypeConfig::new(listeners).with_values(&proxy.values)),
             (ResourceType::Secret, TypeConfig::new([&self.secrets.secrets])),
+            (ResourceType::ExtensionConfig, TypeConfig::new(self.pod_table.iter().map(|table| &*table.part))),
         ];
         let types =
             types.map(|(ty, own)| (ty, if let Some(former) = former { own.or_same(former.of(ty)) } else { own }));
@@ -120,8 +126,10 @@ impl ProxyParts {
         std::iter::once(&self.endpoints).chain(&self.ingress_endpoints)
     }
 
-    fn others(&self) -> [&EncodedPart; 4] {
-        [&self.passthrough.part, &self.documents.part.encoded, &self.base.part, &self.secrets]
+    fn others(&self) -> impl Iterator<Item = &EncodedPart> + Clone {
+        let always: [&EncodedPart; 4] =
+            [&self.passthrough.part, &self.documents.part.encoded, &self.base.part, &self.secrets];
+        always.into_iter().chain(self.other_ports.iter().map(|ports| &*ports.part))
     }
 
     fn unapplied(&self, proxy: &ProxyContext<'_>, config: &ProxyConfig) -> Vec<Unapplied> {

@@ -3,12 +3,14 @@
 mod direct_access;
 mod documents;
 mod passthrough;
+mod pod_addresses;
 
 use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
 use model::{Key, Kri, Unapplied, UnappliedReason, registry};
 
 pub(super) use self::documents::DocumentsPart;
+pub(super) use self::pod_addresses::pod_table;
 use super::assemble::{EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};

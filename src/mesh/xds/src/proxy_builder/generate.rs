@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::assemble::{Keyed, ProxyParts};
+use super::base_resources::pod_table;
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
 use super::proxy_cache::{Last, ProxyCache, is_same};
@@ -41,6 +42,10 @@ impl ProxyContext<'_> {
             inbounds: Keyed::renew(former.map(|it| &it.inbounds), self.inbounds_key(), |key| self.inbound_part(key)),
             passthrough: Keyed::renew(former.map(|it| &it.passthrough), self.passthrough_key(), |key| {
                 shared.passthroughs.get_or_make(key, || self.passthrough_part())
+            }),
+            other_ports: self.other_ports_part(former.and_then(|it| it.other_ports.as_ref())),
+            pod_table: self.calls_pods().then(|| {
+                pod_table(self.view, self.entry, self.inputs.shadow, former.and_then(|it| it.pod_table.as_ref()))
             }),
             documents: Keyed::renew(former.map(|it| &it.documents), self.documents_key(), |key| {
                 shared.documents.get_or_make(key, || self.documents_part())

@@ -16,8 +16,8 @@ use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
 use crate::generators::dns::DnsRecords;
 use crate::policies::mesh_proxy_patch::Patches;
-use crate::proxy_config::EncodedResource;
 pub(super) use crate::proxy_config::digest::{InputsHash, digest};
+use crate::proxy_config::{EncodedResource, Layer};
 
 macro_rules! counters {
     ($($(#[$doc:meta])* $field:ident,)*) => {
@@ -66,6 +66,9 @@ pub(super) struct SharedParts {
     counters: Mutex<Counters>,
     pub(super) inbounds: Memo<EncodedPart>,
     pub(super) passthroughs: Memo<EncodedPart>,
+    pub(super) other_ports: Memo<EncodedPart>,
+    pub(super) pod_shards: Memo<EncodedResource>,
+    pub(super) pod_tables: Memo<Layer>,
     pub(super) documents: Memo<DocumentsPart>,
     pub(super) dns_records: Memo<DnsRecords>,
     pub(super) outbounds: Memo<OutboundResources>,

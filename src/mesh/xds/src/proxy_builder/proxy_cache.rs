@@ -7,12 +7,13 @@ use model::{Resource, registry};
 
 use super::ProxyInputs;
 use super::assemble::ProxyParts;
+use super::base_resources::pod_table;
 use super::context::ProxyContext;
 use super::mesh_cache::SharedParts;
 use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
 use crate::policies::mesh_proxy_patch::Patches;
-use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
+use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType, TypeConfig};
 use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
 
 /// The last configuration of a proxy with its inputs, so that only changed parts are generated again. It
@@ -85,7 +86,7 @@ impl Last {
         self.identity.as_ref().filter(|_| is_same(self.inputs.identity.as_ref(), inputs.identity.as_ref()))
     }
 
-    /// The configuration if only endpoints can have changed, and another proxy has already generated them.
+    /// The configuration if only endpoints and Pods can have changed, and another proxy has already generated them.
     pub(super) fn follow_endpoints(
         &mut self,
         view: &MeshView,
@@ -110,6 +111,14 @@ impl Last {
         self.parts.endpoints = endpoints;
         if has_changed {
             self.config = Arc::new(self.config.with(ResourceType::Endpoint, self.parts.endpoint_config()));
+        }
+        if let Some(former) = &mut self.parts.pod_table {
+            let table = pod_table(view, entry, inputs.shadow, Some(former));
+            if table.key != former.key {
+                self.config =
+                    Arc::new(self.config.with(ResourceType::ExtensionConfig, TypeConfig::new([&*table.part])));
+                *former = table;
+            }
         }
         Some(Arc::clone(&self.config))
     }

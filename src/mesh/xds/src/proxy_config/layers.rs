@@ -96,7 +96,7 @@ impl FromIterator<VersionedResource> for Layer {
 }
 
 /// Number of layers in a configuration.
-const LAYERS: usize = 6;
+const LAYERS: usize = 7;
 
 /// All resources of one type. If several layers have the same name, the first one wins.
 #[derive(Clone, Default)]

@@ -6,6 +6,7 @@ use super::{CONNECTION_MANAGER, Difference};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     application_tls,
+    silent_clients,
     connection_manager,
     without_loop,
     open_listener,
@@ -14,6 +15,17 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     prime_table_size,
     super::failover::ingress_connect_timeout,
 ];
+
+/// A permissive inbound serves clients that wait for the greeting of the server.
+fn silent_clients(_: &str, listener: &mut Value) {
+    let plain = &listener["filterChains"][0];
+    if listener["trafficDirection"] == "INBOUND" && plain["filterChainMatch"]["transportProtocol"] == "raw_buffer" {
+        if !plain.to_string().contains(CONNECTION_MANAGER) {
+            listener["listenerFiltersTimeout"] = json!("0.300s");
+        }
+        listener["continueOnListenerFiltersTimeout"] = json!(true);
+    }
+}
 
 /// A caller could otherwise create any number of statistics.
 fn no_statistics_by_caller(_: &str, filter: &mut Value) {

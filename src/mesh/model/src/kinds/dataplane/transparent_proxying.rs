@@ -27,6 +27,10 @@ pub struct TransparentProxying {
     /// The only destinations that are configured. If absent, MeshScopes decide.
     #[serde(alias = "reachable_backends", skip_serializing_if = "Option::is_none")]
     pub reachable_backends: Option<ReachableBackendRefs>,
+    /// Ports of a Pod whose traffic bypasses its proxy, so that callers use no mTLS for them; 0 stands for all ports. The
+    /// control plane sets this on Kubernetes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub excluded_inbound_ports: Vec<u16>,
 }
 
 /// The only destinations that are configured; none when empty.

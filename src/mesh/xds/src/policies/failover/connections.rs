@@ -65,6 +65,9 @@ pub(crate) fn close_silent(view: &MeshView, set: &mut ResourceSet) {
             set_tcp_options(resource, Protocol::Http2);
         }
     }
+    if let Some(resource) = set.clusters.get_mut(crate::names::POD_ADDRESSES) {
+        set_tcp_options(resource, Protocol::Tcp);
+    }
     for resource in set.clusters_of_mut(Origin::Ingress) {
         let port = resource.name().parse().ok().and_then(|kri| view.port(&kri));
         let is_http = port.is_some_and(|port| port.port.protocol.is_http());

@@ -3,22 +3,15 @@
 //! Envoy chooses a listener by the original destination alone. If a peer names a second address of this machine, the listener
 //! for it would take inbound connections for that address, and then its own, without end.
 
-use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::FilterStateValue;
-use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::filter_state_value::{Key, Value};
 use envoy_types::pb::envoy::extensions::filters::listener::set_filter_state::v3::Config;
 use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::FilterStateInput;
-use envoy_types::pb::google::protobuf::StringValue;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::FieldMatcher;
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use crate::envoy::core::data_source::Specifier;
-use crate::envoy::core::substitution_format_string::Format;
-use crate::envoy::core::{DataSource, SubstitutionFormatString};
 use crate::envoy::listener::{ListenerFilter, listener_filter};
 use crate::envoy::pack;
-use crate::policies::predicate::{extension, single};
+use crate::generators::envoy_builders::filter_state_value;
+use crate::policies::predicate::{choose_chain, extension, single};
 use crate::resource_set::{ListenerResource, Origin, ResourceSet};
 
 /// Key in the filter state of a connection.
@@ -40,14 +33,7 @@ pub(crate) fn serve_only_outbound(port: u16, set: &mut ResourceSet) {
 
 /// A matcher cannot read the port at which a connection arrived, but it can read the filter state.
 fn note_redirect_port() -> ListenerFilter {
-    let specifier = Some(Specifier::InlineString("%DOWNSTREAM_DIRECT_LOCAL_PORT%".to_owned()));
-    let format = Some(Format::TextFormatSource(DataSource { specifier, ..Default::default() }));
-    let port = FilterStateValue {
-        key: Some(Key::ObjectKey(REDIRECT_PORT.to_owned())),
-        factory_key: "envoy.string".to_owned(),
-        value: Some(Value::FormatString(SubstitutionFormatString { format, ..Default::default() })),
-        ..Default::default()
-    };
+    let port = filter_state_value(REDIRECT_PORT, "envoy.string", "%DOWNSTREAM_DIRECT_LOCAL_PORT%");
     ListenerFilter {
         name: "envoy.filters.listener.set_filter_state".to_owned(),
         config_type: Some(listener_filter::ConfigType::TypedConfig(pack(&Config { on_accept: vec![port] }))),
@@ -58,10 +44,5 @@ fn note_redirect_port() -> ListenerFilter {
 /// Connections at other ports get no chain, and are closed.
 fn chain_for_port(port: u16) -> Matcher {
     let noted = extension("port", &FilterStateInput { key: REDIRECT_PORT.to_owned(), ..Default::default() });
-    let chain = on_match::OnMatch::Action(extension(CHAIN, &StringValue { value: CHAIN.to_owned() }));
-    let matchers = vec![FieldMatcher {
-        predicate: Some(single(noted, MatchPattern::Exact(port.to_string()))),
-        on_match: Some(OnMatch { on_match: Some(chain), ..Default::default() }),
-    }];
-    Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None }
+    choose_chain([(single(noted, MatchPattern::Exact(port.to_string())), CHAIN)])
 }

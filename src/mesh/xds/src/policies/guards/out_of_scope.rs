@@ -6,25 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::{
-    DestinationIpInput, DestinationPortInput,
-};
-use envoy_types::pb::envoy::extensions::matching::input_matchers::ip::v3::Ip;
-use envoy_types::pb::google::protobuf::StringValue;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::predicate::{
-    MatchType, SinglePredicate, single_predicate,
-};
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
-use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use ipnet::IpNet;
 
 use crate::envoy::UInt32Value;
 use crate::envoy::core::CidrRange;
 use crate::envoy::listener::FilterChainMatch;
 use crate::names::passthrough_outbound;
-use crate::policies::predicate::{all_of, any_of, extension, not, single};
+use crate::policies::predicate::{all_of, any_of, choose_chain, is_to_port, is_to_ranges, not};
 use crate::resource_set::{Chain, ListenerResource, ResourceSet, route_config_mut};
 
 const OPEN_CHAIN: &str = "passthrough";
@@ -60,28 +49,15 @@ pub(crate) fn refuse(services: &RangesByPort, own_port: u16, set: &mut ResourceS
 
 /// Chooses the open chain for all other destinations. Envoy counts the refused calls in `no_filter_chain_match`.
 fn all_except(services: &RangesByPort, own_port: u16) -> Matcher {
-    let is_port =
-        |port: u16| single(extension("port", &DestinationPortInput {}), MatchPattern::Exact(port.to_string()));
+    let is_port = |port: u16| is_to_port(port.into());
+    let is_in = |ranges: &[IpNet]| is_to_ranges("out_of_scope", ranges.iter().map(cidr_range).collect());
     let is_service = services.iter().map(|(port, ranges)| match port {
         Some(port) => all_of(vec![is_port(*port), is_in(ranges)]),
         None => is_in(ranges),
     });
-    let chain = on_match::OnMatch::Action(extension(OPEN_CHAIN, &StringValue { value: OPEN_CHAIN.to_owned() }));
-    let matchers = vec![FieldMatcher {
-        // For its own port the passthrough would connect to itself.
-        predicate: any_of(is_service.chain([is_port(own_port)]).collect()).map(not),
-        on_match: Some(OnMatch { on_match: Some(chain), ..Default::default() }),
-    }];
-    Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None }
-}
-
-fn is_in(ranges: &[IpNet]) -> Predicate {
-    let ranges = Ip { cidr_ranges: ranges.iter().map(cidr_range).collect(), stat_prefix: "out_of_scope".to_owned() };
-    let predicate = SinglePredicate {
-        input: Some(extension("address", &DestinationIpInput {})),
-        matcher: Some(single_predicate::Matcher::CustomMatch(extension("services", &ranges))),
-    };
-    Predicate { match_type: Some(MatchType::SinglePredicate(predicate)) }
+    // For its own port the passthrough would connect to itself.
+    let is_refused = any_of(is_service.chain([is_port(own_port)]).collect());
+    choose_chain(is_refused.map(|is_refused| (not(is_refused), OPEN_CHAIN)))
 }
 
 fn cidr_range(range: &IpNet) -> CidrRange {

@@ -47,7 +47,9 @@ pub(crate) fn restrict(resumes_tls12: bool, set: &mut ResourceSet) {
 fn server_sockets(set: &mut ResourceSet) -> impl Iterator<Item = &mut TransportSocket> {
     set.listeners
         .values_mut()
-        .filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress | Origin::Prometheus))
+        .filter(|listener| {
+            matches!(listener.origin, Origin::Inbound | Origin::Egress | Origin::Prometheus | Origin::Transparent)
+        })
         .flat_map(|listener| &mut listener.chains)
         .flat_map(|chain| &mut chain.chain.transport_socket)
 }

@@ -87,7 +87,7 @@ fn name_of(matcher: &Matcher, value: Option<&str>) -> String {
 
 fn condition(matcher: &Matcher) -> FilterChainMatch {
     let is_tls = matcher.protocol == PassthroughProtocol::Tls;
-    let spoken: &[&str] = if matcher.protocol.is_routed() { &["http/1.1", "h2c"] } else { &[] };
+    let spoken: &[&str] = if matcher.protocol.is_routed() { &["http/1.0", "http/1.1", "h2c"] } else { &[] };
     let (net, server) = match &matcher.target {
         Target::WildcardDomain(name) | Target::Domain(name) => (None, Some(name.clone())),
         Target::Hosts => (None, None),

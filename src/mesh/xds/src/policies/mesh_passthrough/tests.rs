@@ -55,7 +55,7 @@ fn requests_are_routed_by_host_and_others_are_answered() {
         {"type": "Domain", "value": "*.out.test", "port": 80, "protocol": "http2"},
         {"type": "Domain", "value": "api.out.test", "port": 80, "protocol": "http2"}]}));
     let [chain] = &chains(&set)[..] else { panic!("one chain") };
-    assert_eq!(chain["filterChainMatch"]["applicationProtocols"], json!(["http/1.1", "h2c"]));
+    assert_eq!(chain["filterChainMatch"]["applicationProtocols"], json!(["http/1.0", "http/1.1", "h2c"]));
     let hosts = &chain["filters"][0]["typedConfig"]["routeConfig"]["virtualHosts"];
     assert_eq!(hosts[0]["domains"], json!(["api.out.test", "api.out.test:80"]));
     assert_eq!(hosts[1]["domains"], json!(["*.out.test", "*.out.test:80"]));

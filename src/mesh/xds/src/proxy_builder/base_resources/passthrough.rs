@@ -5,6 +5,7 @@ use model::registry;
 
 use crate::generators::transparent_proxy;
 use crate::policies::Part;
+use crate::policies::pod_addresses::tunnel;
 use crate::proxy_builder::assemble::EncodedPart;
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::mesh_cache::InputsHash;
@@ -15,7 +16,10 @@ impl ProxyContext<'_> {
     pub(crate) fn passthrough_key(&self) -> InputsHash {
         let ports: Vec<_> = self.inbounds.iter().map(|inbound| inbound.port).collect();
         let refused = self.refused_addresses().map(|addresses| addresses.hash);
-        self.key(Part::Passthrough, (&self.passthrough, ports, refused, is_ipv6(self.entry.spec.address())))
+        self.key(
+            Part::Passthrough,
+            (&self.passthrough, ports, refused, self.calls_pods(), is_ipv6(self.entry.spec.address())),
+        )
     }
 
     pub(crate) fn passthrough_part(&self) -> EncodedPart {
@@ -28,6 +32,12 @@ impl ProxyContext<'_> {
         let mut set = self.passthrough.as_ref().map(transparent_proxy::generate).unwrap_or_default();
         if self.is_passthrough_closed_by_default() {
             set.clusters.retain(|name, _| !name.starts_with(crate::names::PASSTHROUGH_OUTBOUND));
+        }
+        if let Some(identity) = self.pod_identity() {
+            set.listeners.retain(|name, _| !name.starts_with(crate::names::PASSTHROUGH_INBOUND));
+            if self.calls_pods() {
+                set.add_cluster(tunnel::cluster(identity, self.upstream_tls.as_ref()));
+            }
         }
         set
     }

@@ -1,0 +1,89 @@
+//! The parts of a proxy for calls to the addresses of Pods. See [`crate::policies::pod_addresses`].
+
+use std::sync::Arc;
+
+use model::Unapplied;
+use model::address::is_ipv6;
+use policy::Shadow;
+
+use crate::encode::encode;
+use crate::generators::tls::TlsIdentity;
+use crate::generators::transparent_proxy;
+use crate::names::PASSTHROUGH_INBOUND;
+use crate::policies::Part;
+use crate::policies::pod_addresses::{table, tunnel};
+use crate::proxy_builder::assemble::{EncodedPart, Keyed};
+use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_builder::mesh_cache::digest;
+use crate::proxy_config::{Layer, ResourceType, VersionedResource};
+use crate::resource_set::ResourceSet;
+use crate::view::{DataplaneEntry, MeshView};
+
+/// The encoded table of a proxy. Only shards that no other proxy has are encoded.
+pub(in crate::proxy_builder) fn pod_table(
+    view: &MeshView,
+    entry: &DataplaneEntry,
+    shadow: Shadow,
+    former: Option<&Keyed<Arc<Layer>>>,
+) -> Keyed<Arc<Layer>> {
+    let (pods, shared) = (view.reachable_pods(entry, shadow), &view.cache.shared);
+    let shards = pods.shards.iter().enumerate().map(|(index, (pods, hash))| {
+        VersionedResource::new(shared.pod_shards.get_or_make(digest((index, hash)), || {
+            let shard = table::shard(index, pods);
+            encode(ResourceType::ExtensionConfig, &shard.name, &shard)
+        }))
+    });
+    Keyed::renew(former, pods.hash, |key| shared.pod_tables.get_or_make(key, || Layer::of_ordered(shards.collect())))
+}
+
+impl ProxyContext<'_> {
+    /// The identity of the proxy, if it is the sidecar of a Pod.
+    pub(super) fn pod_identity(&self) -> Option<&TlsIdentity> {
+        let is_sidecar = self.passthrough.is_some() && !self.inbounds.is_empty();
+        self.identity.as_ref().filter(|_| is_sidecar && self.view.settings().kubernetes)
+    }
+
+    /// Whether it calls the addresses of Pods with mTLS.
+    pub(in crate::proxy_builder) fn calls_pods(&self) -> bool {
+        self.pod_identity().is_some() && self.inputs.metadata.verifies_sans_per_connection()
+    }
+
+    /// Dataplanes have only the first address of their Pods, which is of the same family in the whole cluster.
+    fn ip_version(&self) -> u8 {
+        if is_ipv6(self.entry.spec.address()) { 6 } else { 4 }
+    }
+
+    /// See [`Part::OtherPorts`]; `None` if the inbound passthrough is in [`Part::Passthrough`].
+    pub(in crate::proxy_builder) fn other_ports_part(
+        &self,
+        former: Option<&Keyed<Arc<EncodedPart>>>,
+    ) -> Option<Keyed<Arc<EncodedPart>>> {
+        let inputs = self.pod_identity().and(self.passthrough.as_ref())?;
+        let ports: Vec<_> = self.inbounds.iter().map(|inbound| inbound.port).collect();
+        let generate = || {
+            let mut set = transparent_proxy::generate(inputs);
+            set.clusters.clear();
+            set.listeners.retain(|name, _| name.starts_with(PASSTHROUGH_INBOUND));
+            self.finish(Part::OtherPorts, &self.traits(), set)
+        };
+        let key = self.key(Part::OtherPorts, (inputs, ports));
+        Some(Keyed::renew(former, key, |key| self.shared().other_ports.get_or_make(key, generate)))
+    }
+
+    pub(in crate::proxy_builder) fn serve_metrics_to_pods(&self, set: &mut ResourceSet) {
+        if let Some(identity) = self.pod_identity() {
+            tunnel::serve_metrics(&tunnel::server_chain(self.ip_version(), identity, self.upstream_tls.as_ref()), set);
+        }
+    }
+
+    /// Returns why calls to Pods are not diverted, if a patch prevents it.
+    pub(in crate::proxy_builder) fn divert_calls_to_pods(&self, set: &mut ResourceSet) -> Option<Unapplied> {
+        let inputs = self.passthrough.as_ref().filter(|_| self.calls_pods())?;
+        let error = tunnel::divert(self.ip_version(), inputs.redirect_port_outbound, set).err()?;
+        let patch = self.rules.get(&model::registry::MESH_PROXY_PATCH)?.policies.last()?;
+        Some(Unapplied { key: patch.resource.key.clone(), ..self.problem(error) })
+    }
+}
+
+#[cfg(test)]
+mod tests;
