@@ -106,11 +106,13 @@ spec:
               path: /ready
               port: 5680
             periodSeconds: 2
+            timeoutSeconds: 10
           livenessProbe:
             httpGet:
               path: /healthy
               port: 5680
             periodSeconds: 10
+            timeoutSeconds: 10
           volumeMounts:
             - name: data
               mountPath: /var/lib/kuma

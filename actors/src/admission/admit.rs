@@ -139,7 +139,7 @@ async fn account(
     let Authentication::ServiceAccount(reviewer) = &shared.settings.authentication else { return Ok(None) };
     let created = state.get(&id.dataplane()).map_or(Timestamp::MIN, |dataplane| dataplane.meta.creation_time);
     let since = created.saturating_add(CREATION_TIME_STEP).unwrap_or(created);
-    reviewer.review(token, since).await.map(Some).map_err(|why| AdmissionError::Authentication(why.to_string()))
+    Ok(Some(reviewer.review(token, since).await?))
 }
 
 /// Checks that a stream may report the health of a stored Dataplane, and returns its token and what that grants. Pods

@@ -4,6 +4,7 @@ use store::CommitError;
 use tonic::Status;
 use xds::bootstrap::MetadataError;
 
+use super::service_account::ReviewError;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
 /// Why a stream is rejected. It ends with gRPC status `Unknown` and this message, as in Kuma.
@@ -29,6 +30,9 @@ pub enum AdmissionError {
     /// The token does not belong to this Dataplane.
     #[error("authentication failed: {0}")]
     Authentication(String),
+    /// The Kubernetes API server could not be asked about the token. The status is `Unavailable`.
+    #[error("{0}")]
+    NotReviewed(String),
     /// The Dataplane has changed, and does not belong to the connected proxy any more.
     #[error("the Dataplane {0} has changed, and the credential of this stream is not valid for it: {1}")]
     Changed(ProxyId, String),
@@ -124,11 +128,21 @@ pub enum RegistrationError {
     Store(CommitError),
 }
 
+impl From<ReviewError> for AdmissionError {
+    fn from(error: ReviewError) -> Self {
+        match error {
+            ReviewError::Refused(why) => Self::Authentication(why),
+            ReviewError::Unavailable(why) => Self::NotReviewed(why),
+        }
+    }
+}
+
 impl From<AdmissionError> for Status {
     fn from(error: AdmissionError) -> Self {
         match &error {
             AdmissionError::Metadata(_) => Self::invalid_argument(error.to_string()),
             AdmissionError::Authentication(_) => Self::unknown(server::limits::short_reason(&error)),
+            AdmissionError::NotReviewed(_) => Self::unavailable(error.to_string()),
             _ => Self::unknown(error.to_string()),
         }
     }

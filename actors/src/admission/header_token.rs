@@ -42,8 +42,7 @@ impl HeaderToken {
     /// When the cluster does not accept the token, or its proxy has too many streams.
     pub(crate) async fn check(shared: &SharedContext, token: &PresentedToken) -> Result<Self, AdmissionError> {
         if let Authentication::ServiceAccount(reviewer) = &shared.settings.authentication {
-            let account = reviewer.review(&token.text, Timestamp::MIN).await;
-            return account.map(Self::Account).map_err(|why| AdmissionError::Authentication(why.to_string()));
+            return Ok(Self::Account(reviewer.review(&token.text, Timestamp::MIN).await?));
         }
         match mesh_of(shared, token) {
             Some(mesh) => require_token_of_mesh(shared, token, &mesh).map(|call| Self::Valid { _call: call }),

@@ -33,6 +33,11 @@ pub enum KubernetesStoreError {
         .0.join("; ")
     )]
     MissingRights(Vec<String>),
+    /// The API server does not know this client.
+    #[error(
+        "the API server refuses the credentials of this control plane: delete its Pod to get a new token, or correct KUBECONFIG"
+    )]
+    Unauthorized,
     /// The API server failed otherwise.
     #[error(transparent)]
     Api(#[from] ApiError),
@@ -45,6 +50,7 @@ pub(crate) fn diagnose(errors: Vec<(Kind, ApiError)>) -> Result<(), KubernetesSt
         match error.status() {
             Some(status) if status.is_not_found() => definitions.push(format!("{}.{GROUP}", crd::plural(kind))),
             Some(status) if status.is_forbidden() => rights.push(format!("list {}", resource(kind).1)),
+            Some(status) if status.code == 401 => return Err(KubernetesStoreError::Unauthorized),
             _ => return Err(error.into()),
         }
     }

@@ -226,6 +226,11 @@ impl Writer<'_> {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
+            // A 500 is also the answer to some objects, such as one that is too large for etcd. Only these are refused.
+            let code = error.status().map_or(0, |status| status.code);
+            if matches!(code, 408 | 502 | 504) || code == 500 && self.api.is_failing().await {
+                return Err(ApiError::NoAnswer(error.to_string()).into());
+            }
             let pause = backoff.failed(error.retry_after());
             if !error.is_overload() || tokio::time::Instant::now() + pause > deadline {
                 return Err(error.into());
@@ -244,7 +249,7 @@ impl From<ObjectNameError> for WriteError {
 impl From<ApiError> for WriteError {
     fn from(error: ApiError) -> Self {
         match error {
-            ApiError::NotSent(_) => Self::Commit(CommitError::Unavailable(error.to_string())),
+            ApiError::NotSent(_) | ApiError::Untrusted(_) => Self::Commit(CommitError::Unavailable(error.to_string())),
             ApiError::NoAnswer(why) => {
                 tracing::warn!(why, "it is unknown whether an object was written");
                 Self::Commit(CommitError::Unknown)

@@ -15,6 +15,8 @@ use tokio::time::Instant;
 const NAME: &str = "cp-leader-lease";
 /// The pause after a renewal that failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How long a process that stops tries to release the Lease. After that, the next leader waits until it expires.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How the leader is elected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +53,9 @@ pub async fn while_leading<F: Future<Output = ()>>(
 struct Lease {
     metadata: LeaseMetadata,
     spec: LeaseSpec,
+    /// When this process sent the request that wrote it. The others may have seen it from then on.
+    #[serde(skip)]
+    sent: Option<Instant>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -86,18 +91,42 @@ impl Lease {
     }
 }
 
+/// When this process last saw a leader renew the Lease. This also shows an API server whose watches are open but silent.
+#[derive(Clone)]
+pub(crate) struct Renewals {
+    last: watch::Sender<Instant>,
+    /// The replacement of a leader that has crashed takes less.
+    gap_max: Duration,
+}
+
+impl Renewals {
+    pub(crate) fn overdue(&self) -> Option<String> {
+        let gap = self.last.borrow().elapsed();
+        (gap > self.gap_max).then(|| format!("has seen no leader renew the Lease {NAME} for {} s", gap.as_secs()))
+    }
+}
+
 /// A process that wants to lead.
 pub(crate) struct Candidate {
     api: KubernetesApi,
     directory: String,
     settings: ElectionSettings,
     leadership: watch::Sender<Leadership>,
+    pub(crate) renewals: Renewals,
 }
 
 impl Candidate {
     pub(crate) fn new(api: KubernetesApi, namespace: &str, settings: ElectionSettings) -> Self {
         let directory = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
-        Self { api, directory, settings, leadership: watch::Sender::new(Leadership { term: 1, leads: false }) }
+        let gap_max = settings.lease_duration + settings.renew_deadline;
+        let renewals = Renewals { last: watch::Sender::new(Instant::now()), gap_max };
+        Self {
+            api,
+            directory,
+            settings,
+            renewals,
+            leadership: watch::Sender::new(Leadership { term: 1, leads: false }),
+        }
     }
 
     pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
@@ -126,7 +155,7 @@ impl Candidate {
             None
         });
         if let Some(lease) = &held {
-            self.announce(lease.term(), true);
+            self.announce(lease.term(), Instant::now() < self.deadline(lease));
         }
         // Nobody may wait any more.
         decided.send(()).ok();
@@ -142,38 +171,47 @@ impl Candidate {
         stop.run_until_cancelled(forever).await;
         if let Some(lease) = held {
             self.lose("it stops");
-            self.give_back(&lease).await;
+            tokio::time::timeout(RELEASE_TIMEOUT, self.give_back(&lease)).await.ok();
         }
+    }
+
+    /// When this process must stop leading, unless it renews the Lease.
+    fn deadline(&self, lease: &Lease) -> Instant {
+        lease.sent.map_or_else(Instant::now, |sent| sent + self.settings.renew_deadline)
     }
 
     /// Leads until the Lease is lost.
     async fn lead(&self, lease: &mut Lease) {
-        self.announce(lease.term(), true);
-        let mut renewed = Instant::now();
-        // Half of the time is left for other attempts.
-        let interval = self.settings.renew_deadline / 2;
+        self.announce(lease.term(), Instant::now() < self.deadline(lease));
         loop {
-            tokio::time::sleep_until(renewed + interval).await;
-            loop {
-                let began = Instant::now();
-                let renewal = self.write(lease, self.spec(lease, lease.term() - 1));
-                match tokio::time::timeout_at(renewed + self.settings.renew_deadline, renewal).await {
-                    Ok(Ok(next)) => {
-                        (*lease, renewed) = (next, began);
-                        break;
-                    }
-                    Ok(Err(error))
-                        if error.status().is_some_and(|status| status.is_conflict() || status.is_not_found()) =>
-                    {
-                        return self.lose("another one took it");
-                    }
-                    Ok(Err(error)) => {
-                        tracing::debug!(%error, "could not renew the Lease, will retry");
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                    }
-                    Err(_) => return self.lose("it could not be renewed in time"),
-                }
+            // Most of the time is left for retries.
+            let deadline = self.deadline(lease);
+            tokio::time::sleep_until(deadline - self.settings.renew_deadline * 3 / 4).await;
+            match tokio::time::timeout_at(deadline, self.renew(lease.clone())).await {
+                Ok(Some(renewed)) => *lease = renewed,
+                Ok(None) => return self.lose("another one took it"),
+                Err(_) => return self.lose("it could not be renewed in time"),
             }
+            self.renewals.last.send_replace(Instant::now());
+        }
+    }
+
+    /// Tries until the Lease is renewed; `None` if it belongs to another process.
+    async fn renew(&self, mut lease: Lease) -> Option<Lease> {
+        loop {
+            let error = match self.write(&lease, self.spec(&lease, lease.term() - 1)).await {
+                Ok(renewed) => return Some(renewed),
+                Err(error) => error,
+            };
+            // The conflict may be with an earlier attempt whose answer was lost.
+            if error.status().is_some_and(|status| status.is_conflict() || status.is_not_found())
+                && let Ok(stored) = self.api.find::<Lease>(&self.path()).await
+            {
+                lease = stored.filter(|it| it.term() == lease.term() && it.is_free_for(&self.settings.identity))?;
+                continue;
+            }
+            tracing::debug!(%error, "could not renew the Lease, will retry");
+            tokio::time::sleep(error.retry_after().unwrap_or(RETRY_PAUSE)).await;
         }
     }
 
@@ -181,30 +219,40 @@ impl Candidate {
     async fn wait_until_taken(&self) -> Lease {
         let collection = Collection::new(&self.directory).with_field("metadata.name", NAME);
         let mut watcher = Watcher::<Lease>::new(self.api.clone(), collection);
-        let mut current: Option<Lease> = None;
-        let mut seen = Instant::now();
+        let (mut current, duration) = (None::<Lease>, self.settings.lease_duration);
+        let mut due = Instant::now();
+        // The first event is the list. Nothing can be taken before it.
+        let mut event = Some(watcher.next().await);
         loop {
-            let duration = self.settings.lease_duration;
-            match tokio::time::timeout_at(seen + duration, watcher.next()).await {
-                Ok(event) => {
-                    current = match event {
-                        WatchEvent::Relisted(list) => list.items.into_iter().next(),
-                        WatchEvent::Applied(lease) => Some(lease),
-                        WatchEvent::Deleted(_) => None,
-                    };
-                    seen = Instant::now();
-                    if let Some(lease) = current.as_ref().filter(|lease| !lease.is_free_for(&self.settings.identity)) {
+            if let Some(event) = event {
+                let former = current;
+                current = match event {
+                    WatchEvent::Relisted(list) => list.items.into_iter().next(),
+                    WatchEvent::Applied(lease) => Some(lease),
+                    WatchEvent::Deleted(_) => None,
+                };
+                match current.as_ref().filter(|lease| !lease.is_free_for(&self.settings.identity)) {
+                    Some(lease) if former.as_ref().is_some_and(|former| former.spec == lease.spec) => {}
+                    Some(lease) => {
+                        if former.is_some_and(|former| former.term() == lease.term()) {
+                            self.renewals.last.send_replace(Instant::now());
+                        }
                         self.note_other(lease);
-                        continue;
+                        due = Instant::now() + duration;
                     }
+                    None => due = Instant::now(),
                 }
-                // Its holder is gone, or has no connection. Without one here it cannot be taken either.
-                Err(_) => seen = Instant::now(),
             }
-            match self.take(current.as_ref()).await {
-                Ok(lease) => return lease,
-                Err(error) => tracing::debug!(%error, "could not take the Lease"),
+            if Instant::now() >= due {
+                let error = match self.take(current.as_ref()).await {
+                    Ok(lease) => return lease,
+                    Err(error) => error,
+                };
+                tracing::debug!(%error, "could not take the Lease");
+                let pause = if error.is_transient() { error.retry_after().unwrap_or(RETRY_PAUSE) } else { duration };
+                due = Instant::now() + pause;
             }
+            event = tokio::time::timeout_at(due, watcher.next()).await.ok();
         }
     }
 
@@ -216,7 +264,8 @@ impl Candidate {
                 "metadata": {"name": NAME},
                 "spec": self.spec(&Lease::default(), 0),
             });
-            return self.api.create(&self.directory, &object).await;
+            let sent = Some(Instant::now());
+            return Ok(Lease { sent, ..self.api.create(&self.directory, &object).await? });
         };
         let mut spec = self.spec(lease, lease.term());
         spec["acquireTime"] = now().into();
@@ -228,7 +277,8 @@ impl Candidate {
         let metadata = json!({"name": NAME, "resourceVersion": lease.metadata.resource_version});
         let object =
             json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec});
-        self.api.replace(&self.path(), &object).await
+        let sent = Some(Instant::now());
+        Ok(Lease { sent, ..self.api.replace(&self.path(), &object).await? })
     }
 
     async fn give_back(&self, lease: &Lease) {

@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::access::{self, KubernetesStoreError};
 use crate::commit::Writer;
-use crate::lease::{Candidate, ElectionSettings};
+use crate::lease::{Candidate, ElectionSettings, Renewals};
 use crate::location::{Locations, ObjectId};
 use crate::mirror::Mirror;
 use crate::object::StoredObject;
@@ -40,6 +40,7 @@ struct Inner {
     locations: Locations,
     mirror: Mirror,
     leadership: watch::Receiver<Leadership>,
+    renewals: Renewals,
     epoch: String,
     /// Anonymous clients can cause reads of single objects, so only one runs at a time.
     single_reads: Semaphore,
@@ -51,15 +52,16 @@ impl KubernetesStore {
     /// Reads all resources, begins to follow them, and takes part in the election of the leader.
     ///
     /// # Errors
-    /// When the API server cannot be reached, or definitions or rights are missing.
+    /// When definitions, credentials or rights are missing. It waits for an API server that is unavailable.
     pub async fn open(
         api: KubernetesApi,
         system_namespace: &str,
         election: ElectionSettings,
     ) -> Result<Self, KubernetesStoreError> {
         let locations = Locations { system_namespace: system_namespace.into() };
+        let retrying = api.retrying(Duration::MAX);
         let lists = join_all(KINDS.iter().map(async |kind| {
-            let list = api.list::<StoredObject>(&locations.collection(*kind)).await;
+            let list = retrying.list::<StoredObject>(&locations.collection(*kind)).await;
             (*kind, list)
         }));
         let (mut listed, mut errors) = (Vec::new(), Vec::new());
@@ -70,7 +72,7 @@ impl KubernetesStore {
             }
         }
         access::diagnose(errors)?;
-        access::check_rights(&api, system_namespace).await?;
+        access::check_rights(&retrying, system_namespace).await?;
         let versions: Vec<_> =
             listed.iter().map(|(kind, list)| (*kind, list.metadata.resource_version.clone())).collect();
         let candidate = Candidate::new(api.clone(), system_namespace, election);
@@ -79,6 +81,7 @@ impl KubernetesStore {
             mirror: Mirror::new(locations.clone(), listed),
             locations,
             leadership: candidate.leadership(),
+            renewals: candidate.renewals.clone(),
             epoch: uuid::Uuid::new_v4().to_string(),
             single_reads: Semaphore::new(1),
             stop: CancellationToken::new(),
@@ -94,6 +97,11 @@ impl KubernetesStore {
         decision.await.ok();
         let stop = Arc::new(inner.stop.clone().drop_guard());
         Ok(Self { inner, _stop: stop })
+    }
+
+    /// Why changes in the cluster may not reach the proxies of this process; `None` while they do.
+    pub fn outage(&self) -> Option<String> {
+        self.inner.api.stalled_watch().or_else(|| self.inner.renewals.overdue())
     }
 
     /// Stops to follow the objects, and gives the leadership back.
@@ -119,8 +127,11 @@ impl Store for KubernetesStore {
 
     /// Lists all kinds again: nothing cheaper says that no object has changed.
     async fn consistent(&self) -> Result<Snapshot, ReadError> {
+        /// An overloaded API server refuses some of so many lists. After this time the read fails.
+        const RETRY_LIMIT: Duration = Duration::from_secs(10);
+        let api = self.inner.api.retrying(RETRY_LIMIT);
         let lists = KINDS.iter().map(async |kind| {
-            let list = self.inner.api.list::<StoredObject>(&self.inner.locations.collection(*kind)).await;
+            let list = api.list::<StoredObject>(&self.inner.locations.collection(*kind)).await;
             list.map(|list| (*kind, list))
         });
         for list in join_all(lists).await {

@@ -1,10 +1,15 @@
 //! The API server as what webhooks read from: always fresh, at the price of a few requests for each review.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use kubernetes_client::{Collection, KubernetesApi, SmallObject, is_object_name};
 use serde_json::Value;
 
 use crate::cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, ObjectType, PlacedDataplane, types};
+
+/// How long a read is repeated. The API server waits 10 seconds for a webhook, so the review then fails with the cause.
+const RETRY_LIMIT: Duration = Duration::from_secs(6);
 
 #[async_trait]
 impl ClusterReader for KubernetesApi {
@@ -14,7 +19,11 @@ impl ClusterReader for KubernetesApi {
             return Ok(None);
         }
         let path = format!("{}/{name}", of.path(namespace));
-        let found = self.find(&path).await.map_err(|error| ClusterReadError { of, source: error.into() })?;
+        let found = self
+            .retrying(RETRY_LIMIT)
+            .find(&path)
+            .await
+            .map_err(|error| ClusterReadError { of, source: error.into() })?;
         Ok(found.map(|SmallObject(object)| object))
     }
 
@@ -22,7 +31,7 @@ impl ClusterReader for KubernetesApi {
         if !is_place(namespace) {
             return Ok(Vec::new());
         }
-        let objects = KubernetesApi::list(self, &Collection::new(of.path(namespace))).await;
+        let objects = KubernetesApi::list(&self.retrying(RETRY_LIMIT), &Collection::new(of.path(namespace))).await;
         let objects = objects.map_err(|error| ClusterReadError { of, source: error.into() })?;
         Ok(objects.items.into_iter().map(|SmallObject(object)| object).collect())
     }
@@ -32,7 +41,7 @@ impl ClusterReader for KubernetesApi {
             return Ok(DataplaneMeshes::new());
         }
         let of = types::DATAPLANES;
-        let list = KubernetesApi::list(self, &Collection::new(of.path(namespace))).await;
+        let list = KubernetesApi::list(&self.retrying(RETRY_LIMIT), &Collection::new(of.path(namespace))).await;
         list.map(|list| PlacedDataplane::meshes(list.items))
             .map_err(|error| ClusterReadError { of, source: error.into() })
     }

@@ -47,7 +47,7 @@ impl ControlPlaneWebhooks {
     /// and keeps it in a Secret and in files below `work_dir`. `rules_of_envoy` checks specs that Envoy must understand.
     ///
     /// # Errors
-    /// [`WebhookStartError`]. When the API server was away, the next try may succeed.
+    /// [`WebhookStartError`]. It waits for an API server that is unavailable.
     pub async fn bind(
         api: &KubernetesApi,
         tree: &SettingsTree,

@@ -1,6 +1,7 @@
 //! The settings of the webhooks, out of those of a control plane.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use kubernetes_client::{ApiError, KubernetesApi};
 use kubernetes_convert::admission::AdmissionSettings;
@@ -59,9 +60,9 @@ impl WebhookSettings {
     /// Asks the API server for its version, which decides how sidecars start.
     ///
     /// # Errors
-    /// When the API server does not answer.
+    /// When the API server refuses. It waits for one that is unavailable.
     pub async fn read_cluster_version(&mut self, api: &KubernetesApi) -> Result<(), ApiError> {
-        self.proxies.has_native_sidecars = has_native_sidecars(&api.get("/version").await?);
+        self.proxies.has_native_sidecars = has_native_sidecars(&api.retrying(Duration::MAX).get("/version").await?);
         Ok(())
     }
 }

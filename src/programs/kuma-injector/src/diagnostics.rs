@@ -1,11 +1,15 @@
 //! `/healthy`, `/ready` and `/metrics`.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::Router;
+use axum::http::StatusCode;
 use axum::routing::get;
+use kubernetes_client::KubernetesApi;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use webhooks::WebhookServer;
 
@@ -23,11 +27,22 @@ pub(crate) async fn keep_histograms(metrics: PrometheusHandle) {
     }
 }
 
-/// A server of plain HTTP. It is bound after the webhook, so whoever reaches it knows that both are there.
-pub(crate) async fn bind(address: SocketAddr, metrics: PrometheusHandle) -> Result<WebhookServer> {
+/// A server of plain HTTP. It is ready once `is_serving` is set.
+pub(crate) async fn bind(
+    address: SocketAddr,
+    metrics: PrometheusHandle,
+    api: KubernetesApi,
+    is_serving: Arc<AtomicBool>,
+) -> Result<WebhookServer> {
+    let ready = async move || {
+        if is_serving.load(Ordering::Relaxed) {
+            return (StatusCode::OK, String::new());
+        }
+        (StatusCode::SERVICE_UNAVAILABLE, format!("not serving: {}\n", api.waiting_message()))
+    };
     let router = Router::new()
         .route("/healthy", get(async || ""))
-        .route("/ready", get(async || ""))
+        .route("/ready", get(ready))
         .route("/metrics", get(async move || metrics.render()));
     Ok(WebhookServer::bind_plain(address, router).await?)
 }

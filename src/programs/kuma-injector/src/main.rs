@@ -6,6 +6,7 @@ mod settings;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
@@ -76,24 +77,30 @@ async fn run(config: InjectorConfig) -> Result<()> {
     let metrics = diagnostics::install_metrics()?;
     tokio::spawn(diagnostics::keep_histograms(metrics.clone()));
     let api = kubernetes_client::connect(None).await?;
+    let (stop, is_serving) = (stop_on_signal()?, Arc::<AtomicBool>::default());
+    let diagnostics = diagnostics::bind(config.diagnostics, metrics, api.clone(), Arc::clone(&is_serving)).await?;
+    let diagnostics = tokio::spawn(diagnostics.run(stop.clone()));
+
     let mut webhooks = config.webhooks;
-    webhooks.read_cluster_version(&api).await.context("could not ask the API server for its version")?;
+    let Some(read) = stop.run_until_cancelled(webhooks.read_cluster_version(&api)).await else { return Ok(()) };
+    read.context("could not ask the API server for its version")?;
     let router = webhooks::router(&Arc::new(Webhooks::new(webhooks, Arc::new(api))), &[Webhook::Injector]);
     let server = WebhookServer::bind(config.address, config.certificate, router).await?;
-    let diagnostics = diagnostics::bind(config.diagnostics, metrics).await?;
-
-    let stop = CancellationToken::new();
-    let serving = [tokio::spawn(server.run(stop.clone())), tokio::spawn(diagnostics.run(stop.clone()))];
+    is_serving.store(true, Ordering::Relaxed);
     tracing::info!(address = %config.address, "injecting sidecars");
-    let mut terminate = signal(SignalKind::terminate()).context("could not listen for signals")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("could not listen for signals")?;
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
+    server.run(stop).await;
+    diagnostics.await.context("a server failed")
+}
+
+/// A token that SIGTERM and SIGINT cancel.
+fn stop_on_signal() -> Result<CancellationToken> {
+    let stop = CancellationToken::new();
+    for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
+        let (mut signal, stop) = (signal(kind).context("could not listen for signals")?, stop.clone());
+        tokio::spawn(async move {
+            signal.recv().await;
+            stop.cancel();
+        });
     }
-    stop.cancel();
-    for server in serving {
-        server.await.context("a server failed")?;
-    }
-    Ok(())
+    Ok(stop)
 }

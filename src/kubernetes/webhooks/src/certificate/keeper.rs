@@ -70,9 +70,9 @@ impl CertificateKeeper {
     /// Makes the certificate or takes the one that is there, and writes it to files.
     ///
     /// # Errors
-    /// [`KeeperError`]; the next try may succeed.
+    /// [`KeeperError`]. It waits for an API server that is unavailable.
     pub async fn start(api: KubernetesApi, settings: CertificateSettings) -> Result<Self, KeeperError> {
-        let keeper = Self { api, settings };
+        let keeper = Self { api: api.retrying(Duration::MAX), settings };
         keeper.reconcile().await?;
         Ok(keeper)
     }
@@ -98,8 +98,8 @@ impl CertificateKeeper {
             watchers.extend(CONFIGURATIONS.map(|of| watch(of, "", name)));
         }
         let mut backoff = Backoff::default();
-        loop {
-            let pause = match self.reconcile().await {
+        while let Some(reconciled) = stop.run_until_cancelled(self.reconcile()).await {
+            let pause = match reconciled {
                 Ok(()) => {
                     backoff.succeeded();
                     AGE_CHECK_INTERVAL

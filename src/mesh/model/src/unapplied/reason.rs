@@ -65,6 +65,8 @@ reasons! {
     RefusedByZoneSync,
     /// The zone is not connected to its global control plane.
     ZoneDisconnected,
+    /// A replica cannot read changes from the Kubernetes API server, or no replica holds the Lease.
+    KubernetesUnavailable,
     /// A proxy or zone is refused, although this control plane has signed its token.
     LockedOut,
     /// A token or certificate that is in use has expired.
@@ -73,6 +75,10 @@ reasons! {
     ConfinedToNamespace,
     /// The replica of a zone ingress cannot store changes, or generates another configuration than the control plane.
     ReplicaDegraded,
+    /// Pods of a service get no calls, because they have no sidecar and a MeshTLS forbids plaintext.
+    PlaintextForbidden,
+    /// Warning: Pods of a service are called without mTLS and permissions, because they have no sidecar.
+    PlaintextEndpoints,
     /// Warning: a selector matches nothing. That is normal until the workload is deployed.
     NoMatch,
     /// Warning: a service did not get one of its hostnames, but has another one.
@@ -109,6 +115,7 @@ impl UnappliedReason {
                 | Self::HostnameSkipped
                 | Self::WaitingForTrust
                 | Self::OfflineEndpoints
+                | Self::PlaintextEndpoints
                 | Self::ZoneUnreachable
                 | Self::HighMemoryUse
         )

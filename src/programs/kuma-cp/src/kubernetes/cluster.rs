@@ -1,14 +1,15 @@
 //! The connection to the cluster, and the store that is in it.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actors::TokenReviewer;
 use anyhow::{Context, Result};
-use api::DirectAdmin;
+use api::{ApiState, DirectAdmin};
 use kubernetes_client::KubernetesApi;
 use kubernetes_controllers::{GenerationErrors, KubernetesControllerSettings};
 use kubernetes_store::{ElectionSettings, KubernetesStore};
+use model::{Key, Unapplied, UnappliedReason, registry};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use webhooks::ControlPlaneWebhooks;
@@ -31,10 +32,16 @@ impl Cluster {
     /// Connects to the cluster of this Pod, or of `KUBECONFIG`, and opens the store.
     ///
     /// # Errors
-    /// If the API server cannot be reached, or something is missing there; with the command that fixes it.
-    pub(crate) async fn open(namespace: &str, lease_duration: Duration, renew_deadline: Duration) -> Result<Self> {
+    /// If something is missing there; with the command that fixes it.
+    pub(crate) async fn open(
+        namespace: &str,
+        lease_duration: Duration,
+        renew_deadline: Duration,
+        awaited: &OnceLock<KubernetesApi>,
+    ) -> Result<Self> {
         let opening = async {
             let api = kubernetes_client::connect(None).await?;
+            awaited.get_or_init(|| api.clone());
             let election = ElectionSettings { identity: identity(), lease_duration, renew_deadline };
             let store = KubernetesStore::open(api.clone(), namespace, election).await?;
             anyhow::Ok(Self { api, store, errors: GenerationErrors::default() })
@@ -48,6 +55,21 @@ impl Cluster {
     /// If the port is taken, or there is no certificate.
     pub(crate) async fn webhooks(&self, settings: &Settings) -> Result<ControlPlaneWebhooks> {
         admission::bind(&self.api, Arc::new(self.store.clone()), settings).await
+    }
+
+    /// Makes the API report what the controllers cannot generate, and that this replica gets no changes.
+    pub(crate) fn report_to(&self, api: &mut ApiState) {
+        let (errors, store, replica) = (self.errors.clone(), self.store.clone(), hostname());
+        let zone = Key::global(registry::ZONE, api.settings.zone().unwrap_or("global"));
+        api.unapplied_sources.push(Arc::new(move || errors.unapplied()));
+        api.unapplied_sources.push(Arc::new(move || {
+            let message = store.outage().map(|why| {
+                format!("replica {replica} {why}; its proxies miss changes. Check the Kubernetes API server")
+            });
+            Vec::from_iter(
+                message.map(|message| Unapplied::new(&zone, UnappliedReason::KubernetesUnavailable, message)),
+            )
+        }));
     }
 
     /// Checks the tokens of Pods.

@@ -72,7 +72,7 @@ fn causes(list: &UnappliedList) -> BTreeMap<Cause, String> {
 fn is_done(written: Result<(), ApiError>) -> bool {
     let Err(error) = written else { return true };
     tracing::warn!(%error, "could not write an event");
-    error.status().is_some() && !error.is_overload()
+    !error.is_transient()
 }
 
 /// Writes an event about a resource, unless it has no object.

@@ -1,7 +1,8 @@
 //! Asks the API server whose service account token a proxy has.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use actors::{ReviewError, ReviewedAccount, TokenReviewer};
 use async_trait::async_trait;
@@ -16,18 +17,20 @@ use tokio::sync::Semaphore;
 
 /// At most this many questions are asked at the same time. Anonymous clients can cause them.
 const QUESTIONS_MAX: usize = 10;
+/// How long a question is repeated. After that the proxy is told to connect again.
+const RETRY_LIMIT: Duration = Duration::from_secs(10);
 /// How long an answer holds. Proxies that lost their connection come back within this time.
 const ANSWER_TTL: SignedDuration = SignedDuration::from_secs(60);
 /// At most this many answers are kept.
 const ANSWERS_MAX: usize = 10_000;
 
-/// The API server as a judge of tokens.
-#[derive(Debug)]
+/// The API server as a judge of tokens. Clones share their answers.
+#[derive(Clone, Debug)]
 pub(super) struct ClusterReviewer {
     api: KubernetesApi,
-    questions: Semaphore,
+    questions: Arc<Semaphore>,
     /// What was answered, by the hash of the token.
-    answers: Mutex<BTreeMap<[u8; 32], Reviewed>>,
+    answers: Arc<Mutex<BTreeMap<[u8; 32], Reviewed>>>,
 }
 
 /// An answer of the API server.
@@ -65,7 +68,7 @@ impl ReviewedUser {
 
 impl ClusterReviewer {
     pub(super) fn new(api: KubernetesApi) -> Self {
-        Self { api, questions: Semaphore::new(QUESTIONS_MAX), answers: Mutex::default() }
+        Self { api, questions: Arc::new(Semaphore::new(QUESTIONS_MAX)), answers: Arc::default() }
     }
 
     fn answers(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], Reviewed>> {
@@ -74,13 +77,13 @@ impl ClusterReviewer {
 
     async fn ask(&self, token: &str) -> Result<ReviewedAccount, ReviewError> {
         let away = "could not call Kubernetes API Server to verify dataplane token";
-        let _turn = self.questions.acquire().await.map_err(|_| ReviewError::Unavailable(away.to_owned()))?;
+        let api = self.api.retrying(RETRY_LIMIT);
         let question = json!({
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenReview",
             "spec": {"token": token},
         });
-        let answer = self.api.create::<TokenReview>("/apis/authentication.k8s.io/v1/tokenreviews", &question).await;
+        let answer = api.create::<TokenReview>("/apis/authentication.k8s.io/v1/tokenreviews", &question).await;
         let status = answer.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?.status;
         let refused = || ReviewError::Refused("dataplane token verification failed with an error".to_owned());
         if !status.authenticated {
@@ -92,7 +95,7 @@ impl ClusterReviewer {
             // The API server accepts the token of a deleted Pod for some seconds more. By then another Pod can have its name.
             // The Dataplane names that Pod as its owner. The Pod itself can have megabytes.
             let path = format!("/apis/kuma.io/v1alpha1/namespaces/{}/dataplanes/{name}", account.namespace);
-            let dataplane = self.api.find::<MetadataView>(&path).await;
+            let dataplane = api.find::<MetadataView>(&path).await;
             let dataplane = dataplane.map_err(|error| ReviewError::Unavailable(format!("{away}: {error}")))?;
             let mut owners = dataplane.iter().flat_map(|dataplane| &dataplane.metadata.owner_references);
             if owners.any(|owner| owner.kind == "Pod" && status.user.extra("pod-uid") != Some(&owner.uid)) {
@@ -122,21 +125,28 @@ impl TokenReviewer for ClusterReviewer {
         }
         let hash: [u8; 32] = Sha256::digest(token).into();
         let now = Timestamp::now();
-        let is_fresh = |answer: &Reviewed| now.duration_since(answer.at) < ANSWER_TTL;
+        let is_fresh = move |answer: &Reviewed| now.duration_since(answer.at) < ANSWER_TTL;
         let known = self.answers().get(&hash).filter(|answer| is_fresh(answer) && answer.at > since).cloned();
         if let Some(known) = known {
             return Ok(known.account);
         }
-        let account = self.ask(token).await?;
-        let mut answers = self.answers();
-        if answers.len() >= ANSWERS_MAX {
-            answers.retain(|_, answer| is_fresh(answer));
-        }
-        if answers.len() < ANSWERS_MAX {
-            // The Pod of the token was there when it was asked, and perhaps not any more when the answer came.
-            answers.insert(hash, Reviewed { account: account.clone(), at: now });
-        }
-        Ok(account)
+        let turn = Arc::clone(&self.questions).acquire_owned().await;
+        let (reviewer, token) = (self.clone(), token.to_owned());
+        // In a task: if the stream times out meanwhile, the answer is there when the proxy connects again.
+        let review = tokio::spawn(async move {
+            let (_turn, at) = (turn, Timestamp::now());
+            let account = reviewer.ask(&token).await?;
+            let mut answers = reviewer.answers();
+            if answers.len() >= ANSWERS_MAX {
+                answers.retain(|_, answer| is_fresh(answer));
+            }
+            if answers.len() < ANSWERS_MAX {
+                // The Pod of the token was there when it was asked, and perhaps not any more when the answer came.
+                answers.insert(hash, Reviewed { account: account.clone(), at });
+            }
+            Ok(account)
+        });
+        review.await.unwrap_or_else(|error| Err(ReviewError::Unavailable(error.to_string())))
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, Result};
+use kubernetes_client::KubernetesApi;
 use raft::{Join, Peers, RaftStore};
 use store::{MemoryStore, Store};
 
@@ -35,11 +36,15 @@ pub(crate) fn is_new(settings: &StoreSettings) -> bool {
     }
 }
 
-/// Opens the configured store.
+/// Opens the configured store. `awaited` is set to the API server that it is read from.
 ///
 /// # Errors
 /// If the data directory cannot be used, or the settings contradict the group.
-pub(crate) async fn open(settings: Arc<Settings>, limits: &SharedLimits) -> Result<OpenStore> {
+pub(crate) async fn open(
+    settings: Arc<Settings>,
+    limits: &SharedLimits,
+    awaited: &OnceLock<KubernetesApi>,
+) -> Result<OpenStore> {
     let zone_token = zone_join::token(&settings)?;
     match &settings.store {
         StoreSettings::Memory => {
@@ -47,7 +52,7 @@ pub(crate) async fn open(settings: Arc<Settings>, limits: &SharedLimits) -> Resu
             Ok(OpenStore { store: Arc::new(MemoryStore::new()), settings, replica: None, cluster: None, group: None })
         }
         StoreSettings::Kubernetes { system_namespace, lease_duration, renew_deadline } => {
-            let cluster = Cluster::open(system_namespace, *lease_duration, *renew_deadline).await?;
+            let cluster = Cluster::open(system_namespace, *lease_duration, *renew_deadline, awaited).await?;
             let store = Arc::new(cluster.store.clone());
             let settings = zone_join::apply(&*store, settings, zone_token.as_ref()).await?;
             Ok(OpenStore { store, settings, replica: None, cluster: Some(cluster), group: None })

@@ -46,7 +46,16 @@ pub(super) async fn apply(
     token: Option<&JoinToken>,
 ) -> Result<Arc<Settings>> {
     if let Some(token) = token {
-        Box::pin(join(store, &settings, token)).await?;
+        let mut backoff = kubernetes_client::Backoff::default();
+        while let Err(error) = Box::pin(join(store, &settings, token)).await {
+            let is_transient = error.is::<store::ReadError>()
+                || matches!(error.downcast_ref(), Some(CommitError::Unavailable(_) | CommitError::Unknown));
+            if has_group(&settings) || !is_transient {
+                return Err(error);
+            }
+            tracing::warn!(error = %error.root_cause(), "could not store the credentials of the zone, will retry");
+            tokio::time::sleep(backoff.failed(None)).await;
+        }
     }
     let state = store.snapshot();
     let values = match ZoneMembership::read(&state) {

@@ -10,3 +10,4 @@ pub(crate) mod context;
 pub(crate) mod group_certificate;
 mod join_server;
 pub(crate) mod quorum;
+pub(crate) mod startup;

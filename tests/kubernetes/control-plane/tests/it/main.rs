@@ -1,6 +1,9 @@
 //! `kuma-cp run` beside a real API server. Skipped without one.
 #![allow(clippy::unwrap_used, reason = "a test that unwraps nothing fails, as it should")]
 
+mod slow_api_server;
+mod throttle;
+
 use std::time::Duration;
 
 use http::Method;
