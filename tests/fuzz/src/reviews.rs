@@ -39,6 +39,7 @@ pub(crate) fn review(data: &[u8]) {
         admission::answer(&request.uid, &outcome);
     }
     let facts = InjectionFacts {
+        hook_token: "token",
         namespace_labels: &namespace_labels,
         meshes: &BTreeSet::from(["default".to_owned()]),
         services: &[],

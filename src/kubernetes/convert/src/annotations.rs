@@ -17,6 +17,8 @@ pub const ZONE_PROXY_TYPE: &str = "k8s.kuma.io/zone-proxy-type";
 pub const EXCLUDE_INBOUND_PORTS: &str = "traffic.kuma.io/exclude-inbound-ports";
 /// Whether a Service is left alone.
 pub const IGNORE: &str = "kuma.io/ignore";
+/// Set by the injector: the probes and hooks that may behave differently with a sidecar. It becomes an event.
+pub const PROBE_WARNINGS: &str = "kuma.io/probe-warnings";
 /// Port on which the proxy answers the probes of the application.
 pub const PROBE_PROXY_PORT: &str = "kuma.io/application-probe-proxy-port";
 /// Port of Envoy's admin API.

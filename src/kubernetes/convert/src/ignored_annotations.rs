@@ -19,6 +19,7 @@ const KNOWN: &[&str] = &[
     "kuma.io/envoy-component-log-level",
     "kuma.io/envoy-log-level",
     "kuma.io/init-first",
+    "kuma.io/probe-warnings",
     "kuma.io/reachable-backends",
     "kuma.io/service-account-token-volume",
     "kuma.io/sidecar-drain-time",

@@ -48,6 +48,8 @@ impl Webhooks {
             services: &around.services,
             container_patches: &around.container_patches,
             transparent_proxy: around.transparent_proxy.as_deref(),
+            // The API server generates a random UUID for each call of a webhook.
+            hook_token: &request.uid,
         };
         let proxies = ProxyDefaults { ca_cert: self.authority().await?, ..self.settings.proxies.clone() };
         match inject(&request.object, &facts, &self.settings.injector, &proxies) {

@@ -1,6 +1,5 @@
 //! `kuma-dp run`: from settings to a running proxy.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,10 +24,10 @@ use crate::envoy::process::Invocation;
 use crate::envoy::replica::{self, LocalReplica};
 use crate::envoy::stream_log::StreamLog;
 use crate::envoy::{binary, connection_limit, workers};
-use crate::health::probes::{self, Probes};
+use crate::health::probes;
 use crate::health::readiness::{self, Readiness};
 use crate::lifecycle::{Components, Drain, Signals};
-use crate::machine::{self, WorkDir, is_ipv6, private_files, socket_path};
+use crate::machine::{self, WorkDir, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::settings::flags::RunFlags;
@@ -127,6 +126,8 @@ struct Proxy {
     replicas_changed: Arc<Notify>,
     replica: Option<LocalReplica>,
     dns: Option<(DnsTask, SharedRecords)>,
+    /// Answers the probes of the application until it is dropped.
+    _probes: Option<AbortOnDropHandle<bool>>,
     client: ProxyClient,
     own_metrics: OwnMetrics,
     /// `None` when the operator has stored the Dataplane.
@@ -153,6 +154,8 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
     let own_metrics = OwnMetrics::install()?;
     // The queries of the machine may be redirected here already, so DNS must not wait for a control plane.
     let dns = if settings.dns.enabled { Some(start_dns(&settings)?) } else { None };
+    // Nor must probes: the kubelet would kill the application of a sidecar that restarts.
+    let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref()).await?;
     let replica =
         has_replica.then(|| LocalReplica::prepare(&settings, &credentials, work_dir.path(), log_level)).transpose()?;
     let request = async || request(&settings, resource.as_ref(), &credentials, work_dir.path(), &envoy).await;
@@ -161,6 +164,9 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         Some(replica) => replica.bootstrap(&request().await?, fetch).await?,
         None => fetch.await?,
     };
+    if probes.is_none() {
+        probes = probes::start(&settings, Some(&bootstrap.dataplane_address)).await?;
+    }
     if let Some(limit) = settings.connection_limit() {
         connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
     }
@@ -192,6 +198,7 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         replicas_changed: renewal.replicas_changed,
         replica,
         dns,
+        _probes: probes,
         client,
         own_metrics,
         stop_notice,
@@ -292,7 +299,6 @@ impl Proxy {
         let readiness = Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?);
         let mut components = Components::default();
         self.start(&mut components, admin_address.as_ref(), &readiness)?;
-        self.add_probes(&mut components).await?;
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
@@ -341,7 +347,9 @@ impl Proxy {
             readiness: Arc::clone(readiness),
         };
         components.add("connection-monitor", monitor.run(streams.closed.subscribe(), stop.clone()));
-        components.add("envoy", envoy.spawn(streams)?.watch(stop.clone()));
+        let envoy = envoy.spawn(streams)?;
+        readiness.envoy_started(envoy.id());
+        components.add("envoy", envoy.watch(stop.clone()));
 
         let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(self.add_ca_rotation(components, admin)?)];
         if let Some((_, records)) = &self.dns {
@@ -382,31 +390,6 @@ impl Proxy {
             hosts: watch::Sender::default(),
             replicas_changed: Arc::clone(&self.replicas_changed),
         })
-    }
-
-    /// Serves probes of the workload when a port is set for that.
-    async fn add_probes(&self, components: &mut Components) -> Result<()> {
-        let port = self.settings.application_probe_proxy_port;
-        if port == 0 {
-            return Ok(());
-        }
-        let port = u16::try_from(port).context("KUMA_APPLICATION_PROBE_PROXY_PORT")?;
-        let any: IpAddr = if is_ipv6(&self.bootstrap.dataplane_address) {
-            Ipv6Addr::UNSPECIFIED.into()
-        } else {
-            Ipv4Addr::UNSPECIFIED.into()
-        };
-        let server = crate::health::server::bind("probes", (any, port).into()).await.with_context(|| {
-            format!("could not listen on port {port} for probes (KUMA_APPLICATION_PROBE_PROXY_PORT); is it taken?")
-        })?;
-        let probes = Probes::read(&self.settings.application_probes);
-        let target = probes::Target::of(&self.bootstrap.dataplane_address, probes)?;
-        let stop = components.stop_token();
-        components.add("application-probe-proxy", async move {
-            probes::serve(server, target, stop).await;
-            Ok(())
-        });
-        Ok(())
     }
 
     fn add_metrics(

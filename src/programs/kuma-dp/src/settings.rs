@@ -28,6 +28,8 @@ pub(crate) struct Settings {
     /// Port of the application probe proxy; 0 is off.
     pub(crate) application_probe_proxy_port: u32,
     /// Which probes of the workload are answered on that port: a path on each line, or `*`.
+    /// It is not logged, because headers can have credentials.
+    #[serde(skip)]
     pub(crate) application_probes: String,
 }
 

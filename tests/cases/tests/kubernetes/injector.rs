@@ -104,6 +104,7 @@ fn injected(pod: &Value, case: &str, ca_cert: String, is_enabled: bool) -> Resul
         _ => "default",
     };
     let facts = InjectionFacts {
+        hook_token: "token",
         namespace_labels: &namespace_labels,
         meshes: &BTreeSet::from([mesh.to_owned()]),
         services: &[],

@@ -68,7 +68,7 @@ pub(super) const KEYS: &[Entry] = &[
     number("runtime.kubernetes.injector.sidecarContainer.startupProbe.initialDelaySeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_INITIAL_DELAY_SECONDS", 1),
     number("runtime.kubernetes.injector.sidecarContainer.startupProbe.timeoutSeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_TIMEOUT_SECONDS", 3),
     number("runtime.kubernetes.injector.sidecarContainer.startupProbe.periodSeconds", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_PERIOD_SECONDS", 5),
-    number("runtime.kubernetes.injector.sidecarContainer.startupProbe.failureThreshold", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_FAILURE_THRESHOLD", 12),
+    number("runtime.kubernetes.injector.sidecarContainer.startupProbe.failureThreshold", "RUNTIME_KUBERNETES_INJECTOR_SIDECAR_CONTAINER_STARTUP_PROBE_FAILURE_THRESHOLD", 360),
     text("runtime.kubernetes.injector.sidecarContainer.resources.requests.cpu", "INJECTOR_SIDECAR_CONTAINER_RESOURCES_REQUESTS_CPU", "50m"),
     text("runtime.kubernetes.injector.sidecarContainer.resources.requests.memory", "INJECTOR_SIDECAR_CONTAINER_RESOURCES_REQUESTS_MEMORY", "64Mi"),
     text("runtime.kubernetes.injector.sidecarContainer.resources.limits.cpu", "INJECTOR_SIDECAR_CONTAINER_RESOURCES_LIMITS_CPU", "0"),

@@ -96,6 +96,11 @@ pub(crate) struct EnvoyProcess {
 }
 
 impl EnvoyProcess {
+    /// Its process id.
+    pub(crate) fn id(&self) -> Option<u32> {
+        self.child.id()
+    }
+
     /// Waits until Envoy exits, or until `stop` and then stops it.
     ///
     /// # Errors

@@ -15,25 +15,24 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::envoy_state::{EnvoyState, ReadyAnswer};
 use super::server;
-use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::envoy::admin::AdminAddress;
 use crate::machine::is_ipv6;
 
-/// How long a missing DNS configuration holds readiness back.
+/// How long a missing DNS configuration holds readiness back after Envoy has become ready.
 const DNS_GATE_MAX: Duration = Duration::from_secs(15);
-
-/// How long Envoy may take to answer.
-const ENVOY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What readiness depends on; shared with the parts that change it.
 #[derive(Debug)]
 pub(crate) struct Readiness {
-    started: Instant,
+    /// The start, or when Envoy was last found not to be ready.
+    waiting_since: watch::Sender<Instant>,
     terminating: AtomicBool,
     /// True until the first DNS configuration arrived, when there is a DNS server.
     waits_for_dns: AtomicBool,
     /// Set when Envoy's admin interface is on a Unix socket and can be asked.
-    envoy: Option<AdminClient>,
+    envoy: Option<EnvoyState>,
     /// Why Envoy has no stream to the control plane.
     outage: watch::Sender<Option<String>>,
 }
@@ -45,16 +44,23 @@ impl Readiness {
     /// When no client for Envoy can be made.
     pub(crate) fn new(dns_enabled: bool, admin: Option<&AdminAddress>) -> Result<Self> {
         let envoy = match admin {
-            Some(socket @ AdminAddress::Socket(_)) => Some(AdminClient::new(socket, ENVOY_TIMEOUT)?),
+            Some(socket @ AdminAddress::Socket(_)) => Some(EnvoyState::new(socket)?),
             Some(AdminAddress::Tcp { .. }) | None => None,
         };
         Ok(Self {
-            started: Instant::now(),
+            waiting_since: watch::Sender::new(Instant::now()),
             terminating: AtomicBool::new(false),
             waits_for_dns: AtomicBool::new(dns_enabled),
             envoy,
             outage: watch::Sender::default(),
         })
+    }
+
+    /// Envoy runs as this process.
+    pub(crate) fn envoy_started(&self, process_id: Option<u32>) {
+        if let Some((envoy, id)) = self.envoy.as_ref().zip(process_id) {
+            envoy.process_id.get_or_init(|| id);
+        }
     }
 
     /// From now on the proxy is not ready any more.
@@ -74,51 +80,36 @@ impl Readiness {
 
     /// The state, and in a second line the cause of an outage.
     async fn answer(&self) -> Response<Body> {
-        let response = self.state().await;
-        let Some(why) = self.outage.borrow().clone() else { return response };
-        let (mut parts, body) = response.into_parts();
-        let state = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
-        parts.headers.remove("content-length");
-        Response::from_parts(parts, format!("{}\n{why}\n", String::from_utf8_lossy(&state).trim_end()).into())
+        let (status, state) = self.state().await;
+        match &*self.outage.borrow() {
+            Some(why) => respond(status, format!("{}\n{why}\n", state.trim_end())),
+            None => respond(status, state),
+        }
     }
 
-    async fn state(&self) -> Response<Body> {
+    async fn state(&self) -> ReadyAnswer {
+        let not_ready = |why: &str| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned());
         if self.terminating.load(Ordering::Acquire) {
-            return own(StatusCode::SERVICE_UNAVAILABLE, "TERMINATING");
+            return not_ready("TERMINATING");
         }
-        if self.waits_for_dns.load(Ordering::Acquire) {
-            if self.started.elapsed() < DNS_GATE_MAX {
-                return own(StatusCode::SERVICE_UNAVAILABLE, "NOT_READY");
+        let answer = match &self.envoy {
+            Some(envoy) => envoy.ask().await.unwrap_or_else(|| not_ready("envoy not ready")),
+            None => (StatusCode::OK, "READY".to_owned()),
+        };
+        if !answer.0.is_success() {
+            self.waiting_since.send_replace(Instant::now());
+        } else if self.waits_for_dns.load(Ordering::Acquire) {
+            if self.waiting_since.borrow().elapsed() < DNS_GATE_MAX {
+                return not_ready("NOT_READY");
             }
             tracing::warn!(waited = ?DNS_GATE_MAX, "no DNS configuration was received in time, continuing without it");
             self.dns_configured();
         }
-        let Some(envoy) = &self.envoy else {
-            return own(StatusCode::OK, "READY");
-        };
-        match Self::ask(envoy).await {
-            Ok(response) => response,
-            Err(error) => {
-                tracing::debug!(error = format!("{error:#}"), "Envoy does not answer");
-                own(StatusCode::SERVICE_UNAVAILABLE, "envoy not ready")
-            }
-        }
-    }
-
-    /// Envoy's own answer, passed on.
-    async fn ask(envoy: &AdminClient) -> Result<Response<Body>> {
-        let answer = envoy.get("/ready").await?;
-        let mut response = Response::builder().status(answer.status());
-        for (name, value) in answer.headers() {
-            if name != "transfer-encoding" && name != "connection" {
-                response = response.header(name, value);
-            }
-        }
-        Ok(response.body(Body::from(answer.bytes().await?))?)
+        answer
     }
 }
 
-fn own(status: StatusCode, text: &'static str) -> Response<Body> {
+fn respond(status: StatusCode, text: String) -> Response<Body> {
     let mut response = Response::new(Body::from(text));
     *response.status_mut() = status;
     for (name, value) in
