@@ -1,6 +1,7 @@
 //! Which policies select a dataplane, and which of its inbounds.
 
 pub(crate) mod index;
+pub mod plaintext;
 
 use std::collections::BTreeMap;
 use std::fmt;

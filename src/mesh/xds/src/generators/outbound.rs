@@ -14,7 +14,7 @@ use super::envoy_builders::{
     tcp_proxy, workload_connection_manager,
 };
 use super::internal_addresses::InternalAddresses;
-use super::tls::{TlsIdentity, transport_socket};
+use super::tls::{TlsIdentity, plaintext_match, transport_socket};
 use crate::envoy::core::{Locality as EnvoyLocality, TrafficDirection};
 use crate::envoy::endpoint::{ClusterLoadAssignment, LbEndpoint, LocalityLbEndpoints};
 use crate::envoy::listener::Listener;
@@ -28,6 +28,9 @@ use crate::resource_set::{Chain, ClusterResource, EndpointsResource, ListenerRes
 /// Header with the tags of the caller, for fault injection at the destination.
 const KUMA_TAGS_HEADER: &str = "x-kuma-tags";
 
+/// The tag of endpoints without a sidecar. It is not a valid label.
+pub(crate) const PLAINTEXT_TAG: (&str, &str) = ("kuma:plaintext", "true");
+
 /// A port of a destination, as clients see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DestinationPort {
@@ -37,6 +40,8 @@ pub struct DestinationPort {
     /// SPIFFE IDs of its workloads, or of the zone egresses in front of it; `None` when it does not
     /// accept mTLS.
     pub spiffe_ids: Option<Arc<BTreeSet<String>>>,
+    /// Whether it has endpoints without a sidecar. Unready ones count, so that the cluster changes before they get calls.
+    pub has_plaintext: bool,
 }
 
 impl DestinationPort {
@@ -140,9 +145,14 @@ pub fn cluster(
     if let (Some(identity), Some(spiffe_ids)) = (identity, &destination.spiffe_ids) {
         let server = sni::server_name(&destination.kri)?;
         message.transport_socket = Some(transport_socket(&identity.upstream(&server, spiffe_ids)));
+        message
+            .transport_socket_matches
+            .extend(destination.has_plaintext.then(|| plaintext_match("without_sidecar", PLAINTEXT_TAG)));
     }
-    // Sidecars use HTTP/2 between each other, whatever the workloads use.
-    let upstream = if destination.is_external() { destination.protocol } else { Protocol::Http2 };
+    // Sidecars use HTTP/2 between each other, whatever the workloads use. A cluster has one version of HTTP, and
+    // sidecars also accept that of their workload.
+    let needs_http1 = destination.has_plaintext && destination.protocol == Protocol::Http;
+    let upstream = if destination.is_external() || needs_http1 { destination.protocol } else { Protocol::Http2 };
     Ok(ClusterResource {
         origin: Origin::Outbound,
         destination: Some(destination.kri.clone()),

@@ -196,7 +196,12 @@ fn endpoint(address: &str, zone: Option<(&str, u32)>) -> Endpoint {
 
 fn destination(kind: Kind, protocol: Protocol, spiffe_ids: &[&str]) -> DestinationPort {
     let ids: BTreeSet<String> = spiffe_ids.iter().map(|id| (*id).to_owned()).collect();
-    DestinationPort { kri: kri(kind, "east", "web", "http"), protocol, spiffe_ids: Some(Arc::new(ids)) }
+    DestinationPort {
+        kri: kri(kind, "east", "web", "http"),
+        protocol,
+        has_plaintext: false,
+        spiffe_ids: Some(Arc::new(ids)),
+    }
 }
 
 #[test]

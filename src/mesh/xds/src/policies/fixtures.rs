@@ -244,7 +244,7 @@ fn add_outbounds(set: &mut ResourceSet, identity: Option<&TlsIdentity>) {
     for (name, protocol) in [("api", Protocol::Http), ("store", Protocol::Tcp)] {
         let kri = kri(name);
         let spiffe_ids = Some(Arc::new([format!("spiffe://td.local/{name}")].into()));
-        let port = DestinationPort { kri: kri.clone(), protocol, spiffe_ids };
+        let port = DestinationPort { kri: kri.clone(), protocol, has_plaintext: false, spiffe_ids };
         let outbound = OutboundListener::new("241.0.0.1", 80, kri.clone());
         let cluster = kri.to_string();
         let listener = if protocol.is_http() {

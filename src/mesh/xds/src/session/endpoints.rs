@@ -50,11 +50,12 @@ impl Session {
     }
 
     /// Endpoints have only the labels that their cluster reads. If both change, the old cluster may find no endpoint among the new
-    /// ones, so these wait until the new cluster is sent.
+    /// ones, or use the wrong transport socket. So these wait until the new cluster is sent.
     pub(super) fn postpone_endpoints(&mut self, former: &Offer, next: &Offer) {
         for name in next.of(Endpoint).differences(former.of(Endpoint)) {
             let (Some(old), Some(new)) = (former.of(Cluster).get(name), next.of(Cluster).get(name)) else { continue };
-            if old.version != new.version && selects_by_labels(&old.resource.body.bytes()) {
+            if old.version != new.version && [&old, &new].iter().any(|it| selects_by_labels(&it.resource.body.bytes()))
+            {
                 self.type_state(Endpoint).postpone(name);
             }
         }

@@ -431,3 +431,20 @@ fn the_caller_tells_its_tags_where_a_fault_injection_wants_them() {
     let values: Vec<_> = header.filter_map(|h| h.header.clone()).map(|h| (h.key, h.value)).collect();
     assert_eq!(values, [("x-kuma-tags".to_owned(), "&a=b&".to_owned())]);
 }
+
+#[test]
+fn the_header_changes_of_a_backend_follow_those_of_its_rule() {
+    let header = |name, value| json!({"name": name, "value": value});
+    let set = json!({"set": [header("a", "rule"), header("b", "rule")]});
+    let filters = json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": set}]);
+    let mut refs = json!([backend("web", 80, 1), backend("api", 8080, 1)]);
+    refs[1]["requestHeaderModifier"] = json!({"set": [header("a", "own")], "remove": ["B"]});
+    let mut set = generated(json!([{"matches": prefix("/"), "default": {"filters": filters, "backendRefs": refs}}]));
+    let route = set.listeners.values_mut().flat_map(|listener| listener.routes_mut()).next().unwrap();
+    assert_eq!(route.request_headers_to_add, []);
+    let Some(Action::Route(action)) = &route.action else { panic!("{route:?}") };
+    let Some(ClusterSpecifier::WeightedClusters(weighted)) = &action.cluster_specifier else { panic!("{route:?}") };
+    let added = weighted.clusters.iter().flat_map(|cluster| &cluster.request_headers_to_add).flat_map(|it| &it.header);
+    let added: Vec<_> = added.map(|header| format!("{}={}", header.key, header.value)).collect();
+    assert_eq!(added, ["a=rule", "b=rule", "a=rule", "a=own"]);
+}

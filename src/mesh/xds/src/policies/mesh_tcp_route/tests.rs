@@ -26,7 +26,7 @@ impl Destinations for Services {
             "web" => Protocol::Http,
             _ => return None,
         };
-        Some(DestinationPort { kri: kri.clone(), protocol, spiffe_ids: None })
+        Some(DestinationPort { kri: kri.clone(), protocol, has_plaintext: false, spiffe_ids: None })
     }
 
     fn resolve(&self, _namespace: &str, _called: &Kri, backend: &BackendRef) -> Option<Kri> {
