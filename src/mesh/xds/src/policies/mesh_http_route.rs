@@ -12,7 +12,7 @@ pub(super) mod routes;
 use std::sync::Arc;
 
 use model::Unapplied;
-use model::kinds::mesh_http_route::{HttpBackendRef, HttpRouteRule};
+use model::kinds::mesh_http_route::HttpRouteRule;
 use model::labels::gateway_route;
 use policy::ResourceRule;
 use policy::outbound::matches_hash::matches_hash;
@@ -105,10 +105,6 @@ pub fn generate(
         let mut listener = http_listener(outbound, own.port.protocol, inputs.traits, routes);
         redirect_port::add_filter(&mut listener);
         cors::add_filter(&mut listener);
-        let mut backends = rules.conf.rules.iter().flat_map(|rule| rule.default.backend_refs.iter().flatten());
-        if backends.any(HttpBackendRef::changes_headers) {
-            listener.route_configs_mut().for_each(|config| config.most_specific_header_mutations_wins = true);
-        }
         set.add_listener(listener);
     }
     clusters.finish(inputs, set);

@@ -48,10 +48,10 @@ async fn headers(ns: &Namespace, other: &Namespace, web: &str) -> Result<()> {
     ns.expect("the filter of one backend", other.sh("client", &script).await?, "backend rule");
     let script = format!("curl -s -w '%header{{location}}' -H host:web {web}/old/a");
     ns.expect("a redirect", other.sh("client", &script).await?, "https://web/new/a");
-    for (origin, allowed) in [("https://a.example.com", "PUT"), ("https://a.example.com.evil", "")] {
+    for (origin, allowed) in [("https://a.example.com", "https://a.example.com"), ("https://a.example.com.evil", "")] {
         let script = format!(
             "curl -s -X OPTIONS -H origin:{origin} -H access-control-request-method:PUT \
-             -w '%header{{access-control-allow-methods}}' {web}/cors"
+             -w '%header{{access-control-allow-origin}}' {web}/cors"
         );
         ns.expect(&format!("CORS for {origin}"), other.sh("client", &script).await?, allowed);
     }

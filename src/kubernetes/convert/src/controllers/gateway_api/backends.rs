@@ -9,8 +9,8 @@ use super::route_objects::{
 };
 use crate::objects::{ObjectMeta, ServiceView};
 
-/// No MeshService has this name, because of its dot. Requests for it fail.
-const NOT_PERMITTED: &str = "not-permitted.invalid";
+/// No MeshService has this name, because of its dot. Requests for it fail, and `kumactl check` shows it.
+const NO_BACKEND: &str = "see-the-status-of-the-route.invalid";
 
 /// The objects that a route refers to: at least those with the names of [`super::HttpRouteView::references`].
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +70,7 @@ impl ReferenceError {
 
 /// A backend whose requests fail.
 pub(super) fn no_backend(route: &HttpRouteView) -> Value {
-    mesh_service_ref(NOT_PERMITTED, &route.metadata.namespace, None)
+    mesh_service_ref(NO_BACKEND, &route.metadata.namespace, None)
 }
 
 /// A reference to a MeshService by the labels that it has in every zone.

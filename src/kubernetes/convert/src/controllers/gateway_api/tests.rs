@@ -153,7 +153,10 @@ fn backends_of_other_namespaces_need_a_grant() {
     let backend = |name: &str| json!({"name": name, "namespace": "bank", "port": 80});
     let outcome = outcome(&route(json!([web()]), json!([{"backendRefs": [backend("db"), backend("open")]}])));
     let backends = &outcome.routes[0].spec["to"][0]["rules"][0]["default"]["backendRefs"];
-    assert_eq!(backends[0]["labels"]["kuma.io/display-name"], "not-permitted.invalid", "its share of requests fails");
+    assert_eq!(
+        backends[0]["labels"]["kuma.io/display-name"], "see-the-status-of-the-route.invalid",
+        "its share of requests fails"
+    );
     assert_eq!(backends[1]["labels"]["kuma.io/display-name"], "open");
     let resolved = &outcome.parents[0]["conditions"][1];
     assert_eq!((&resolved["status"], &resolved["reason"]), (&json!("False"), &json!("RefNotPermitted")));

@@ -1,5 +1,7 @@
 //! Filters of a route: header changes, redirects, rewrites and mirrors.
 
+use std::mem::take;
+
 use model::kinds::mesh_http_route::{
     Filter, FilterType, HeaderKeyValue, HeaderModifier, HttpBackendRef, PathRewrite, PathRewriteType, RequestMirror,
     RequestRedirect, UrlRewrite,
@@ -12,7 +14,7 @@ use crate::envoy::core::{HeaderValueOption, RuntimeFractionalPercent};
 use crate::envoy::matcher::{RegexMatchAndSubstitute, RegexMatcher};
 use crate::envoy::route::redirect_action::{PathRewriteSpecifier, RedirectResponseCode, SchemeRewriteSpecifier};
 use crate::envoy::route::route::Action;
-use crate::envoy::route::route_action::{HostRewriteSpecifier, RequestMirrorPolicy};
+use crate::envoy::route::route_action::{ClusterSpecifier, HostRewriteSpecifier, RequestMirrorPolicy};
 use crate::envoy::route::weighted_cluster::{ClusterWeight, cluster_weight};
 use crate::envoy::route::{RedirectAction, Route, RouteAction};
 use crate::envoy::types::{FractionalPercent, fractional_percent::DenominatorType};
@@ -61,10 +63,12 @@ impl<'a> RouteFilter<'a> {
                 if let (Some(host), Some(action)) = (host_of(modifier), route_action(route)) {
                     action.host_rewrite_specifier = Some(HostRewriteSpecifier::HostRewriteLiteral(host.to_owned()));
                 }
+                drop_removed(&mut route.request_headers_to_add, modifier.remove.as_deref().unwrap_or_default());
                 route.request_headers_to_add.extend(added(modifier));
                 route.request_headers_to_remove.extend(modifier.remove.iter().flatten().cloned());
             }
             Self::ResponseHeaders(modifier) => {
+                drop_removed(&mut route.response_headers_to_add, modifier.remove.as_deref().unwrap_or_default());
                 route.response_headers_to_add.extend(added(modifier));
                 route.response_headers_to_remove.extend(modifier.remove.iter().flatten().cloned());
             }
@@ -100,6 +104,38 @@ pub(super) fn backend_headers(backend: &HttpBackendRef) -> ClusterWeight {
         response_headers_to_remove: response.remove.clone().unwrap_or_default(),
         ..Default::default()
     }
+}
+
+/// Puts the header changes of a route before those of each backend. Envoy would apply them last, and undo those of a backend.
+pub(super) fn move_headers_to_backends(route: &mut Route) {
+    let Some(Action::Route(action)) = &mut route.action else { return };
+    let Some(ClusterSpecifier::WeightedClusters(weighted)) = &mut action.cluster_specifier else { return };
+    let host =
+        action.host_rewrite_specifier.take_if(|host| matches!(host, HostRewriteSpecifier::HostRewriteLiteral(_)));
+    let request = (take(&mut route.request_headers_to_add), take(&mut route.request_headers_to_remove));
+    let response = (take(&mut route.response_headers_to_add), take(&mut route.response_headers_to_remove));
+    for backend in &mut weighted.clusters {
+        if let Some(HostRewriteSpecifier::HostRewriteLiteral(host)) = host.clone() {
+            backend
+                .host_rewrite_specifier
+                .get_or_insert(cluster_weight::HostRewriteSpecifier::HostRewriteLiteral(host));
+        }
+        for ((added, removed), add, remove) in [
+            (&request, &mut backend.request_headers_to_add, &mut backend.request_headers_to_remove),
+            (&response, &mut backend.response_headers_to_add, &mut backend.response_headers_to_remove),
+        ] {
+            let own = std::mem::replace(add, added.clone());
+            drop_removed(add, remove);
+            add.extend(own);
+            remove.extend_from_slice(removed);
+        }
+    }
+}
+
+/// Drops the headers that a later filter removes. Envoy removes headers before it adds any.
+fn drop_removed(added: &mut Vec<HeaderValueOption>, removed: &[String]) {
+    let is_removed = |key: &str| removed.iter().any(|name| name.eq_ignore_ascii_case(key));
+    added.retain(|option| !option.header.as_ref().is_some_and(|header| is_removed(&header.key)));
 }
 
 fn route_action(route: &mut Route) -> Option<&mut RouteAction> {

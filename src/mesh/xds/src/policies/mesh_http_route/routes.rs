@@ -1,8 +1,8 @@
 //! Converts merged rules into the ordered routes of an outbound.
 
-use model::kinds::mesh_http_route::{HttpRouteRule, HttpRouteRuleConf, RouteMatch};
+use model::kinds::mesh_http_route::{HttpBackendRef, HttpRouteRule, HttpRouteRuleConf, RouteMatch};
 
-use super::filters::{RouteFilter, backend_headers, share};
+use super::filters::{RouteFilter, backend_headers, move_headers_to_backends, share};
 use super::matches::{catch_all, compare, is_catch_all, matchers};
 use super::{HttpRules, RuleApi, RuleSource, attempts, cors};
 use crate::envoy::core::{DataSource, RuntimeFractionalPercent, data_source::Specifier};
@@ -154,6 +154,9 @@ impl Entry<'_> {
             }
             if self.unresolved > 0 && !self.splits.is_empty() && !is_redirect(&route) {
                 routes.push(refused_share(&route, &matcher.message, self));
+            }
+            if self.conf.backend_refs.iter().flatten().any(HttpBackendRef::changes_headers) {
+                move_headers_to_backends(&mut route);
             }
             routes.push(route);
         }

@@ -2,8 +2,11 @@
 
 use proptest::prelude::*;
 use proptest::sample::select;
+use prost::Message as _;
 
 use super::*;
+use crate::envoy::listener::Listener;
+use crate::json::to_json;
 use crate::test_mesh::in_namespace;
 
 pub(super) fn named(kind: &str, name: &str) -> Value {
@@ -59,6 +62,32 @@ fn a_backend_by_port_number_has_a_cluster_of_its_own_only_if_a_patch_names_it() 
         world.put(&json!({"type": "MeshProxyPatch", "name": "p", "spec": {"default": {"appendModifications": [modification]}}}));
         assert_eq!(world.names("web", ResourceType::Endpoint), clusters);
         assert_eq!(world.config("web").unwrap().unapplied, []);
+    }
+}
+
+#[test]
+fn timeouts_and_retries_of_a_rule_replace_those_of_policies() {
+    let all = json!({"kind": "Mesh"});
+    let mut world = World::new(&mesh());
+    world.put(&policy("MeshTimeout", "t", &all, &json!({"http": {"requestTimeout": "3s"}})));
+    world.put(&policy("MeshRetry", "r", &all, &json!({"http": {"numRetries": 7, "perTryTimeout": "2s"}})));
+    for (conf, expected) in [
+        (json!({}), json!(["3s", "1800s", "2s", 7])),
+        (json!({"timeouts": {"request": "1h"}}), json!(["3600s", "3600s", "2s", 7])),
+        (json!({"timeouts": {"request": "0s"}}), json!(["0s", "1800s", "2s", 7])),
+        (json!({"timeouts": {"backendRequest": "60s"}}), json!(["60s", "1800s", "60s", 7])),
+        (json!({"retry": {"attempts": 2}}), json!(["3s", "1800s", null, 2])),
+        (json!({"timeouts": {"backendRequest": "5s"}, "retry": {"backoff": "1s"}}), json!(["20s", "1800s", "5s", 1])),
+    ] {
+        world.put(&route("a", "backend", &conf));
+        let config = world.config("web").unwrap();
+        let listener = config.get(ResourceType::Listener, BACKEND).unwrap();
+        let listener = to_json(&Listener::decode(&*listener.bytes()).unwrap()).unwrap();
+        let hcm = &listener["filterChains"][0]["filters"][0]["typedConfig"];
+        let action = &hcm["routeConfig"]["virtualHosts"][0]["routes"][0]["route"];
+        let retry = &action["retryPolicy"];
+        let found = json!([action["timeout"], action["idleTimeout"], retry["perTryTimeout"], retry["numRetries"]]);
+        assert_eq!(found, expected, "{conf}");
     }
 }
 

@@ -63,7 +63,8 @@ pub(crate) async fn suite(ns: &Namespace) -> Result<()> {
     let results: Vec<_> = output.lines().filter_map(|line| line.strip_prefix("    --- ")).collect();
     results.iter().filter(|line| !line.starts_with("SKIP")).for_each(|line| ns.cluster.say(format!("  {line}")));
     if !has_passed {
-        let setup = if results.is_empty() { output.as_str() } else { "" };
+        let end = &output[output.floor_char_boundary(output.len().saturating_sub(3000))..];
+        let setup = if results.is_empty() { end } else { "" };
         return Err(anyhow!("the suite failed; with --keep, its log stays in {}\n{setup}", log.display()));
     }
     ns.expect("passed tests", results.iter().filter(|line| line.starts_with("PASS")).count(), MESH_TESTS);

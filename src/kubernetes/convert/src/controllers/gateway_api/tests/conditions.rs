@@ -16,7 +16,7 @@ fn conf(converted: &Converted, rule: usize) -> &Value {
 }
 
 fn fails(conf: &Value) -> bool {
-    conf["backendRefs"][0]["labels"]["kuma.io/display-name"] == "not-permitted.invalid"
+    conf["backendRefs"][0]["labels"]["kuma.io/display-name"] == "see-the-status-of-the-route.invalid"
 }
 
 fn service(name: &str, port: u16) -> Value {
