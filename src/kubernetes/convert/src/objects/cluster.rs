@@ -109,6 +109,9 @@ impl EndpointSliceView {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SliceEndpoint {
+    /// Its Node, for `internalTrafficPolicy`; may be empty.
+    #[serde(deserialize_with = "or_default")]
+    pub node_name: String,
     /// Its addresses, of one family.
     #[serde(deserialize_with = "or_default")]
     pub addresses: Vec<String>,

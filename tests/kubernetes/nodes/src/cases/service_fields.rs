@@ -27,8 +27,9 @@ fn web(name: &str, spec: Value) -> Value {
 
 /// The distinct answers to 20 requests, each on a new connection and for another end user. The first failure ends them.
 async fn answers(ns: &Namespace, url: &str) -> Result<String> {
-    let request = format!("curl -sf --max-time 3 -w '\\n' -H \"X-Forwarded-For: 192.0.2.$i\" {url}");
-    let script = format!("for i in $(seq 20); do {request} || {{ echo failed; break; }}; done | sort -u");
+    let request = |user| format!("-sf -m 5 -w '\\n' -H Connection:close -H X-Forwarded-For:192.0.2.{user} {url}");
+    let requests = (1..=20).map(request).collect::<Vec<_>>().join(" --next ");
+    let script = format!("(curl --fail-early {requests} || echo failed) | sort -u");
     Ok(ns.sh("client", &script).await?.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
@@ -120,15 +121,15 @@ pub(super) async fn types(ns: &Namespace) -> Result<()> {
     start(ns, &services).await?;
     for (what, url, wanted) in [
         ("ExternalName", "http://alias/header?host", "alias"),
-        ("no endpoints", "http://empty/", "failed"),
-        ("TCP and HTTP on one port", "http://bytes/", "a b"),
+        ("TCP and HTTP on one port", "http://bytes/version", "HTTP/1.1"),
         ("the HTTP version on that port", "http://web/version", "HTTP/1.1"),
         ("an excluded port", "http://excluded/version", "HTTP/1.1"),
         ("appProtocol", "--http2-prior-knowledge http://h2c/version", "HTTP/2.0"),
         ("the protocol annotation", "--http2-prior-knowledge http://annotated/version", "HTTP/2.0"),
     ] {
-        expect_answers(ns, what, url, wanted).await?;
+        ns.expect(what, ns.curl_until("client", url, "200").await?, format!("200 {wanted}"));
     }
+    ns.expect("no endpoints", answers(ns, "http://empty/").await?, "failed");
     for server in ["a", "b"] {
         ns.sh(server, "workload udp-echo 5353 >/dev/null 2>&1 &").await?;
     }

@@ -84,7 +84,7 @@ fn entries(
         ports,
         state: state(&endpoint.conditions),
         without_sidecar,
-        node: pod.spec.node_name.clone(),
+        node: endpoint.node_name.clone(),
         for_zones: names(&endpoint.hints.for_zones),
         for_nodes: names(&endpoint.hints.for_nodes),
     })

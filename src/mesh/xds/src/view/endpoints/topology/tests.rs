@@ -95,6 +95,8 @@ fn a_policy_replaces_hints_but_neither_local_nor_affinity() {
     assert_eq!(cluster.lb_policy(), LbPolicy::Maglev);
     let [first, second] = ["a1", "c1"].map(|caller| resource(&mut world, caller, ResourceType::Listener));
     assert!(Arc::ptr_eq(&first, &second));
+    let sent = world.config("c1").unwrap().get(ResourceType::Listener, &first.name).unwrap().bytes().into_owned();
+    assert!(String::from_utf8_lossy(&sent).contains("10.0.0.4"), "each caller hashes its own address");
     world.put(&strategy(&json!({"localityAwareness": {"disabled": true}})));
     assert_eq!(endpoints(&mut world), ["012"; 5]);
     world.put(&web(INTERNAL_TRAFFIC_POLICY, &[], "Ready"));
