@@ -165,6 +165,10 @@ async fn call(kind: CallKind, port: u16, timeout: Duration) -> Result<String, St
     match (header(INSTANCE_HEADER), header("grpc-message")) {
         (Some(instance), _) => Ok(instance),
         (None, Some(message)) => Err(message),
+        // The servers in Pods name themselves in the body.
+        (None, None) if kind != CallKind::Grpc && response.status().is_success() => {
+            response.text().await.map_err(|_| "no body".to_owned())
+        }
         (None, None) => Err(format!("{} {}", response.status().as_u16(), response.text().await.unwrap_or_default())),
     }
 }
