@@ -173,10 +173,6 @@ fn services_of<'a>(
     slices: &[EndpointSliceView],
     ignored_labels: &[String],
 ) -> Vec<Cow<'a, ServiceView>> {
-    let is_ignored = |service: &ServiceView| {
-        let wish = Annotations(&service.metadata.annotations).enabled(annotations::IGNORE);
-        wish.ok().flatten() == Some(true)
-    };
     let has_its_address =
         |endpoint: &SliceEndpoint| endpoint.addresses.first().is_some_and(|ip| pod.status.has_address(ip));
     let mut listing = BTreeMap::<_, Vec<_>>::new();
@@ -184,7 +180,7 @@ fn services_of<'a>(
         listing.entry(slice.service().unwrap_or_default()).or_default().push(slice);
     }
     let mut found = Vec::new();
-    for service in services.iter().filter(|service| !is_ignored(service)) {
+    for service in services.iter().filter(|service| !service.is_ignored()) {
         if service.selects(&pod.metadata.labels, ignored_labels) {
             found.push(Cow::Borrowed(service));
         } else if let Some(slices) = listing.get(&*service.metadata.name).filter(|_| service.spec.selector.is_empty()) {

@@ -100,7 +100,7 @@ impl Iterator for MeshServices {
 pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> MeshServices {
     let meta = &service.metadata;
     let is_true = |labels, key| Annotations(labels).enabled(key).ok().flatten() == Some(true);
-    if is_true(&meta.annotations, annotations::IGNORE) {
+    if service.is_ignored() {
         return MeshServices::default();
     }
     let endpoints = endpoints(service, facts.endpoint_slices);

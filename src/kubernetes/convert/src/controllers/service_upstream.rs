@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::annotations::{Annotations, IGNORE, SIDECAR_INJECTION};
+use crate::annotations::{Annotations, SIDECAR_INJECTION};
 use crate::objects::ServiceView;
 
 const KEYS: [&str; 2] = ["ingress.kubernetes.io/service-upstream", "nginx.ingress.kubernetes.io/service-upstream"];
@@ -14,7 +14,7 @@ pub fn missing_annotations(service: &ServiceView, namespace_labels: &BTreeMap<St
     let is_true = |labels, key| Annotations(labels).enabled(key).ok().flatten() == Some(true);
     let annotations = &service.metadata.annotations;
     if !is_true(namespace_labels, SIDECAR_INJECTION)
-        || is_true(annotations, IGNORE)
+        || service.is_ignored()
         || service.spec.service_type == "ExternalName"
     {
         return Vec::new();

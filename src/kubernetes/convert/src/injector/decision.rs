@@ -63,10 +63,7 @@ pub(super) fn mesh<'a>(pod: &'a PodView, facts: &InjectionFacts<'a>) -> Result<&
 
 fn is_zone_proxy(pod: &PodView, services: &[ServiceView]) -> bool {
     let has_type = |labels| Annotations(labels).text(ZONE_PROXY_TYPE).is_some_and(|value| !value.is_empty());
-    let is_ignored = |service: &ServiceView| {
-        Annotations(&service.metadata.annotations).enabled(annotations::IGNORE).ok().flatten() == Some(true)
-    };
-    let stands_for_it = |service: &&ServiceView| !is_ignored(service) && service.selects(&pod.metadata.labels, &[]);
+    let stands_for_it = |service: &&ServiceView| !service.is_ignored() && service.selects(&pod.metadata.labels, &[]);
     has_type(&pod.metadata.labels)
         || services.iter().filter(stands_for_it).any(|service| has_type(&service.metadata.labels))
 }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::metadata::{ObjectMeta, or_default};
 use super::pod::PortRef;
+use crate::annotations::{Annotations, IGNORE};
 
 /// A Service.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -138,6 +139,11 @@ pub struct LoadBalancerIngress {
 }
 
 impl ServiceView {
+    /// Whether `kuma.io/ignore` keeps it out of the mesh.
+    pub fn is_ignored(&self) -> bool {
+        Annotations(&self.metadata.annotations).enabled(IGNORE) == Ok(Some(true))
+    }
+
     /// Whether these labels are those that it asks for. Keys in `ignored` do not count.
     pub fn matches(&self, labels: &BTreeMap<String, String>, ignored: &[String]) -> bool {
         let mut wanted = self.spec.selector.iter().filter(|(key, _)| !ignored.contains(key));

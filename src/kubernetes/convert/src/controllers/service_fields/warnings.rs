@@ -8,7 +8,7 @@ use model::labels::topology::TOPOLOGY_ZONE;
 
 use super::super::inbounds::PodPorts;
 use super::protocol::{ANNOTATION_SUFFIX, declared, known_protocol, protocol_of};
-use crate::annotations::{Annotations, EXCLUDE_INBOUND_PORTS, IGNORE};
+use crate::annotations::{EXCLUDE_INBOUND_PORTS, IGNORE};
 use crate::objects::{PodView, ServicePortView, ServiceView};
 
 /// The content of a Warning event on a Service.
@@ -146,8 +146,7 @@ fn conflicting_protocols(service: &ServiceView, facts: &ServiceWarningFacts<'_>)
     };
     let on_the_wire = |protocol| if protocol == Protocol::Grpc { Protocol::Http2 } else { protocol };
     let (own, pod) = (BTreeMap::from_iter(protocols(service)), facts.pod?);
-    let is_ignored = |other: &ServiceView| Annotations(&other.metadata.annotations).enabled(IGNORE) == Ok(Some(true));
-    let others = facts.services.iter().filter(|other| other.selects(&pod.metadata.labels, &[]) && !is_ignored(other));
+    let others = facts.services.iter().filter(|other| other.selects(&pod.metadata.labels, &[]) && !other.is_ignored());
     let all = others.flat_map(|other| protocols(other).into_iter().map(|found| (&other.metadata.name, found)));
     let conflicts = all.filter_map(|(name, (target, theirs))| {
         let ours = own.get(&target).filter(|ours| on_the_wire(**ours) != on_the_wire(theirs))?;
