@@ -52,6 +52,13 @@ fn field_len(parent: &Value, name: &str, field: &Value) -> usize {
             let copies = parent["matches"].as_array().map_or(1, |matches| matches.len().max(1));
             expanded_len(field).saturating_add(ROUTE_LEN).saturating_mul(copies)
         }
+        // If one backend changes headers, each gets a copy of the changes of the rule.
+        ("filters", _) => {
+            let changes =
+                |to: &Value| to["requestHeaderModifier"].is_object() || to["responseHeaderModifier"].is_object();
+            let backends = parent["backendRefs"].as_array().filter(|backends| backends.iter().any(changes));
+            expanded_len(field).saturating_mul(backends.map_or(1, Vec::len))
+        }
         ("value", Value::String(text)) if parent["type"] == "RegularExpression" => {
             text.len() + re2::instructions(text).map_or(0, |count| count as usize * INSTRUCTION_LEN)
         }

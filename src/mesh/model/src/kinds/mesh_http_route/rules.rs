@@ -17,6 +17,9 @@ use crate::violation::Violations;
 
 /// The limit of Envoy's `QueryParameterMatcher`, in bytes.
 const QUERY_NAME_LEN_MAX: usize = 1024;
+/// A rule whose filters add more headers is refused. They share Envoy's limit with the cookie of a session, and with the two
+/// lists of a backend, which may come from another policy.
+const FILTER_HEADERS_MAX: usize = headers::ADDED_MAX - 2 * headers::CHANGES_MAX - 1;
 
 impl SpecType for MeshHttpRoute {
     derive_schema!(MeshHttpRoute);
@@ -61,11 +64,9 @@ impl HttpRouteRule {
         let filters = || self.default.filters.iter().flatten();
         let of_requests = added_headers(filters().filter_map(|filter| filter.request_header_modifier.as_ref()));
         let of_responses = added_headers(filters().filter_map(|filter| filter.response_header_modifier.as_ref()));
-        if of_requests.max(of_responses) > headers::ADDED_MAX {
-            violations.add(
-                "default.filters",
-                format!("must not set or add more than {} headers together", headers::ADDED_MAX),
-            );
+        if of_requests.max(of_responses) > FILTER_HEADERS_MAX {
+            violations
+                .add("default.filters", format!("must not set or add more than {FILTER_HEADERS_MAX} headers together"));
         }
         let backends = self.default.backend_refs.as_deref().unwrap_or_default();
         for (b, backend) in backends.iter().enumerate() {

@@ -141,12 +141,9 @@ fn names_and_lists_have_the_lengths_that_envoy_takes() {
     check(
         "MeshHTTPRoute",
         &[
-            (route(1024, 1000), ""),
+            (route(1024, 967), ""),
             (route(1025, 1), "spec.to[0].rules[0].matches[0].queryParams[0].name: must not be longer than 1024 bytes"),
-            (
-                route(1, 1001),
-                "spec.to[0].rules[0].default.filters: must not set or add more than 1000 headers together",
-            ),
+            (route(1, 968), "spec.to[0].rules[0].default.filters: must not set or add more than 967 headers together"),
         ],
     );
     let health = |commas: usize| {
