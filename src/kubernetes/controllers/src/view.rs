@@ -86,16 +86,18 @@ impl ClusterView {
         let mut addresses = std::mem::take(&mut self.addresses);
         match news {
             ClusterNews::Pods(event) => {
+                let mut rivals = BTreeSet::new();
                 let (cni_pods, mut is_cni_changed) = (self.cni_pods.take(), false);
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
                     work::of_pod(space, old, new, work);
-                    BTreeSet::extend(work, addresses.take_pod(old, new));
+                    rivals.extend(addresses.take_pod(old, new));
                     if let Some(cni_pods) = &cni_pods {
                         work::of_cni_pod(cni_pods, old, new, work);
                         is_cni_changed |= [old, new].into_iter().flatten().any(|pod| cni_pods.contain(pod));
                     }
                 };
                 self.take_objects(event, |space| &mut space.pods, concerns, work);
+                self.note_rivals(rivals, work);
                 self.cni_pods = cni_pods;
                 if is_cni_changed {
                     self.note_cni_use(work);
@@ -123,6 +125,19 @@ impl ClusterView {
             ClusterNews::Nodes(event) => self.take_nodes(event, work),
         }
         self.addresses = addresses;
+    }
+
+    /// Notes Pods that may have lost an address to another one or got it back, and their Services.
+    fn note_rivals(&mut self, rivals: BTreeSet<Work>, work: &mut BTreeSet<Work>) {
+        for rival in rivals {
+            if let Work::Pod { namespace, name } = &rival
+                && let Some(space) = self.namespaces.get_mut(namespace)
+                && let Some(pod) = space.pods.iter().find(|pod| pod.metadata.name == *name)
+            {
+                work::of_pod_address(&mut space.unsearched, pod, work);
+            }
+            work.insert(rival);
+        }
     }
 
     fn take_objects<T: HasMetadata>(
@@ -265,6 +280,25 @@ mod tests {
         }
         assert_eq!(view.namespaces["shop"].slices.len(), 2);
         assert_eq!(work, [Work::Search { namespace: "shop".into() }].into());
+    }
+
+    #[test]
+    fn a_pod_that_has_lost_its_address_leaves_its_services() {
+        let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
+        for (namespace, start) in [("old", "2026-01-01T10:00:00Z"), ("new", "2026-01-01T10:00:01Z")] {
+            let pod = serde_json::json!({"metadata": {"namespace": namespace, "name": "web"},
+                "status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}], "startTime": start}});
+            work.clear();
+            view.take(
+                ClusterNews::Pods(WatchEvent::Applied(Arriving(serde_json::from_value(pod).unwrap()))),
+                &mut work,
+            );
+        }
+        assert!(work.contains(&Work::Search { namespace: "old".into() }));
+        assert_eq!(
+            ["old", "new"].map(|name| view.addresses.current_holders(&view.namespaces[name].pods).len()),
+            [0, 1]
+        );
     }
 
     #[test]

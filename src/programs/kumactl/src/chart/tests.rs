@@ -299,7 +299,7 @@ fn helm_makes_the_same_of_the_chart() {
         "controlPlane.autoscaling.enabled=true,controlPlane.ingress.enabled=true,controlPlane.serviceMonitor.enabled=true",
         "controlPlane.tls.general.certManager.enabled=true,nameOverride=mesh,controlPlane.envVars.A=1,controlPlane.zone=east",
         "cni.enabled=true,cni.chained=true,meshes[0].name=a,meshes[0].egress.enabled=true,zoneProxyImage.registry=b",
-        "cni.enabled=true,cni.podAnnotations.a=1,cni.affinity.nodeAffinity={}",
+        "cni.enabled=true,cni.podAnnotations.a=1,cni.affinity.nodeAffinity.a=1",
         "controlPlane.environment=universal,controlPlane.mode=global,controlPlane.replicas=3,controlPlane.raft.secretName=a,controlPlane.tls.general.secretName=b",
         "controlPlane.tls.kdsZoneClient.create=true,controlPlane.tls.kdsZoneClient.cert=x,controlPlane.hostNetwork=true,global.image.registry=a/b",
     ] {

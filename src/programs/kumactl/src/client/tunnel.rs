@@ -28,6 +28,8 @@ const API_PORT: u16 = 5681;
 pub(crate) const ADMIN_TOKEN: &str = "admin-user-token";
 /// Long enough for a Pod to be replaced. After that, a request fails with its last error.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(45);
+/// A Pod on a node that lost power stays ready for a while. After this time the next Pod is tried.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Where a control plane runs. The configuration has it as `kubernetes://NAMESPACE/CONTEXT`.
@@ -145,7 +147,8 @@ impl Tunnel {
             forwarder.api().list::<Value>(&Collection::new(format!("/api/v1/namespaces/{namespace}/pods"))).await;
         let mut pods = pods.map_err(|error| Failure::Final(self.explain(&error)))?.items;
         pods.retain(|pod| items(&pod["spec"]["containers"]).any(|container| container["name"] == CONTAINER));
-        if pods.is_empty() {
+        // After a first connection the namespace is known to be right, and the Pod is being replaced.
+        if pods.is_empty() && !self.authorization.initialized() {
             let context = &self.address.context;
             return Err(Failure::Final(anyhow!(
                 "the namespace {namespace} of the context {context} has no control plane Pod. Choose another with \
@@ -154,7 +157,8 @@ impl Tunnel {
         }
         let mut failure = anyhow!("no control plane Pod is ready; see `kubectl -n {namespace} get pods`");
         for name in pods.iter().filter(|pod| is_serving(pod)).filter_map(|pod| pod["metadata"]["name"].as_str()) {
-            match forwarder.open(namespace, name, API_PORT).await {
+            let opened = tokio::time::timeout(OPEN_TIMEOUT, forwarder.open(namespace, name, API_PORT)).await;
+            match opened.unwrap_or_else(|_| Err(ApiError::NoAnswer("timeout".to_owned()))) {
                 Ok(stream) => {
                     let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(Failure::Interrupted)?;
                     // It ends when `connection` is dropped, and requests return its errors.

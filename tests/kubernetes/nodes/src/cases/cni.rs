@@ -113,7 +113,7 @@ async fn kumactl_follows_the_control_plane(ns: &Namespace, admin: &ClusterUser) 
         admin.gets("get meshes", "default").await
     };
     // It ends by its own timeout, not by the lost connection.
-    tokio::try_join!(admin.fails("wait --revision 99999999 --timeout 20s", "after 20s"), replace)?;
+    tokio::try_join!(admin.fails("wait --revision 9000000000000000 --timeout 20s", "after 20s"), replace)?;
     ns.cluster.say("kumactl survives the replacement of the Pod, and gets no rights from localhost");
     Ok(())
 }

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::{Namespace, pod, program, run, run_with, until};
+use crate::harness::{Namespace, pod, program, run, run_with, service, until};
 
 /// Somebody with a kubeconfig and a home directory.
 pub(super) struct ClusterUser(TempDir);
@@ -56,7 +56,7 @@ impl ClusterUser {
 
     pub(super) async fn gets(&self, arguments: &str, text: &str) -> Result<()> {
         let output = self.kumactl(arguments).await?;
-        ensure!(output.contains(text), "kumactl {arguments} did not print {text:?}: {output}");
+        ensure!(output.contains(text), "kumactl {arguments} did not print {text:?}: {output:.2000}");
         Ok(())
     }
 
@@ -77,8 +77,9 @@ impl ClusterUser {
     }
 }
 
-const SECRET_COMMANDS: [&str; 4] = [
+const SECRET_COMMANDS: [&str; 5] = [
     "get secrets",
+    "export --profile all --include-admin",
     "get global-secret admin-user-token",
     "generate user-token --name a --group mesh-system:admin --valid-for 1m",
     "generate dataplane-token --name a --valid-for 1m",
@@ -91,7 +92,7 @@ pub(super) async fn rights(ns: &Namespace) -> Result<()> {
         "spec": {"rules": [{"default": {"idleTimeout": "77s"}}]}});
     let file = admin.0.path().join("policy.yaml");
     std::fs::write(&file, policy.to_string())?;
-    ns.apply(&[pod("web"), policy]).await?;
+    ns.apply(&[service("web"), pod("web"), policy]).await?;
     admin.fails("get meshes", "kumactl connect").await?;
     admin.gets("connect", "you are mesh-system:admin").await?;
     for command in SECRET_COMMANDS {
@@ -107,8 +108,6 @@ pub(super) async fn rights(ns: &Namespace) -> Result<()> {
     owner.fails("connect", "cannot list resource \"pods\"").await?;
     viewer.fails("connect", "resource \"pods/portforward\"").await?;
     reader.gets_no_secret().await?;
-    admin.gets("export --profile all", "type: GlobalSecret").await?;
-    ensure!(!reader.kumactl("export --profile all").await?.contains("Secret\n"), "the reader exported a secret");
     reader.fails(&format!("delete meshtimeout idle.{name}"), "kubectl").await?;
 
     ns.ready(&["web"]).await?;
