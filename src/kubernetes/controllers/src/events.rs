@@ -68,7 +68,7 @@ impl Report {
             is_warning: true,
             reason: "ProbeNotProxied",
             action: "Inject",
-            note: format!("{note:.1024}"),
+            note: note.clone(),
             reporter: "k8s.kuma.io/dataplane-generator",
         })
     }

@@ -172,6 +172,10 @@ mod tests {
             let path = "/api/v1/namespaces/shop/serviceaccounts/default/token";
             let answer = cluster.request(Method::POST, path, &wish).await.unwrap();
             let token = answer["status"]["token"].as_str().unwrap();
+            // A proxy that gives up does not cancel its review.
+            let known = reviewer.answers().len();
+            assert!(futures::FutureExt::now_or_never(reviewer.review(token, Timestamp::MIN)).is_none());
+            test_cluster::eventually("the answer is kept", async || reviewer.answers().len() > known).await.unwrap();
             for form in [token.to_owned(), format!("Bearer {token}")] {
                 let account = reviewer.review(&form, Timestamp::MIN).await.unwrap();
                 assert_eq!((account.namespace.as_str(), account.name.as_str()), ("shop", "default"));
