@@ -2063,7 +2063,7 @@ spec:
                               backendRefs:
                                 description: The destinations with their shares; absent means the original one.
                                 items:
-                                  description: A destination of a route with its share of the traffic.
+                                  description: A destination of a rule, with changes that apply only to its share of the requests.
                                   properties:
                                     kind:
                                       description: What it points at.
@@ -2084,6 +2084,112 @@ spec:
                                       description: A port of the destination.
                                       format: int32
                                       type: integer
+                                    requestHeaderModifier:
+                                      description: Changes headers of requests, after the filters of the rule. Not in Kuma.
+                                      properties:
+                                        add:
+                                          description: Headers beside what is there.
+                                          items:
+                                            description: A header.
+                                            properties:
+                                              name:
+                                                description: Its name.
+                                                maxLength: 256
+                                                minLength: 1
+                                                pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
+                                                type: string
+                                              value:
+                                                description: Its value.
+                                                type: string
+                                            required:
+                                            - name
+                                            - value
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          maxItems: 16
+                                          type: array
+                                        remove:
+                                          description: Names of headers to remove.
+                                          items:
+                                            type: string
+                                          maxItems: 16
+                                          type: array
+                                        set:
+                                          description: Headers that replace what is there.
+                                          items:
+                                            description: A header.
+                                            properties:
+                                              name:
+                                                description: Its name.
+                                                maxLength: 256
+                                                minLength: 1
+                                                pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
+                                                type: string
+                                              value:
+                                                description: Its value.
+                                                type: string
+                                            required:
+                                            - name
+                                            - value
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          maxItems: 16
+                                          type: array
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    responseHeaderModifier:
+                                      description: Changes headers of responses, after the filters of the rule. Not in Kuma.
+                                      properties:
+                                        add:
+                                          description: Headers beside what is there.
+                                          items:
+                                            description: A header.
+                                            properties:
+                                              name:
+                                                description: Its name.
+                                                maxLength: 256
+                                                minLength: 1
+                                                pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
+                                                type: string
+                                              value:
+                                                description: Its value.
+                                                type: string
+                                            required:
+                                            - name
+                                            - value
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          maxItems: 16
+                                          type: array
+                                        remove:
+                                          description: Names of headers to remove.
+                                          items:
+                                            type: string
+                                          maxItems: 16
+                                          type: array
+                                        set:
+                                          description: Headers that replace what is there.
+                                          items:
+                                            description: A header.
+                                            properties:
+                                              name:
+                                                description: Its name.
+                                                maxLength: 256
+                                                minLength: 1
+                                                pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
+                                                type: string
+                                              value:
+                                                description: Its value.
+                                                type: string
+                                            required:
+                                            - name
+                                            - value
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          maxItems: 16
+                                          type: array
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
                                     sectionName:
                                       description: 'A section of the target: an inbound or a port.'
                                       type: string
@@ -2098,6 +2204,44 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 type: array
+                              cors:
+                                description: Which other origins may send them. Not in Kuma.
+                                properties:
+                                  allowCredentials:
+                                    description: Whether requests may have credentials.
+                                    type: boolean
+                                  allowHeaders:
+                                    description: The headers that requests may have.
+                                    items:
+                                      pattern: ^[A-Za-z0-9!#$%&'*+\-.^_\x60|~]+$
+                                      type: string
+                                    type: array
+                                  allowMethods:
+                                    description: The methods that requests may have.
+                                    items:
+                                      pattern: ^[A-Za-z0-9!#$%&'*+\-.^_\x60|~]+$
+                                      type: string
+                                    type: array
+                                  allowOrigins:
+                                    description: '`scheme://host[:port]`, in which `*` matches any text, or `*` alone.'
+                                    items:
+                                      maxLength: 253
+                                      pattern: ^(\*|https?://[A-Za-z0-9*.-]+(:[0-9]+)?)$
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                  exposeHeaders:
+                                    description: The headers of responses that scripts may read.
+                                    items:
+                                      pattern: ^[A-Za-z0-9!#$%&'*+\-.^_\x60|~]+$
+                                      type: string
+                                    type: array
+                                  maxAge:
+                                    description: How long the answer to a preflight request may be cached, in seconds.
+                                    format: int32
+                                    type: integer
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
                               filters:
                                 description: Changes on the way.
                                 items:
@@ -2356,6 +2500,37 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 type: array
+                              retry:
+                                description: When they are retried. Not in Kuma.
+                                properties:
+                                  attempts:
+                                    description: The maximum number of retries; absent means 1.
+                                    format: int32
+                                    type: integer
+                                  backoff:
+                                    description: The base of the exponential, random delay before a retry; absent means 25ms.
+                                    type: string
+                                  codes:
+                                    description: The status codes that are retried, in addition to connection errors.
+                                    items:
+                                      format: int32
+                                      maximum: 599
+                                      minimum: 400
+                                      type: integer
+                                    type: array
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              timeouts:
+                                description: How long they may take. Not in Kuma.
+                                properties:
+                                  backendRequest:
+                                    description: For each attempt.
+                                    type: string
+                                  request:
+                                    description: For a request with all its retries.
+                                    type: string
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           matches:
