@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use model::kinds::mesh_service::{GENERATOR, MeshService, MeshServiceStatus, ServiceState};
+use model::kinds::mesh_service::{
+    EndpointState, GENERATOR, MeshService, MeshServiceStatus, ServiceEndpoints, ServiceState,
+};
 use model::labels::MANAGED_BY;
 use model::registry::{MESH, MESH_SERVICE};
 use model::{Key, Resource};
@@ -82,13 +84,24 @@ impl Outages {
 
 /// A generated service outlives its Dataplanes for the deletion grace period.
 fn had_proxies(service: &Resource) -> bool {
-    service.label(MANAGED_BY) == Some(GENERATOR) || has_instances(service)
+    service.label(MANAGED_BY) == Some(GENERATOR) || has_dataplanes(service)
 }
 
 fn has_instances(service: &Resource) -> bool {
+    has_dataplanes(service) || states_without_sidecar(service).next().is_some()
+}
+
+/// The state of a service does not count these Pods, because other zones cannot call them.
+fn states_without_sidecar(service: &Resource) -> impl Iterator<Item = EndpointState> {
+    let pods = ServiceEndpoints::of(service).into_iter().flat_map(|listed| &listed.pods);
+    pods.filter(|pod| pod.without_sidecar).map(|pod| pod.state)
+}
+
+fn has_dataplanes(service: &Resource) -> bool {
     service.status::<MeshServiceStatus>().is_some_and(|status| status.dataplane_proxies.total > 0)
 }
 
 fn is_unavailable(service: &Resource) -> bool {
     service.spec::<MeshService>().is_some_and(|spec| spec.state == ServiceState::Unavailable)
+        && states_without_sidecar(service).all(|state| state > EndpointState::Joining)
 }

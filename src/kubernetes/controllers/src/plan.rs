@@ -275,7 +275,7 @@ impl Planner<'_> {
             namespace: metadata,
             meshes: &self.meshes(),
             endpoint_slices: &space.slices,
-            pods: &space.pods,
+            pods: &self.view.addresses.current_holders(&space.pods),
         };
         let wanted = mesh_services(service, &facts);
         let warnings = self.service_warnings(space, service, &wanted, &services);

@@ -102,14 +102,18 @@ pub(crate) fn of_pod(
     work.insert(Work::pod(namespace, name));
     let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
     if old.map(addresses) != new.map(addresses) {
-        if view.unsearched.pods.len() < UNSEARCHED_MAX {
-            let addresses = [old, new].into_iter().flatten().flat_map(|pod| pod.status.addresses());
-            view.unsearched.pods.extend(addresses.chain([&**name]).map(str::to_owned));
-        } else {
-            view.unsearched.all = true;
-        }
-        work.insert(Work::Search { namespace: namespace.clone() });
+        [old, new].into_iter().flatten().for_each(|pod| of_pod_address(&mut view.unsearched, pod, work));
     }
+}
+
+/// Notes that a Pod has got or lost its addresses, which concerns its Services.
+pub(crate) fn of_pod_address(unsearched: &mut Unsearched, pod: &PodView, work: &mut BTreeSet<Work>) {
+    if unsearched.pods.len() < UNSEARCHED_MAX {
+        unsearched.pods.extend(pod.status.addresses().chain([&*pod.metadata.name]).map(str::to_owned));
+    } else {
+        unsearched.all = true;
+    }
+    work.insert(Work::Search { namespace: pod.metadata.namespace.clone() });
 }
 
 /// Notes the change of a Service. It concerns the Pods that it leads to now, and those before.

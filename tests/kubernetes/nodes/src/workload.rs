@@ -137,7 +137,8 @@ async fn respond(State(counted): State<Arc<AtomicU64>>, request: Request) -> Res
         "/identity" => {
             let parts = headers.get(CLIENT_HEADER).into_iter().flat_map(|text| text.split(';'));
             let id = parts.filter_map(|part| part.strip_prefix("URI=")).next_back();
-            format!("{name} saw {}", id.unwrap_or("nobody")).into_response()
+            let close = Path::new("/tmp/stopping").exists().then_some([("connection", "close")]);
+            (close, format!("{name} saw {}", id.unwrap_or("nobody"))).into_response()
         }
         "/ready" if Path::new("/tmp/unready").exists() => StatusCode::SERVICE_UNAVAILABLE.into_response(),
         "/status" => {

@@ -21,7 +21,7 @@ use crate::envoy::tls::{
     CertificateValidationContext, CommonTlsContext, DownstreamTlsContext, SdsSecretConfig, SubjectAltNameMatcher,
     TlsParameters, UpstreamTlsContext,
 };
-use crate::envoy::{BoolValue, ads_source, pack, string_struct};
+use crate::envoy::{BoolValue, UInt32Value, ads_source, pack, string_struct};
 use crate::names::{SPIRE_AGENT, TRUST_BUNDLE};
 
 /// Name of the secret with the CAs of all trust domains, from a SPIRE agent.
@@ -121,7 +121,9 @@ impl TlsIdentity {
 
     /// The same for any trusted workload. Each connection must name the SPIFFE IDs that it accepts.
     pub(crate) fn upstream_to_any(&self, sni: &str, params: Option<TlsParameters>) -> UpstreamTlsContext {
-        self.client(sni, vec![prefix_san(SanType::Uri, "spiffe://")], params)
+        // A resumed session would skip that check.
+        let max_session_keys = Some(UInt32Value { value: 0 });
+        UpstreamTlsContext { max_session_keys, ..self.client(sni, vec![prefix_san(SanType::Uri, "spiffe://")], params) }
     }
 
     fn client(&self, sni: &str, sans: Vec<SubjectAltNameMatcher>, params: Option<TlsParameters>) -> UpstreamTlsContext {

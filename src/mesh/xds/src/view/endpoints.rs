@@ -252,7 +252,9 @@ impl MeshView {
             // An unavailable member that has identities has instances, which may only have lost their control plane.
             let endpoints = self.endpoints_of(&member.key).filter(|_| *available || !spiffe_ids.is_empty());
             // Callers would reject a new instance until the leader has written its identity.
-            let lacks_identity = member.is_local && spiffe_ids.is_empty() && !self.identities.is_empty();
+            let has_plaintext = endpoints.is_some_and(|it| it.ports.iter().any(|it| it.port.has_plaintext));
+            let lacks_identity =
+                member.is_local && !has_plaintext && spiffe_ids.is_empty() && !self.identities.is_empty();
             called.extend(endpoints.map(|endpoints| (endpoints, *available && !lacks_identity)));
         }
         (called, Arc::new(ids))

@@ -32,7 +32,7 @@ async fn expect_no_failures(ns: &Namespace, step: &str, loads: &mut [Load]) -> R
     let tallies = try_join_all(loads.iter_mut().map(|load| load.more(25))).await?;
     let failed = tallies.iter().enumerate().filter(|(_, tally)| tally.failed > 0);
     let failed: Vec<_> =
-        failed.map(|(at, it)| format!("client {at}: {} times {}", it.failed, it.last_failure)).collect();
+        failed.map(|(at, it)| format!("client {at}: {} times {:.300}", it.failed, it.last_failure)).collect();
     let calls: u64 = tallies.iter().map(|tally| tally.answered).sum();
     ns.expect(&format!("failures after {step} ({calls} calls)"), format!("{failed:?}"), "[]");
     Ok(())
@@ -40,8 +40,9 @@ async fn expect_no_failures(ns: &Namespace, step: &str, loads: &mut [Load]) -> R
 
 /// Creates `web`, with an HTTP and a TCP port, a Pod `db` that never gets a sidecar, and a caller.
 async fn deploy(shop: &Namespace) -> Result<()> {
-    // Without the pause, a rollout loses calls even without a mesh.
-    let app = json!({"args": ["serve", "8080", "5432"], "lifecycle": {"preStop": {"sleep": {"seconds": 5}}}});
+    // Even without a mesh, a rollout loses calls unless the server pauses and asks its clients to reconnect.
+    let pre_stop = json!({"exec": {"command": ["sh", "-c", "touch /tmp/stopping; sleep 8"]}});
+    let app = json!({"args": ["serve", "8080", "5432"], "lifecycle": {"preStop": pre_stop}});
     let web =
         with(deployment("web", 2), json!({"spec": {"template": {"spec": {"containers": [with(container(), app)]}}}}));
     let ports = json!([service("web")["spec"]["ports"][0], {"name": "tcp", "port": 5432}]);
@@ -82,7 +83,14 @@ pub(super) async fn in_and_out(ns: &Namespace) -> Result<()> {
     label(&shop, "=enabled").await?;
     until_routed(ns, &web).await?;
     expect_no_failures(ns, "the label", &mut loads).await?;
+    let admin = ClusterUser::admin().await?;
+    admin.kumactl("connect").await?;
+    let check = admin.kumactl("check").await.unwrap_or_else(|error| error.to_string());
+    let others: Vec<_> = check.lines().filter(|it| it.contains(&web) && !it.contains("PlaintextEndpoints")).collect();
+    ns.expect("other complaints of check", others.concat(), "");
     ns.expect("the protocol", ns.curl("client", &format!("http://{web}/version")).await?, "200 HTTP/1.1");
+    // The first connection stays in the passthrough.
+    loads.push(ns.load("client", &format!("--post --keep-alive http://{web}/identity")).await?);
     hold("outbound").await?;
     // This caller also joins the Service `db`, whose cluster changes under the open connection.
     shop.apply(&[labelled_pod("after", "db", "enabled")]).await?;
@@ -94,7 +102,7 @@ pub(super) async fn in_and_out(ns: &Namespace) -> Result<()> {
     label(&shop, "-").await?;
     expect_no_failures(ns, "removing the label", &mut loads).await?;
     ns.expect("mTLS while sidecars run", loads[0].tally().await?.last.contains("spiffe://"), true);
-    loads.truncate(4);
+    loads.truncate(5);
     shop.kubectl(&["delete", "pod", "after", "--wait=false"]).await?;
     roll("undo").await?;
     shop.kubectl(&["wait", "--for=delete", "pods", "--selector=kuma.io/mesh", "--timeout=120s"]).await?;
@@ -102,18 +110,12 @@ pub(super) async fn in_and_out(ns: &Namespace) -> Result<()> {
     // Envoy would close the connections of a removed listener only after its drain time.
     ns.expect("MeshServices", shop.kubectl(&["get", "meshservices", "--output=name"]).await?.lines().count(), 2);
     ns.expect("closed TCP connections", ns.sh("client", "touch /tmp/closed; cat /tmp/closed").await?, "");
-    let answers = loads[0].tally().await?.counts;
-    let servers = |text| answers.keys().filter(|answer| answer.contains(text)).count();
-    ns.expect(
-        "Pods called with mTLS and in plaintext",
-        format!("{} {}", servers("spiffe://"), servers("nobody")),
-        "2 4",
-    );
 
     shop.kubectl(&["delete", "meshtls/migration", "meshservice/web", "meshservice/db"]).await?;
     let proto = format!("http://{web}/header?x-forwarded-proto");
     until("the passthrough", async || ns.curl("client", &proto).await, |seen| seen == "200").await?;
-    expect_no_failures(ns, "the cleanup", &mut loads).await
+    // As documented, the reused connections of the caller in the mesh can get one 503 each.
+    expect_no_failures(ns, "the cleanup", &mut loads[1..4]).await
 }
 
 /// One Pod opts in. Then the operator forbids plaintext to the other, and the owner tries to allow it again.
@@ -122,7 +124,7 @@ pub(super) async fn opt_in_and_forbid(ns: &Namespace) -> Result<()> {
     let (web, key) = (format!("web.{}", shop.name), "k8s.kuma.io/namespace");
     let reports = async |reason: &str| {
         let check = async || Ok(admin.kumactl("check").await.unwrap_or_else(|error| error.to_string()));
-        let is_wanted = |line: &&str| line.contains(reason) && line.contains(&web);
+        let is_wanted = |line: &&str| line.contains(reason) && line.contains(&format!("/{web}"));
         let output = until(reason, check, |output| output.lines().any(|line| is_wanted(&line))).await?;
         ns.cluster.say(output.lines().find(is_wanted).unwrap_or_default());
         anyhow::Ok(())

@@ -42,8 +42,9 @@ fn report(view: &MeshView, service: &Destination, name: &str, pods: &BTreeSet<&s
     }
     let mut message = format!("{subject} and are called in plaintext, without permissions; {remedy}");
     if !has_sidecars && !is_headless(service) {
-        message +=
-            &format!(", or if the Service has left the mesh, run kubectl -n {namespace} delete meshservice {name}");
+        message += &format!(
+            ", or if the Service has left the mesh, run kubectl -n {namespace} delete meshservice {name} (interrupts open connections)"
+        );
     }
     // Without identities, all calls are plaintext.
     (!view.identities.is_empty()).then(|| Unapplied::new(&service.key, PlaintextEndpoints, message))
