@@ -54,6 +54,11 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
         bootstrap["deferredStatOptions"] = json!({"enableDeferredCreationStats": true});
         bootstrap["clusterManager"] = json!({"enableDeferredClusterCreation": true});
     }
+    // The shards of the table of Pods would add 1,300 lines to the metrics. The control plane reports if one is rejected.
+    if request.dataplane_config.is_some() && !request.version.envoy.is_old() {
+        let patterns = json!([{"prefix": "extension_config_discovery.tcp_listener_filter."}]);
+        bootstrap["statsConfig"]["statsMatcher"] = json!({"exclusionList": {"patterns": patterns}});
+    }
     if params.hds_enabled {
         bootstrap["hdsConfig"] = api_config("GRPC", &grpc);
     }

@@ -73,6 +73,15 @@ fn a_reused_address_belongs_to_the_newer_pod() {
 }
 
 #[test]
+fn no_resumed_session_skips_the_identity_of_a_pod() {
+    let rules = json!({"rules": [{"default": {"tlsVersion": {"max": "TLS12"}}}]});
+    let all = [dataplane("web", "10.0.0.1"), identity(), json!({"type": "MeshTLS", "name": "a", "spec": rules})];
+    let settings = ViewSettings { kubernetes: true, resumes_tls12_sessions: true, ..Default::default() };
+    let clusters = resources(&mut World::with_settings(&all, settings), ResourceType::Cluster);
+    assert_eq!(clusters[crate::names::POD_ADDRESSES]["transportSocket"]["typedConfig"]["maxSessionKeys"], 0);
+}
+
+#[test]
 fn a_policy_for_one_port_opens_no_other_port() {
     let mut web = dataplane("web", "10.0.0.1");
     web["spec"]["networking"]["inbound"] = json!([{"port": 8080, "name": "main"}, {"port": 9090}]);
