@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::propagation::is_settled;
 use super::propagation_query::Awaited;
 use crate::settings::ApiState;
+use crate::status::written;
 
 /// After this time endpoints get calls anyway, so that one slow proxy blocks no rollout. Argo Rollouts keeps the old Pods for 30 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,18 +50,23 @@ pub async fn admit_joining_endpoints(api: &ApiState) {
 }
 
 /// Waits until the awaited services have no `Joining` endpoints. Handovers of other services that begin later do not count.
-pub(super) async fn until_joined(api: &ApiState, awaited: &Awaited) {
+/// The end of a handover is a change of its service, so it becomes the awaited revision.
+pub(super) async fn until_joined(api: &ApiState, awaited: &mut Awaited) {
     let mut services = match awaited {
         Awaited::Newest => api.store.snapshot().of_kind(MESH_SERVICE).map(|service| service.key.clone()).collect(),
         Awaited::Resource(key, _) => vec![key.clone()],
         Awaited::Revision(_) => return,
     };
     let mut changes = api.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
+    let mut state = api.store.snapshot();
     loop {
-        let state = api.store.snapshot();
         services.retain(|key| joining(&state, key).next().is_some());
         if services.is_empty() || changes.next().await.is_none() {
             return;
+        }
+        state = api.store.snapshot();
+        if let Awaited::Resource(key, revision) = awaited {
+            *revision = written::last_change(&state, key, state.revision()).map_or(state.revision(), |(at, _)| at);
         }
     }
 }

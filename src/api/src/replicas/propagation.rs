@@ -64,7 +64,8 @@ async fn awaited(call: &Call) -> Result<Awaited, Problem> {
 /// soon as nothing is pending or a proxy has rejected something, and at the latest after that time.
 pub(crate) async fn propagation(call: Call) -> Answer {
     let (api, deadline) = (&call.api, Instant::now() + wait(&call)?);
-    let awaited = awaited(&call).await?;
+    let mut awaited = awaited(&call).await?;
+    let has_joined = timeout_at(deadline, until_joined(api, &mut awaited)).await.is_ok();
     if let Some(revision) = awaited.revision()
         && timeout_at(deadline, until_revision(&*api.store, revision)).await.is_err()
     {
@@ -72,7 +73,6 @@ pub(crate) async fn propagation(call: Call) -> Answer {
         let why = format!("revision {revision} is not known here, the newest is {newest}");
         return Err(Problem::not_found_because(TITLE, why));
     }
-    let has_joined = timeout_at(deadline, until_joined(api, &awaited)).await.is_ok();
     let wait = deadline.saturating_duration_since(Instant::now());
     let mut total = match (&api.running, &api.zones) {
         (Some(running), _) => of_all_replicas(api, &**running, &awaited, wait).await,

@@ -30,7 +30,8 @@ pub(super) struct PodPorts<'a> {
 impl<'a> PodPorts<'a> {
     pub(super) fn of(pod: &'a PodView) -> Self {
         let (mut by_name, mut by_number) = (BTreeMap::new(), BTreeMap::new());
-        for container in &pod.spec.containers {
+        let native = pod.spec.init_containers.iter().filter(|it| it.restart_policy.as_deref() == Some("Always"));
+        for container in pod.spec.containers.iter().chain(native) {
             for own in container.ports.iter().filter(|own| own.is_tcp()) {
                 let found = FoundPort { number: own.container_port, name: &own.name };
                 by_name.entry(found.name).or_insert(found);

@@ -267,3 +267,11 @@ fn nodes_without_the_cni_plugin_take_no_pods() {
         assert_eq!(pods.taints(&read(&node).unwrap(), &[read(&pod).unwrap()]), expected, "{node} {pod}");
     }
 }
+
+#[test]
+fn a_named_port_can_be_that_of_a_native_sidecar() {
+    let init = |policy: Value, port: u16| json!({"restartPolicy": policy, "ports": [{"name": "stats", "containerPort": port}]});
+    let pod = pod(json!({"spec": {"initContainers": [init(Value::Null, 1), init(json!("Always"), 2)]}}));
+    let service = json!({"spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "stats"}]}});
+    assert_eq!(document(&pod, &services(json!([service])), &[])["spec"]["networking"]["inbound"][0]["port"], 2);
+}
