@@ -64,7 +64,12 @@ async fn run(Cli { names, list, keep, init }: Cli) -> Result<()> {
         return Ok(());
     }
     match std::env::var_os(CLUSTER_VARIABLE).map(PathBuf::from) {
-        None => host::run(&cases, keep).await,
+        None => {
+            if cases.iter().any(|case| case.name.starts_with("gateway-api")) {
+                cases::gateway_api::conformance::download().await?;
+            }
+            host::run(&cases, keep).await
+        }
         Some(directory) if init => start_and_run(&directory, &cases, keep).await,
         Some(directory) => {
             ensure!(!cases.iter().any(|case| case.needs_own_cluster()), "a case needs a new cluster: run it outside");
