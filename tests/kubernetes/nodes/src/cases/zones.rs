@@ -79,7 +79,10 @@ async fn join_cluster(cluster: &Cluster, token: &str) -> Result<Namespace> {
     // Other zones send mTLS, so they must never be sent to this Pod.
     let labels = json!({"app": "web", "kuma.io/sidecar-injection": "disabled"});
     let without_sidecar = with(pod("legacy"), json!({"metadata": {"labels": labels}}));
-    shop.apply(&[deployment("web", 2), without_sidecar, service("web"), pod("client")]).await?;
+    // As without a mesh, POSTs fail if a server stops before its callers know.
+    let mut web = deployment("web", 2);
+    web["spec"]["template"]["spec"]["containers"][0]["lifecycle"] = json!({"preStop": {"sleep": {"seconds": 5}}});
+    shop.apply(&[web, without_sidecar, service("web"), pod("client")]).await?;
     shop.ready(&["client", "legacy"]).await?;
     shop.rolled_out("deployment/web").await?;
     Ok(shop)
@@ -101,7 +104,7 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
     let (traffic, started) = (teller.traffic(CallKind::Post, WEB), std::time::Instant::now());
     runtime.block_on(shop.kubectl(&["rollout", "restart", "deployment/web"]))?;
     runtime.block_on(shop.rolled_out("deployment/web"))?;
-    let tally = traffic.assert_lossless("a rolling update", started, started.elapsed() + seconds(5));
+    let tally = traffic.assert_lossless("a rolling update", started, started.elapsed() + seconds(10));
     ensure!(!tally.answered.contains_key("legacy"), "a Pod without a sidecar got calls of another zone");
     shop.cluster.say(format!("rolling update: 0 of {} calls failed", tally.answered.values().sum::<usize>()));
 
