@@ -19,7 +19,6 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("probes-rules", Differential(|ns| Box::pin(super::probes::rules(ns)))),
     Case::new("probes-start-and-end", Differential(|ns| Box::pin(super::probes::start_and_end(ns)))),
     Case::new("probes-hung-sidecar", Meshed(|ns| Box::pin(super::probes::sidecar::hung(ns)))),
-    Case::new("large-sidecar", Meshed(|ns| Box::pin(super::probes::sidecar::large(ns)))),
     Case::new("inbound-permissive", Differential(|ns| Box::pin(super::inbound::permissive(ns)))),
     Case::new("inbound-pod-addresses", Differential(|ns| Box::pin(super::inbound::pod_addresses(ns)))),
     Case::new("inbound-pod-identities", Meshed(|ns| Box::pin(super::inbound::pod_identities(ns)))),
@@ -30,4 +29,6 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("migration-opt-in", Meshed(|ns| Box::pin(super::migration::opt_in_and_forbid(ns)))),
     Case::new("lifecycle", OwnCluster(|cluster| Box::pin(super::lifecycle::all(cluster)))),
     Case::new("zones", OwnCluster(|cluster| Box::pin(super::zones::cluster_and_machines(cluster)))),
+    // Last, because the deletion of its namespaces slows the cluster down.
+    Case::new("large-sidecar", Meshed(|ns| Box::pin(super::probes::sidecar::large(ns)))),
 ];
