@@ -56,6 +56,8 @@ pub(crate) struct DataplaneActor {
     delivery: Delivery,
     /// Ends the session's wait for clusters that warm.
     warming_timer: Option<SpawnHandle>,
+    /// Runs while the session retains clusters.
+    retention_timer: Option<SpawnHandle>,
     /// Whether it is in the queue for a permit to send large responses.
     awaits_write_permit: bool,
     address_retries: AddressRetries,
@@ -126,6 +128,7 @@ impl DataplaneActor {
                 session: Session::new(),
                 delivery,
                 warming_timer: None,
+                retention_timer: None,
                 awaits_write_permit: false,
                 address_retries: AddressRetries::default(),
                 out,

@@ -34,6 +34,10 @@ impl DataplaneActor {
                 progress.send_modify(|progress| progress.differs = differs);
             }
         }
+        // There a Service still takes calls after it has lost its MeshService.
+        if published.view.settings().kubernetes {
+            self.session.retain_clusters();
+        }
         self.session.offer(revision, Arc::clone(config));
     }
 

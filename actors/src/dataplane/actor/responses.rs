@@ -17,6 +17,10 @@ use crate::ads::write_permits::WritePermit;
 /// are ready much sooner. Health checks and DNS can take many seconds.
 const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// Clusters are retained for two to three ticks, which covers the default drain time of 30 seconds. With a longer drain time,
+/// a connection that stays idle for longer than that gets one 503.
+const RETENTION_TICK: Duration = Duration::from_secs(20);
+
 impl DataplaneActor {
     /// Sends all responses that may be sent now, and reports the state of the proxy.
     pub(super) fn pump(&mut self, ctx: &mut Context<Self>) {
@@ -43,6 +47,7 @@ impl DataplaneActor {
             }
         }
         self.limit_wait_for_clusters(ctx);
+        self.expire_retained_clusters(ctx);
         self.report();
         self.report_presence(ctx);
     }
@@ -60,6 +65,16 @@ impl DataplaneActor {
             }
         }
         if permit.is_some() { self.session.next_response() } else { self.session.next_small_response() }
+    }
+
+    fn expire_retained_clusters(&mut self, ctx: &mut Context<Self>) {
+        if self.retention_timer.is_none() && self.session.has_retained_clusters() {
+            self.retention_timer = Some(ctx.run_later(RETENTION_TICK, |actor, ctx| {
+                actor.retention_timer = None;
+                actor.session.tick_retained_clusters();
+                actor.pump(ctx);
+            }));
+        }
     }
 
     fn limit_wait_for_clusters(&mut self, ctx: &mut Context<Self>) {

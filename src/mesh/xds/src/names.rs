@@ -60,6 +60,11 @@ pub fn controls_access(name: &str) -> bool {
     name.starts_with("self_") || name == TRUST_BUNDLE
 }
 
+/// Whether this is a cluster of a MeshService or MeshMultiZoneService.
+pub(crate) fn is_service_in_mesh(cluster: &str) -> bool {
+    cluster.starts_with("kri_msvc_") || cluster.starts_with("kri_mzsvc_")
+}
+
 /// Whether other proxies call this listener.
 pub fn takes_calls(listener: &str) -> bool {
     has_permissions(listener) || listener.starts_with(ZONE_INGRESS)

@@ -16,6 +16,8 @@
 //!   checks and DNS can delay that answer for long: the caller then ends the wait with [`Session::stop_waiting`].
 //! - Changed permissions wait only for clusters of which the proxy has no version yet.
 //! - If a listener takes over the address of another one, the same response first removes the other one.
+//!
+//! Old listeners still use their clusters while they drain: see [`Session::retain_clusters`].
 
 mod addresses;
 mod due;
@@ -67,6 +69,7 @@ pub struct Session {
     stale_endpoints: BTreeSet<Arc<str>>,
     /// The next listeners do not wait for clusters.
     hurries_listeners: bool,
+    retains_clusters: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -96,7 +99,25 @@ impl Session {
             last_nonce: 0,
             stale_endpoints: BTreeSet::new(),
             hurries_listeners: false,
+            retains_clusters: false,
         }
+    }
+
+    /// From now on, the cluster of a service in the mesh is removed only by the third [`Self::tick_retained_clusters`] after it
+    /// has left the configuration. [`Self::answered`] does not wait for that.
+    pub fn retain_clusters(&mut self) {
+        self.retains_clusters = true;
+    }
+
+    /// Whether clusters wait for [`Self::tick_retained_clusters`].
+    pub fn has_retained_clusters(&self) -> bool {
+        self.type_states[Cluster as usize].has_retained()
+    }
+
+    /// At least half of the proxy's drain time has passed since the last call.
+    pub fn tick_retained_clusters(&mut self) {
+        self.type_state(Cluster).tick_retained();
+        self.settle();
     }
 
     /// The mesh is at `revision`, which changes nothing for this proxy.
@@ -125,6 +146,9 @@ impl Session {
         }
         if let Some(former) = former.filter(|former| !former.of(Cluster).is_same(next.of(Cluster))) {
             self.postpone_endpoints(&former, &next);
+            if self.retains_clusters {
+                self.type_state(Cluster).retain_removed(former.of(Cluster), next.of(Cluster));
+            }
             // Listeners have not waited for new clusters yet.
             self.hurries_listeners &= !self.type_state(Cluster).difference(next.of(Cluster)).may_bring_new();
         }

@@ -2,6 +2,7 @@
 
 mod nack;
 mod next_response;
+mod retention;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,6 +43,8 @@ pub(super) struct TypeState {
     delayed_removals: BTreeSet<Arc<str>>,
     /// See [`Self::postpone`].
     postponed: BTreeSet<Arc<str>>,
+    /// Clusters that are not removed yet, with their remaining ticks. See [`retention`].
+    retained: BTreeMap<Arc<str>, u8>,
     /// The proxy may wait for resources that do not exist: removals are sent at once.
     tells_missing: bool,
     /// The first request for this type takes so long that nothing waits for it any longer.
@@ -68,6 +71,7 @@ impl TypeState {
             refused_removals: BTreeSet::new(),
             delayed_removals: BTreeSet::new(),
             postponed: BTreeSet::new(),
+            retained: BTreeMap::new(),
             tells_missing: false,
             is_overdue: false,
             rejected: BTreeMap::new(),
@@ -126,9 +130,14 @@ impl TypeState {
         self.rejections().any(|r| self.known.get(&r.name) != ProxyHas::Nothing && is_wanted(&r.name, r.version))
     }
 
-    /// Whether the proxy has more than so many resources that the configuration lacks.
+    /// Whether the proxy has more than so many resources that the configuration lacks, besides retained ones.
     pub(super) fn has_more_unwanted_than(&self, count: usize, config: &TypeConfig) -> bool {
-        self.known.differences().keys().filter(|name| config.get(name).is_none()).nth(count).is_some()
+        self.known
+            .differences()
+            .keys()
+            .filter(|name| config.get(name).is_none())
+            .nth(count + self.retained.len())
+            .is_some()
     }
 
     pub(super) fn answered(&self) -> u64 {

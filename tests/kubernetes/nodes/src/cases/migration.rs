@@ -110,12 +110,23 @@ pub(super) async fn in_and_out(ns: &Namespace) -> Result<()> {
     // Envoy would close the connections of a removed listener only after its drain time.
     ns.expect("MeshServices", shop.kubectl(&["get", "meshservices", "--output=name"]).await?.lines().count(), 2);
     ns.expect("closed TCP connections", ns.sh("client", "touch /tmp/closed; cat /tmp/closed").await?, "");
+    clean_up(ns, &shop, &web).await?;
+    expect_no_failures(ns, "the cleanup", &mut loads).await
+}
 
+/// Deletes the MeshServices while a connection is idle between two requests.
+async fn clean_up(ns: &Namespace, shop: &Namespace, web: &str) -> Result<()> {
+    let get = format!(r"printf 'GET / HTTP/1.1\r\nHost: {web}\r\n\r\n'");
+    let idle = format!("{{ {get}; cat /tmp/go; {get}; sleep 60; }} | nc {web} 80");
+    ns.sh("client", &format!("mkfifo /tmp/go; ({idle}) > /tmp/idle 2>&1 &")).await?;
+    let statuses = async || ns.sh("client", "echo $(grep -o 'HTTP/1.1 ...' /tmp/idle | cut -c10-)").await;
+    until("the first response", &statuses, |seen| seen == "200").await?;
     shop.kubectl(&["delete", "meshtls/migration", "meshservice/web", "meshservice/db"]).await?;
     let proto = format!("http://{web}/header?x-forwarded-proto");
     until("the passthrough", async || ns.curl("client", &proto).await, |seen| seen == "200").await?;
-    // As documented, the reused connections of the caller in the mesh can get one 503 each.
-    expect_no_failures(ns, "the cleanup", &mut loads[1..4]).await
+    ns.sh("client", ": > /tmp/go").await?;
+    ns.expect("an idle connection", until("the second response", &statuses, |seen| seen != "200").await?, "200 200");
+    Ok(())
 }
 
 /// One Pod opts in. Then the operator forbids plaintext to the other, and the owner tries to allow it again.

@@ -234,3 +234,27 @@ fn a_renamed_listener_comes_before_other_new_ones() {
     session.offer(2, with_entries(vec![listener("a", "1", "2"), listener("z", "1", "1")]));
     assert_eq!(said(&mut session), [(Listener, list(&["+z=1 port=1", "+a=1 port=2", "-y"]))]);
 }
+
+#[test]
+fn clusters_in_the_mesh_outlast_their_listeners_without_delaying_the_answer() {
+    let (name, external) = ("kri_msvc_a", "kri_extsvc_b");
+    let service = [(Cluster, name, "1"), (Endpoint, name, "1"), (Listener, "l", "1")];
+    let mut session = settled(&config(&[&service[..], &[(Cluster, external, "1")]].concat()), &[name]);
+    let sent = |session: &mut Session| accept_all(session).into_iter().map(|(ty, _)| ty).collect::<Vec<_>>();
+    session.retain_clusters();
+    session.offer(2, config(&[]));
+    assert_eq!(accept_all(&mut session)[..2], [(Listener, list(&["-l"])), (Cluster, list(&["-kri_extsvc_b"]))]);
+    assert_eq!(session.answered(), Some(2));
+    session.tick_retained_clusters();
+
+    session.offer(3, config(&service));
+    assert_eq!(sent(&mut session), [Endpoint, Listener], "a service that returns uses its cluster again");
+    session.offer(4, config(&[]));
+    assert_eq!(sent(&mut session), [Listener, Endpoint]);
+    for wanted in [vec![], vec![], vec![Cluster]] {
+        assert!(session.has_retained_clusters());
+        session.tick_retained_clusters();
+        assert_eq!(sent(&mut session), wanted);
+    }
+    assert!(!session.has_retained_clusters());
+}
