@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::kinds::dataplane::{Dataplane, Inbound};
 use model::{Change, Key, UnappliedReason, registry};
 use serde::{Deserialize, Serialize};
 use xds::{MeshView, Touched};
@@ -20,6 +21,9 @@ pub(crate) struct Impact {
     pub(crate) online: usize,
     /// Affected proxies that are not.
     pub(crate) offline: BTreeSet<ProxyName>,
+    /// Those of them whose Pods are ready. They are known to run, with endpoints that are no longer updated.
+    #[serde(rename = "disconnectedPods", skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) disconnected_pods: BTreeSet<ProxyName>,
     #[serde(flatten)]
     pub(crate) outages: Outages,
     /// Errors that keep the write from taking effect, or that it caused.
@@ -45,6 +49,12 @@ impl ProxyName {
     fn new(mesh: &str, name: &str) -> Self {
         Self { zone: String::new(), mesh: mesh.to_owned(), name: name.to_owned() }
     }
+}
+
+fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
+    let dataplane = state.get(&Key::new(registry::DATAPLANE, &proxy.mesh, &proxy.name));
+    let of_pod = dataplane.filter(|dataplane| dataplane.label(model::labels::SERVICE_ACCOUNT).is_some());
+    of_pod.and_then(|it| it.spec::<Dataplane>()).is_some_and(|spec| spec.inbounds().iter().any(Inbound::is_ready))
 }
 
 impl Impact {
@@ -74,7 +84,8 @@ impl Impact {
         let online = connected.iter().filter(|it| affected.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
         let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
         let outages = Outages::of(&state, &connected.iter().map(|it| &*it.id.mesh).collect(), keys);
-        Self { online, offline: affected, outages, unapplied, warnings, unfiltered: keys.is_empty() }
+        let disconnected_pods = affected.iter().filter(|proxy| is_ready_pod(&state, proxy)).cloned().collect();
+        Self { online, offline: affected, disconnected_pods, outages, unapplied, warnings, unfiltered: keys.is_empty() }
     }
 
     /// Whether the write is in effect, apart from proxies that have not acknowledged it.
@@ -87,6 +98,7 @@ impl Impact {
     pub(crate) fn add_replica(&mut self, other: Self) {
         self.online = self.online.saturating_add(other.online);
         self.offline.retain(|proxy| other.offline.contains(proxy));
+        self.disconnected_pods.retain(|proxy| other.offline.contains(proxy));
         self.outages.add_replica(&other.outages);
         self.unapplied.extend(other.unapplied);
         self.warnings.extend(other.warnings);
@@ -96,7 +108,9 @@ impl Impact {
     pub(crate) fn add_zone(&mut self, zone: &str, other: Self) {
         let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
         self.online = self.online.saturating_add(other.online);
-        self.offline.extend(other.offline.into_iter().map(|proxy| ProxyName { zone: zone.to_owned(), ..proxy }));
+        let of_zone = |proxy| ProxyName { zone: zone.to_owned(), ..proxy };
+        self.offline.extend(other.offline.into_iter().map(of_zone));
+        self.disconnected_pods.extend(other.disconnected_pods.into_iter().map(of_zone));
         self.outages.add_zone(zone, other.outages);
         self.unapplied.extend(other.unapplied.into_iter().map(in_zone));
         self.warnings.extend(other.warnings.into_iter().map(in_zone));

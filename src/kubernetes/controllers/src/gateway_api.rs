@@ -40,6 +40,7 @@ pub(crate) async fn run(
             changed = served.changed(api) => changed,
             () = follow(api, store, settings, &served), if !served.routes.is_empty() => return,
         };
+        settings.errors.clear_routes();
         tracing::info!(?served, "found the kinds of the Gateway API");
     }
 }
@@ -109,10 +110,10 @@ async fn keep(
     awaits_retry: bool,
 ) -> Result<(), WriteError> {
     // A large route takes long, and this thread also renews the lease and answers webhooks.
-    let (inputs, owner, state, settings) =
+    let (inputs, label, state, conversion) =
         (cluster.inputs_of(owner), owner.0.clone(), store.snapshot(), settings.dataplane.clone());
     let RoutePlan { changes, mut status } =
-        tokio::task::spawn_blocking(move || plan(&owner, inputs, &state, &settings)).await?;
+        tokio::task::spawn_blocking(move || plan(&label, inputs, &state, &conversion)).await?;
     let mut written = Ok(());
     for change in &changes {
         let result = write(api, change).await;
@@ -123,6 +124,11 @@ async fn keep(
         }
         written = written.and(result.map(drop));
     }
+    let error = status.as_ref().and_then(|(route, report)| {
+        let ObjectMeta { namespace, name, .. } = &route.metadata;
+        Some(format!("{}; see kubectl -n {namespace} describe {} {name}", report.error()?, route.kind.plural()))
+    });
+    settings.errors.set_route(&owner.0, error.as_deref());
     let now = Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     if let Some((route, report)) = status.filter(|_| written.is_ok() || !awaits_retry)
         && let Some(parents) = report.parents(&route, &now)

@@ -149,6 +149,7 @@ pub(crate) fn bootstrap(mut golden: Value) -> Value {
 fn connect_timeout(value: &mut Value) {
     if let Some(args) = value.pointer_mut("/channelArgs/args") {
         args["grpc.min_reconnect_backoff_ms"] = json!({"intValue": "5000"});
+        args["grpc.max_reconnect_backoff_ms"] = json!({"intValue": "5000"});
     }
     each_child(value, connect_timeout);
 }

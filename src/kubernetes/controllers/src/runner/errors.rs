@@ -1,9 +1,9 @@
-//! The Pods and Services whose resources cannot be generated.
+//! The Pods, Services and routes whose resources cannot be generated.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use model::registry::{DATAPLANE, MESH_SERVICE, WORKLOAD};
+use model::registry::{DATAPLANE, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD};
 use model::{Key, Unapplied, UnappliedReason};
 
 use crate::work::Work;
@@ -26,7 +26,19 @@ impl GenerationErrors {
             Work::Workload { namespace, name } => (WORKLOAD, namespace, name),
             Work::Search { .. } | Work::Node { .. } => return,
         };
-        let key = Key::new(kind, "", &format!("{name}.{namespace}"));
+        self.set_key(Key::new(kind, "", &format!("{name}.{namespace}")), error);
+    }
+
+    /// The same for the route with this owner label.
+    pub(crate) fn set_route(&self, owner: &str, error: Option<&str>) {
+        self.set_key(Key::new(MESH_HTTP_ROUTE, "", owner), error);
+    }
+
+    pub(crate) fn clear_routes(&self) {
+        self.lock().retain(|key, _| key.kind != MESH_HTTP_ROUTE);
+    }
+
+    fn set_key(&self, key: Key, error: Option<&str>) {
         match error {
             Some(error) => self.lock().insert(key, model::shortened(error.to_owned())),
             None => self.lock().remove(&key),

@@ -4,7 +4,7 @@ use http::Method;
 use serde_json::{Value, json};
 use test_cluster::{TestCluster, eventually};
 
-use crate::running::{cluster, create_mesh, define, request, start, until};
+use crate::running::{cluster, create_mesh, define, request, settings, start, start_with, until};
 
 async fn with_gateway_api() -> Option<TestCluster> {
     let cluster = cluster().await?;
@@ -18,7 +18,9 @@ async fn with_gateway_api() -> Option<TestCluster> {
 #[tokio::test]
 async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
     let Some(cluster) = with_gateway_api().await else { return };
-    let _running = start(&cluster).await;
+    let settings = settings();
+    let errors = settings.errors.clone();
+    let _running = start_with(&cluster, settings).await;
     let routes = "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes";
     let route = json!({"apiVersion": "gateway.networking.k8s.io/v1beta1", "kind": "HTTPRoute", "metadata": {"name": "r"},
         "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
@@ -27,11 +29,13 @@ async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
     let path = format!("{routes}/r");
     let reason = |condition: u8| format!("/status/parents/0/conditions/{condition}/reason");
     until(&cluster, &path, &reason(0), json!("NoMatchingParent")).await;
+    assert!(errors.unapplied()[0].message.contains("describe httproutes r"));
 
     let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
     request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
     until(&cluster, &path, &reason(0), json!("Accepted")).await;
     until(&cluster, &path, &reason(1), json!("ResolvedRefs")).await;
+    eventually("the error is cleared", async || errors.unapplied().is_empty()).await.unwrap();
     let made = "/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/r-shop-web.shop";
     until(&cluster, made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
     request(&cluster, Method::DELETE, &path, Value::Null).await;

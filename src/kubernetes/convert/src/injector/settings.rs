@@ -118,7 +118,7 @@ impl Default for SidecarSettings {
             ip_family_mode: "dualstack".to_owned(),
             wait_for_dataplane_ready: false,
             liveness_probe: ProbeSettings { initial_delay_seconds: 60, ..soon.clone() },
-            startup_probe: soon.clone(),
+            startup_probe: ProbeSettings { failure_threshold: 360, ..soon.clone() },
             readiness_probe: soon,
             resources: ContainerResources::new(["50m", "64Mi"], ["0", "512Mi"]),
         }

@@ -15,13 +15,12 @@ use crate::report::{ConversionNotice, Result, violation};
 const INJECTION: &str = "kuma.io/sidecar-injection";
 const GATEWAY: &str = "kuma.io/gateway";
 
-/// Ends of the keys of annotations that must be edited.
+/// Annotations that must be edited.
 const ANNOTATIONS: &[(&str, &str)] = &[
     (MESH, "has no effect as an annotation: make it a label"),
     (INJECTION, "has no effect as an annotation: make it a label"),
     (GATEWAY, "has no effect: list the ports of the gateway in traffic.kuma.io/exclude-inbound-ports"),
     ("kuma.io/transparent-proxying-reachable-services", "has no effect: use kuma.io/reachable-backends"),
-    (".service.kuma.io/protocol", "has no effect on clients: set appProtocol on the port"),
 ];
 
 /// The Pods and Services of the input. Labels of namespaces are often set by hand, so each Pod counts in every mesh.
@@ -76,14 +75,14 @@ impl ClusterObjects {
         let owner: ObjectMetadata = decode("metadata", &object["metadata"])?;
         let metadata: ObjectMetadata = decode("template.metadata", &template["metadata"])?;
         for key in metadata.annotations.keys().filter(|key| !metadata.labels.contains_key(*key)) {
-            let advice = ANNOTATIONS.iter().find(|(end, _)| key.ends_with(end));
+            let advice = ANNOTATIONS.iter().find(|(known, _)| known == key);
             self.warnings.extend(advice.map(|(_, advice)| ConversionNotice::new(shown, violation(key, advice))));
         }
         let namespace = owner.namespace.as_deref().unwrap_or("default");
         let has_no_sidecar =
             metadata.labels.get(INJECTION).is_some_and(|value| value == "disabled" || value == "false");
         if kind == "Service" {
-            self.add_service(&owner.name, namespace, decode("spec", &object["spec"])?);
+            self.add_service(&owner, namespace, decode("spec", &object["spec"])?);
         } else if kind != "Namespace" && !has_no_sidecar {
             let selector: Labels = decode("spec.selector.matchLabels", &object["spec"]["selector"]["matchLabels"])?;
             let selector = if selector.is_empty() { metadata.labels.clone() } else { selector };
@@ -96,20 +95,27 @@ impl ClusterObjects {
         Ok(())
     }
 
-    fn add_service(&mut self, name: &str, namespace: &str, ServiceSpec { mut selector, ports }: ServiceSpec) {
+    fn add_service(
+        &mut self,
+        service: &ObjectMetadata,
+        namespace: &str,
+        ServiceSpec { mut selector, ports }: ServiceSpec,
+    ) {
         if selector.is_empty() {
             return;
         }
         selector.extend(one_label(NAMESPACE, namespace));
         for port in ports.into_iter().filter(|port| port.protocol.as_ref().is_none_or(|protocol| protocol == "TCP")) {
-            let protocol = port.app_protocol.as_deref().filter(|name| ["http", "http2", "grpc"].contains(name));
+            let annotation = service.annotations.get(&format!("{}.service.kuma.io/protocol", port.port));
+            let mut declared = port.app_protocol.iter().chain(annotation).map(String::as_str);
+            let protocol = declared.find(|name| ["http", "http2", "grpc", "tcp"].contains(name));
             let ports = vec![json!({
                 "name": port.name.unwrap_or(port.port.to_string()),
                 "port": port.port,
                 "targetPort": port.target_port.unwrap_or(port.port.into()),
                 "appProtocol": protocol.unwrap_or("tcp"),
             })];
-            let tag = format!("{name}_{namespace}_svc_{}", port.port);
+            let tag = format!("{}_{namespace}_svc_{}", service.name, port.port);
             self.services.insert(tag, KnownService { selector: selector.clone(), ports });
         }
     }

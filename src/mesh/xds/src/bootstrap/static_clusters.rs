@@ -19,6 +19,8 @@ const TOKEN_PLUGIN: &str = "envoy.grpc_credentials.file_based_metadata";
 /// Time for TCP and TLS, which gRPC calls its minimum backoff. With its default, a proxy that connects to the Pod of a control
 /// plane that has just ended gets no change for 20 seconds.
 const GRPC_CONNECT_TIMEOUT_MS: u64 = 5000;
+/// The longest pause between two attempts to connect; gRPC's default is two minutes. Envoy adds up to 30 s for the stream.
+const GRPC_BACKOFF_MAX_MS: u64 = 5000;
 
 /// Whether Envoy reads the token from its file. Then its Google gRPC client is used.
 fn reads_token_file(request: &BootstrapRequest, params: &BootstrapParams) -> bool {
@@ -42,6 +44,7 @@ pub(super) fn grpc_service(request: &BootstrapRequest, params: &BootstrapParams)
                 "grpc.keepalive_time_ms": number(10_000),
                 "grpc.keepalive_timeout_ms": number(30_000),
                 "grpc.min_reconnect_backoff_ms": number(params.xds_connect_timeout_ms.max(GRPC_CONNECT_TIMEOUT_MS)),
+                "grpc.max_reconnect_backoff_ms": number(GRPC_BACKOFF_MAX_MS),
                 "grpc.http2.max_pings_without_data": number(0),
                 "grpc.max_receive_message_length": number(u64::from(params.xds_grpc_max_receive_message_bytes)),
             }},

@@ -151,7 +151,8 @@ impl Tunnel {
         if pods.is_empty() && !self.authorization.initialized() {
             let context = &self.address.context;
             return Err(Failure::Final(anyhow!(
-                "the namespace {namespace} of the context {context} has no control plane Pod. Choose another with \
+                "the namespace {namespace} of the context {context} has no control plane Pod. See \
+                 `kubectl -n {namespace} get deployments`, or choose another with \
                  `kumactl connect --context CONTEXT --namespace NAMESPACE`"
             )));
         }

@@ -77,7 +77,8 @@ const CHECKS: &[fn(&Facts) -> Option<Finding>] = &[
     unchecked_zones,
     proxies,
     meshes,
-    services,
+    empty_services,
+    failing_services,
     unapplied,
 ];
 
@@ -241,22 +242,30 @@ fn unknown(report: &Value, unsupported: bool) -> Option<String> {
 
 fn meshes(facts: &Facts) -> Option<Finding> {
     let remedy = "start the proxies, or delete the MeshServices that are no longer used";
-    match list(facts.propagation.as_ref()?.as_ref().ok()?, "offlineMeshes") {
+    let report = facts.propagation.as_ref()?.as_ref().ok()?;
+    match list(report, "offlineMeshes") {
         [] => None,
+        _ if !list(report, "disconnectedPods").is_empty() => None,
         meshes => Some(Finding::Error { what: offline_meshes(meshes), remedy }),
     }
 }
 
-fn services(facts: &Facts) -> Option<Finding> {
-    let services = list(facts.propagation.as_ref()?.as_ref().ok()?, "unavailableServices");
-    let (failing, empty): (Vec<_>, Vec<_>) = services.iter().cloned().partition(|it| it["hasInstances"] == true);
-    let what = format!("these services have no ready instance:\n{}", lines(&[&failing[..], &empty].concat()));
-    if !failing.is_empty() {
-        let remedy = "their applications do not answer, or their proxies are offline; see 'kumactl inspect dataplanes'";
-        return Some(Finding::Error { what, remedy });
-    }
-    let remedy = "requests to them fail; unless they are scaled to zero, see 'kumactl inspect dataplanes'";
-    warning(what, remedy).filter(|_| !empty.is_empty())
+fn failing_services(facts: &Facts) -> Option<Finding> {
+    let remedy = "their applications do not answer, their proxies are offline, or a targetPort is wrong; \
+                  see 'kumactl inspect dataplanes'";
+    Some(Finding::Error { what: unavailable_services(facts, true)?, remedy })
+}
+
+fn empty_services(facts: &Facts) -> Option<Finding> {
+    let remedy =
+        "they select no instance, so requests to them fail; unless they are scaled to zero, check their selectors";
+    warning(unavailable_services(facts, false)?, remedy)
+}
+
+fn unavailable_services(facts: &Facts, has_instances: bool) -> Option<String> {
+    let mut services = list(facts.propagation.as_ref()?.as_ref().ok()?, "unavailableServices").to_vec();
+    services.retain(|it| it["hasInstances"].as_bool().unwrap_or(false) == has_instances);
+    (!services.is_empty()).then(|| format!("these services have no ready instance:\n{}", lines(&services)))
 }
 
 fn proxies(facts: &Facts) -> Option<Finding> {
@@ -270,6 +279,11 @@ fn proxies(facts: &Facts) -> Option<Finding> {
             return Some(Finding::Error { what: format!("could not list proxies: {why}"), remedy: "try again" });
         }
     };
+    if let pods @ [_, ..] = list(report, "disconnectedPods") {
+        let what = format!("these Pods are ready, but their sidecars are offline and miss changes:\n{}", lines(pods));
+        let remedy = "after a restart of the control plane, wait a minute; otherwise see the logs of kuma-sidecar";
+        return Some(Finding::Error { what, remedy });
+    }
     let stuck: Vec<_> =
         list(report, "pending").iter().filter(|it| it["forMs"].as_u64() > Some(STUCK_MS)).cloned().collect();
     match list(report, "offline") {
@@ -328,6 +342,15 @@ mod tests {
 
     fn warns(finding: Option<Finding>) -> bool {
         matches!(finding, Some(Finding::Warning { .. }))
+    }
+
+    #[test]
+    fn an_offline_proxy_is_an_error_if_its_pod_is_ready() {
+        let web = json!([{"mesh": "default", "name": "web.shop"}]);
+        let finding = |report| proxies(&Facts { propagation: Some(Ok(report)), ..Facts::default() });
+        assert!(warns(finding(json!({"online": 1, "offline": web}))));
+        let of_pod = finding(json!({"online": 1, "offline": web, "disconnectedPods": web}));
+        assert!(matches!(of_pod, Some(Finding::Error { .. })));
     }
 
     #[test]

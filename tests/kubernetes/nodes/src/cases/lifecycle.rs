@@ -24,6 +24,7 @@ pub(crate) async fn all(cluster: &Cluster) -> Result<()> {
     changes::first_pod(&shop).await.context("first Pod of a service")?;
     changes::death_of_a_pod(&shop).await.context("death of a Pod")?;
     changes::control_plane_restart(&shop).await.context("restart of the control plane")?;
+    changes::disconnected_sidecar(&shop).await.context("disconnected sidecar")?;
     job::job(&shop).await.context("Job")?;
     helm::upgrade(&shop).await.context("upgrade with Helm")
 }

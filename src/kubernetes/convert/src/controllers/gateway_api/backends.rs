@@ -9,7 +9,7 @@ use super::route_objects::{
 };
 use crate::objects::{ObjectMeta, ServiceView};
 
-/// No MeshService has this name, because of its dot. Requests for it fail, and `kumactl check` shows it.
+/// No MeshService has this name, because of its dot. Requests for it fail.
 const NO_BACKEND: &str = "see-the-status-of-the-route.invalid";
 
 /// The objects that a route refers to: at least those with the names of [`super::HttpRouteView::references`].

@@ -31,6 +31,14 @@ pub(super) struct ParentStatus {
 pub struct RouteReport(pub(super) Vec<ParentStatus>);
 
 impl RouteReport {
+    /// The first reason why the route, or a part of it, is not in effect.
+    pub fn error(&self) -> Option<&str> {
+        self.0.iter().find_map(|status| {
+            let fault = status.refusal.as_ref().or(status.unresolved.as_ref());
+            fault.map(|fault| fault.message.as_str()).or(status.dropped.as_deref())
+        })
+    }
+
     /// Records that the MeshHTTPRoute with this name could not be written or deleted.
     pub fn not_stored(&mut self, name: &str, why: &str) {
         let is_named = |status: &ParentStatus| status.object.as_deref() == Some(name);

@@ -106,6 +106,10 @@ fn unresolved(view: &MeshView, route: &Policy, called: Option<&Kri>, backend: &B
     match view.settings().referrer(&route.kri.namespace, called).resolve(backend, view.policies().destinations()) {
         Ok(found) if view.port(&found.kri).is_some() => None,
         Ok(found) => Some(format!("{} has no port {:?}", found.destination.resource.key, found.kri.section)),
+        // Its backend is a placeholder, whose labels would confuse.
+        Err(Unresolved::NoMatch) if model::labels::gateway_route(&route.resource.meta.labels).is_some() => {
+            Some("the status of its HTTPRoute or GRPCRoute says why".to_owned())
+        }
         Err(Unresolved::NoMatch) => {
             let labels = backend.target.labels.clone().unwrap_or_default();
             Some(format!("no {} has the labels {labels:?}{}", backend.target.kind, label_hint(&labels)))

@@ -6,6 +6,8 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::shop::Shop;
+use crate::cases::kubeconfig::ClusterUser;
+use crate::harness::{run, until};
 
 /// How many answers the client must get after a change.
 const MORE: u64 = 100;
@@ -68,6 +70,19 @@ pub(super) async fn control_plane_restart(shop: &Shop<'_>) -> Result<()> {
     shop.cluster.say(format!("a change reaches the proxies {} ms after it was written", began.elapsed().as_millis()));
     shop.apply(include_str!("../../../manifests/permission.yaml")).await?;
     shop.until_permitted().await.map(drop)
+}
+
+/// The sidecar of a ready Pod cannot reach the control plane, so its endpoints become outdated.
+pub(super) async fn disconnected_sidecar(shop: &Shop<'_>) -> Result<()> {
+    let admin = ClusterUser::admin().await?;
+    admin.kumactl("connect").await?;
+    let rule = format!("PREROUTING -t raw -s {} -p tcp --dport 5678 -j DROP", shop.client);
+    run(&format!("iptables -A {rule}")).await?;
+    until("check fails", async || admin.fails("check", "their sidecars are offline").await, |()| true).await?;
+    run(&format!("iptables -D {rule}")).await?;
+    until("check passes", async || admin.kumactl("check").await, |_| true).await?;
+    shop.cluster.say("kumactl check fails while a sidecar is cut off from the control plane");
+    Ok(())
 }
 
 /// Waits until no more than `count` Pods with a label are left: the others have ended.

@@ -9,7 +9,8 @@ use crate::workload::Tally;
 /// The namespace.
 pub(super) struct Shop<'a> {
     pub(super) cluster: &'a Cluster,
-    client: String,
+    /// The IP address of the client.
+    pub(super) client: String,
 }
 
 impl<'a> Shop<'a> {
@@ -25,7 +26,7 @@ impl<'a> Shop<'a> {
         cluster.say("two Deployments with sidecars are available");
         let pods = cluster.get("/api/v1/namespaces/shop/pods?labelSelector=app%3Dclient").await?;
         let address = pods["items"][0]["status"]["podIP"].as_str().context("the client has no address")?;
-        Ok(Self { cluster, client: format!("http://{address}:9000/") })
+        Ok(Self { cluster, client: address.to_owned() })
     }
 
     pub(super) async fn apply(&self, manifests: &str) -> Result<()> {
@@ -34,7 +35,7 @@ impl<'a> Shop<'a> {
 
     /// How the requests of the client went until now.
     pub(super) async fn tally(&self) -> Result<Tally> {
-        Ok(reqwest::get(&self.client).await?.error_for_status()?.json().await?)
+        Ok(reqwest::get(format!("http://{}:9000/", self.client)).await?.error_for_status()?.json().await?)
     }
 
     /// Waits until the tally is as wanted, and gives it.
