@@ -185,7 +185,8 @@ fn errors_and_denials_eject_nothing_and_an_only_instance_is_called_while_ejected
     let abort = json!({"rules": [{"default": {"http": [{"abort": {"httpStatus": 503, "percentage": 100}}]}}]});
     global.apply(&[resource("MeshFaultInjection", "abort", abort)]);
     fails_with("503");
-    global.sh("kumactl delete meshfaultinjection abort; kumactl delete meshtrafficpermission allow");
+    // In the other order calls are briefly allowed, and a connection from that moment gets one more answer while it drains.
+    global.sh("kumactl delete meshtrafficpermission allow; kumactl delete meshfaultinjection abort");
     fails_with("403");
     global.apply(&[allow_all()]);
     until("calls are allowed", || caller.call(20001).is_ok());
