@@ -45,32 +45,23 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// The annotations of a Pod that have no effect. Users do not see admission warnings for Pods that a controller creates.
-    pub(crate) fn ignored_annotations(pod: &ObjectMeta) -> Option<Self> {
-        let warnings = kubernetes_convert::ignored_annotations::warnings(pod);
-        (!warnings.is_empty()).then(|| Self {
-            kind: "Pod",
-            object: pod.clone(),
-            is_warning: true,
-            reason: "IgnoredKumaAnnotation",
-            action: "Ignore",
-            note: warnings.join("; "),
-            reporter: "k8s.kuma.io/dataplane-generator",
-        })
-    }
-
-    /// The probes and hooks of a Pod that the injector has warned about.
-    pub(crate) fn unsupported_probes(pod: &ObjectMeta) -> Option<Self> {
-        let note = pod.annotations.get(kubernetes_convert::annotations::PROBE_WARNINGS)?;
-        Some(Self {
-            kind: "Pod",
-            object: pod.clone(),
-            is_warning: true,
-            reason: "ProbeNotProxied",
-            action: "Inject",
-            note: note.clone(),
-            reporter: "k8s.kuma.io/dataplane-generator",
-        })
+    /// The annotations of a Pod that have no effect, and the probes and hooks that the injector has warned about. Users do not
+    /// see admission warnings for Pods that a controller creates.
+    pub(crate) fn of_new_pod(pod: &ObjectMeta) -> Vec<Self> {
+        let ignored = kubernetes_convert::ignored_annotations::warnings(pod);
+        let notes = [
+            ("IgnoredKumaAnnotation", "Ignore", (!ignored.is_empty()).then(|| ignored.join("; "))),
+            (
+                "ProbeNotProxied",
+                "Inject",
+                pod.annotations.get(kubernetes_convert::annotations::PROBE_WARNINGS).cloned(),
+            ),
+        ];
+        let reporter = "k8s.kuma.io/dataplane-generator";
+        let reports = notes.into_iter().filter_map(|(reason, action, note)| {
+            Some(Self { note: note?, kind: "Pod", object: pod.clone(), is_warning: true, reason, action, reporter })
+        });
+        reports.collect()
     }
 
     /// The path where it is created, and its object. `instance` names this process.

@@ -84,7 +84,7 @@ impl TaskContext {
         if let (Some(("Pod", pod)), Outcome::Done) = (&plan.source, &outcome)
             && plan.changes.iter().any(|change| matches!(change, Change::Create(_)))
         {
-            for warning in Report::ignored_annotations(pod).into_iter().chain(Report::unsupported_probes(pod)) {
+            for warning in Report::of_new_pod(pod) {
                 self.report(&warning).await;
             }
         }

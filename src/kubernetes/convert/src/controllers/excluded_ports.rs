@@ -1,6 +1,6 @@
 //! The ports of a Pod whose traffic bypasses its sidecar.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use transparent_proxy::{DirectionConfig, PortList, TproxySettings};
 
@@ -17,12 +17,23 @@ pub(super) fn excluded_ports(pod: &PodView) -> BTreeSet<u16> {
     redirection(pod).map(|inbound| inbound.exclude_ports).or_else(annotated).into_iter().flat_map(|it| it.0).collect()
 }
 
+/// [`excluded_ports`] for many Pods. It parses YAML, which the replicas of a workload share.
+#[derive(Default)]
+pub(super) struct ExcludedPortsCache<'a>(BTreeMap<[Option<&'a String>; 2], BTreeSet<u16>>);
+
+impl<'a> ExcludedPortsCache<'a> {
+    pub(super) fn of(&mut self, pod: &'a PodView) -> &BTreeSet<u16> {
+        let key = [TRANSPARENT_PROXY_CONFIG, EXCLUDE_INBOUND_PORTS].map(|name| pod.metadata.annotations.get(name));
+        self.0.entry(key).or_insert_with(|| excluded_ports(pod))
+    }
+}
+
 /// `excludedInboundPorts` of a Dataplane, from the settings that the Pod was injected with. The ports that every sidecar has for
 /// the kubelet are left out.
 pub(super) fn for_dataplane(pod: &PodView) -> Vec<u16> {
     let annotations = Annotations(&pod.metadata.annotations);
     let Some(inbound) = redirection(pod) else { return Vec::new() };
-    let sidecar = pod.spec.containers.iter().chain(&pod.spec.init_containers).find(|it| it.name == SIDECAR);
+    let sidecar = pod.container(SIDECAR);
     let readiness = sidecar.and_then(|it| Some(&it.readiness_probe.as_ref()?.http_get.as_ref()?.port));
     let probes: Option<u16> = annotations.text(PROBE_PROXY_PORT).and_then(|port| port.parse().ok());
     let mut ports = inbound.exclude_ports.0;

@@ -36,7 +36,7 @@ pub(super) fn skip(
     if settings.exceptions.labels.iter().any(is_exception) {
         return Ok(Some(SkipReason::Exception));
     }
-    if pod.spec.containers.iter().chain(&pod.spec.init_containers).any(|container| container.name == SIDECAR) {
+    if pod.container(SIDECAR).is_some() {
         return Ok(Some(SkipReason::HasSidecar));
     }
     let mut wish = Annotations(labels).enabled(SIDECAR_INJECTION)?;

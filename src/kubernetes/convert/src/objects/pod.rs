@@ -240,6 +240,11 @@ pub struct PodAddress {
 }
 
 impl PodView {
+    /// The container or init container with this name.
+    pub fn container(&self, name: &str) -> Option<&ContainerView> {
+        self.spec.containers.iter().chain(&self.spec.init_containers).find(|container| container.name == name)
+    }
+
     /// False if it is being deleted, or its condition `Ready` is not true. The kubelet reports that together with the address.
     pub fn is_ready(&self) -> bool {
         self.metadata.deletion_timestamp.is_none()

@@ -8,7 +8,7 @@ use model::kinds::destination_ports::PORTS_MAX;
 use model::kinds::mesh_service::{EndpointState, PodEndpoint, ServiceEndpoints};
 
 use crate::annotations::{Annotations, SIDECAR_INJECTED};
-use crate::controllers::excluded_ports::excluded_ports;
+use crate::controllers::excluded_ports::ExcludedPortsCache;
 use crate::injector::SIDECAR;
 use crate::objects::{EndpointConditions, EndpointSliceView, HintTarget, PodView, ServiceView, SliceEndpoint};
 
@@ -39,6 +39,7 @@ impl<'a> Listed<'a> {
             own.flat_map(|pod| pod.status.addresses().map(move |address| (address, *pod))).collect::<Pods<'a>>()
         });
         let (namespace, mut listed) = (&service.metadata.namespace, Self::default());
+        let mut excluded = ExcludedPortsCache::default();
         for slice in slices.iter().filter(|slice| slice.is_of(&service.metadata.name)) {
             let tcp = service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX);
             let ports = tcp.filter_map(|port| Some((port.section_name(), slice.port(&port.name)?))).collect();
@@ -49,7 +50,7 @@ impl<'a> Listed<'a> {
                 match target.map_or_else(|| by_address.get(&**address), |target| pods.get(&*target.name)) {
                     Some(pod) if pod.status.has_address(address) => {
                         let own = listed.by_pod.entry(&pod.metadata.name).or_default();
-                        own.extend(entries(service, pod, endpoint, &ports));
+                        own.extend(entries(service, pod, endpoint, &ports, excluded.of(pod)));
                     }
                     None if target.is_none() => listed.foreign.push(endpoint),
                     // The watch of Pods is ahead or behind.
@@ -68,11 +69,11 @@ fn entries(
     pod: &PodView,
     endpoint: &SliceEndpoint,
     ports: &BTreeMap<String, u16>,
+    excluded: &BTreeSet<u16>,
 ) -> impl Iterator<Item = PodEndpoint> {
     // The annotation gives it a Dataplane, but can be removed from a running Pod.
     let has_sidecar = Annotations(&pod.metadata.annotations).enabled(SIDECAR_INJECTED) == Ok(Some(true))
-        || pod.spec.containers.iter().chain(&pod.spec.init_containers).any(|it| it.name == SIDECAR);
-    let excluded = excluded_ports(pod);
+        || pod.container(SIDECAR).is_some();
     let (proxied, direct): (BTreeMap<_, _>, _) =
         ports.clone().into_iter().partition(|(_, port)| has_sidecar && !excluded.contains(port));
     let of_family = pod.status.addresses().find(|address| is_ipv6(address) == is_ipv6(&service.spec.cluster_ip));
