@@ -3,23 +3,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubernetes_convert::controllers::ServiceWarning;
+use kubernetes_convert::controllers::ObjectWarning;
 use kubernetes_convert::objects::ObjectMeta;
 use model::Timestamp;
 use serde_json::{Value, json};
 
 use crate::work::Work;
 
-/// The warnings that Services have events for.
+/// The warnings that Services and Pods have events for.
 #[derive(Default)]
-pub(crate) struct SentWarnings(BTreeMap<Work, Vec<ServiceWarning>>);
+pub(crate) struct SentWarnings(BTreeMap<Work, Vec<ObjectWarning>>);
 
 impl SentWarnings {
     /// How often events are repeated while their cause lasts. Kubernetes deletes them after an hour.
     pub(crate) const INTERVAL: Duration = Duration::from_secs(30 * 60);
 
     /// Remembers the `current` warnings of a Service, and leaves only the new ones.
-    pub(crate) fn keep_new(&mut self, work: &Work, current: &mut Vec<ServiceWarning>) {
+    pub(crate) fn keep_new(&mut self, work: &Work, current: &mut Vec<ObjectWarning>) {
         let sent = if current.is_empty() { self.0.remove(work) } else { self.0.insert(work.clone(), current.clone()) };
         current.retain(|warning| sent.iter().flatten().all(|sent| sent != warning));
     }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use kubernetes_convert::controllers::{
     DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshServices, MeshZoneAddressFacts,
-    ServiceWarning, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address,
-    missing_annotations, workload,
+    ObjectWarning, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address,
+    missing_annotations, too_many_excluded_ports, workload,
 };
 use kubernetes_convert::objects::ObjectMeta;
 use model::kinds::dataplane::Dataplane;
@@ -64,8 +64,8 @@ pub(crate) struct Plan {
     pub(crate) further: MeshServices,
     /// Why nothing can be done now.
     pub(crate) fault: Option<Report>,
-    /// What sidecars do differently than the Service says.
-    pub(crate) warnings: Vec<ServiceWarning>,
+    /// What sidecars do differently than the Service or Pod says.
+    pub(crate) warnings: Vec<ObjectWarning>,
     /// Why a resource that follows from the object cannot be stored.
     pub(crate) invalid: Option<String>,
     /// The object that the work is about, for messages.
@@ -226,7 +226,8 @@ impl Planner<'_> {
             Ok(Derived::Exactly(wanted)) => {
                 let finished = stored.iter().filter(|_| is_only_sidecar_left(pod));
                 let actions = finished.map(|own| Action::EndSidecar(Arc::clone(own))).collect();
-                Plan { source, actions, ..self.exactly(wanted, &stored) }
+                let warnings = too_many_excluded_ports(pod).into_iter().collect();
+                Plan { source, actions, warnings, ..self.exactly(wanted, &stored) }
             }
             Err(fault) => Plan { fault: Some(no_dataplane(&pod.metadata, &fault)), ..Plan::default() },
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubernetes_client::KubernetesApi;
-use kubernetes_convert::controllers::ServiceWarning;
+use kubernetes_convert::controllers::ObjectWarning;
 use model::Kind;
 use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};
 use serde_json::Value;
@@ -75,8 +75,9 @@ impl TaskContext {
             }
         }
         if let Some((kind, object)) = &plan.source {
-            for ServiceWarning { reason, note } in plan.warnings {
-                let (object, reporter) = (object.clone(), reporter(MESH_SERVICE));
+            for ObjectWarning { reason, note } in plan.warnings {
+                let (object, reporter) =
+                    (object.clone(), reporter(if *kind == "Pod" { DATAPLANE } else { MESH_SERVICE }));
                 self.report(&Report { kind, object, is_warning: true, reason, action: "Convert", note, reporter })
                     .await;
             }

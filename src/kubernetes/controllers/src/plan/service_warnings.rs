@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubernetes_convert::controllers::{MeshServices, ServiceWarning, ServiceWarningFacts, service_warnings};
+use kubernetes_convert::controllers::{MeshServices, ObjectWarning, ServiceWarningFacts, service_warnings};
 use kubernetes_convert::objects::ServiceView;
 use model::Resource;
 use model::kinds::mesh_service::{MeshServiceStatus, TlsStatus};
@@ -22,10 +22,10 @@ impl Planner<'_> {
         service: &ServiceView,
         wanted: &MeshServices,
         stored: &[&Arc<Resource>],
-    ) -> Vec<ServiceWarning> {
+    ) -> Vec<ObjectWarning> {
         let of_endpoints = wanted
             .endpoints_warning
-            .map(|note| ServiceWarning { reason: "UnsupportedEndpoints", note: note.to_owned() });
+            .map(|note| ObjectWarning { reason: "UnsupportedEndpoints", note: note.to_owned() });
         if wanted.names().next().is_none() {
             return of_endpoints.into_iter().collect();
         }

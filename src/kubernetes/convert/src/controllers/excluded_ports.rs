@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use transparent_proxy::{DirectionConfig, PortList, TproxySettings};
 
+use super::ObjectWarning;
 use crate::annotations::{Annotations, EXCLUDE_INBOUND_PORTS, PROBE_PROXY_PORT, TRANSPARENT_PROXY_CONFIG};
 use crate::injector::SIDECAR;
 use crate::objects::{PodView, PortRef};
 
-/// Each port is sent to all callers. The address of a Pod with more is called like one outside the mesh.
+/// Each port is sent to all callers. The address of a Pod with more is called like one outside the mesh, and it gets an event.
 const LISTED_PORTS_MAX: usize = 1024;
 
 /// The ports on which the sidecar gets no traffic, whether the Pod or the operator has excluded them.
@@ -41,9 +42,36 @@ pub(super) fn for_dataplane(pod: &PodView) -> Vec<u16> {
     if inbound.enabled && ports.len() <= LISTED_PORTS_MAX { ports } else { vec![0] }
 }
 
+/// The warning for a Pod that excludes more ports than its callers are told.
+pub fn too_many_excluded_ports(pod: &PodView) -> Option<ObjectWarning> {
+    (for_dataplane(pod) == [0] && redirection(pod)?.enabled).then(|| ObjectWarning {
+        reason: "TooManyExcludedPorts",
+        note: format!(
+            "{EXCLUDE_INBOUND_PORTS}: with more than {LISTED_PORTS_MAX} ports, calls to the address of this Pod use no mTLS, \
+             and its strict ports refuse them. Exclude fewer ports, or call it through a Service"
+        ),
+    })
+}
+
 fn redirection(pod: &PodView) -> Option<DirectionConfig> {
     let text = pod.metadata.annotations.get(TRANSPARENT_PROXY_CONFIG)?;
     let mut merged = transparent_proxy::defaults();
     transparent_proxy::merge(&mut merged, model::yaml::read(text).ok()?);
     Some(TproxySettings::read(&merged).ok()?.redirect.inbound)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_port_too_many_is_reported() {
+        for (count, is_reported) in [(LISTED_PORTS_MAX, false), (LISTED_PORTS_MAX + 1, true)] {
+            let ports: Vec<_> = (1..=count).collect();
+            let config = format!("redirect: {{inbound: {{excludePorts: {ports:?}}}}}");
+            let mut pod = PodView::default();
+            pod.metadata.annotations.insert(TRANSPARENT_PROXY_CONFIG.to_owned(), config);
+            assert_eq!(too_many_excluded_ports(&pod).is_some(), is_reported);
+        }
+    }
 }

@@ -20,10 +20,11 @@ mod zone_proxies;
 
 pub use dataplane::{DataplaneError, DataplaneFacts, DataplaneSettings, dataplane, dataplane_object};
 pub use derived::{Derived, DerivedObject};
+pub use excluded_ports::too_many_excluded_ports;
 pub use finished_pod::is_only_sidecar_left;
 pub use mesh_service::{MeshServiceFacts, MeshServices, mesh_services};
 pub use mesh_zone_address::{MeshZoneAddressFacts, UnreachableIngress, mesh_zone_address};
 pub use node_taint::CniPods;
-pub use service_fields::warnings::{ServiceWarning, ServiceWarningFacts, service_warnings};
+pub use service_fields::warnings::{ObjectWarning, ServiceWarningFacts, service_warnings};
 pub use service_upstream::missing_annotations;
 pub use workload::{WorkloadOutcome, workload, workload_name};

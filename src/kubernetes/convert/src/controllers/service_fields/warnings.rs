@@ -11,9 +11,9 @@ use super::protocol::{ANNOTATION_SUFFIX, declared, known_protocol, protocol_of};
 use crate::annotations::{EXCLUDE_INBOUND_PORTS, IGNORE};
 use crate::objects::{PodView, ServicePortView, ServiceView};
 
-/// The content of a Warning event on a Service.
+/// The content of a Warning event on a Service or Pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServiceWarning {
+pub struct ObjectWarning {
     /// The reason of the event.
     pub reason: &'static str,
     /// Its message. It names no Pod, so that a rollout does not repeat it.
@@ -34,7 +34,7 @@ pub struct ServiceWarningFacts<'a> {
 }
 
 /// The warnings for a Service that is part of a mesh, at most one for each reason.
-pub fn service_warnings(service: &ServiceView, facts: &ServiceWarningFacts<'_>) -> Vec<ServiceWarning> {
+pub fn service_warnings(service: &ServiceView, facts: &ServiceWarningFacts<'_>) -> Vec<ObjectWarning> {
     let notes = [
         ("ExternalTrafficRefused", refused_externally(service, facts)),
         ("ClientAddressNotPreserved", client_address(service, facts)),
@@ -45,7 +45,7 @@ pub fn service_warnings(service: &ServiceView, facts: &ServiceWarningFacts<'_>) 
         ("IgnoredKumaAnnotation", ignored_annotation(service)),
         ("ConflictingProtocols", conflicting_protocols(service, facts)),
     ];
-    notes.into_iter().filter_map(|(reason, note)| Some(ServiceWarning { reason, note: note? })).collect()
+    notes.into_iter().filter_map(|(reason, note)| Some(ObjectWarning { reason, note: note? })).collect()
 }
 
 /// The ports of a Service that lead to an inbound, each with the port of that.
