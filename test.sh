@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the tools that tests need, builds everything and tests it. See docs/testing.md.
+# Installs the tools that tests need, builds everything and tests it. See docs/develop/testing.md.
 set -uo pipefail
 cd "$(dirname "$0")" || exit
 

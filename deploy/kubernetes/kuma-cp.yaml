@@ -1,5 +1,5 @@
 # Three control planes as one group. What must be there before, and what this was tried with, is in
-# docs/operations.md, "On Kubernetes".
+# docs/operate/replicas.md, "On Kubernetes".
 apiVersion: v1
 kind: Service
 metadata:
@@ -76,7 +76,7 @@ spec:
       containers:
         - name: kuma-cp
           # No image is published: build one that holds the binary.
-          image: kuma-cp:3.0.0
+          image: kuma-cp:0.1.0
           command: ["kuma-cp", "run"]
           env:
             - name: POD_IP

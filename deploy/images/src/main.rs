@@ -1,4 +1,4 @@
-//! Writes the images of the project to files. See docs/kubernetes.md.
+//! Writes the images of the project to files. See docs/install/kubernetes.md.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -241,7 +241,7 @@ impl Pki {
 /// If there is none. Only an attacker chooses the last generation, so that his secret stays.
 pub(crate) fn generation_after(generation: u64) -> Result<u64, String> {
     const TAMPERED: &str = "the join token cannot be replaced: somebody with the keys of a replica has tampered with this group. \
-                            Move to a new group, as docs/incidents.md describes for a stolen machine";
+                            Move to a new group, as docs/operate/incidents.md describes for a stolen machine";
     generation.checked_add(1).ok_or_else(|| TAMPERED.to_owned())
 }
 

@@ -1,5 +1,5 @@
 // Package conformance runs the official Gateway API conformance suite against the cluster of the current kubeconfig.
-// See docs/kubernetes/gateway-api.md.
+// See docs/tasks/kubernetes/gateway-api.md.
 package conformance
 
 import (

@@ -1,4 +1,4 @@
-//! Deliberate differences from Kuma's golden files (`docs/compatibility.md`). Each is an exact edit of the golden file, with
+//! Deliberate differences from Kuma's golden files (`docs/reference/differences.md`). Each is an exact edit of the golden file, with
 //! its reason, so that everything else is still compared.
 
 mod failover;

@@ -182,7 +182,7 @@ async fn the_log_joins_request_commit_and_push_by_the_revision() -> Result<()> {
 
 #[test]
 fn each_reason_has_a_documented_remedy() {
-    let page = include_str!("../../../../docs/incidents.md");
+    let page = include_str!("../../../../docs/reference/reasons.md");
     for reason in UnappliedReason::ALL {
         assert!(page.contains(&format!("| `{}` |", reason.name())), "{reason:?}");
     }

@@ -1,8 +1,8 @@
-//! Runs "Set up" of `docs/zones.md` as it is written.
+//! Runs "Set up" of `docs/start/zones.md` as it is written.
 
 use fleet::{Fleet, FleetMachine, seconds, until, within};
 
-const MANUAL: &str = include_str!("../../../../docs/zones.md");
+const MANUAL: &str = include_str!("../../../../docs/start/zones.md");
 
 #[track_caller]
 fn assert_check_fails(global: &FleetMachine, reason: &str) {

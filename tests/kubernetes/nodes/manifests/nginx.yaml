@@ -1,4 +1,4 @@
-# nginx as a gateway, with the annotations that docs/kubernetes.md asks for.
+# nginx as a gateway, with the annotations that docs/operate/kubernetes.md asks for.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: gateway}

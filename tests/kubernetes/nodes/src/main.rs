@@ -1,4 +1,4 @@
-//! Tests with real Pods, on a Kubernetes cluster with one node on this machine. See docs/testing.md.
+//! Tests with real Pods, on a Kubernetes cluster with one node on this machine. See docs/develop/testing.md.
 
 mod cases;
 mod cluster;

@@ -3,7 +3,7 @@
 use crate::sources::{read, root, rust_files, shown};
 
 /// Documents that name tests, and how many at least.
-const DOCUMENTS: [(&str, usize); 2] = [("docs/xds.md", 30), ("docs/security-rules.md", 30)];
+const DOCUMENTS: [(&str, usize); 2] = [("docs/develop/xds.md", 30), ("docs/develop/security-rules.md", 30)];
 
 #[test]
 fn tests_that_documents_name_exist() {

@@ -1,4 +1,4 @@
-//! The reasons why a resource is not in effect. `docs/incidents.md` lists a remedy for each.
+//! The reasons why a resource is not in effect. `docs/reference/reasons.md` lists a remedy for each.
 
 use serde::{Deserialize, Serialize};
 

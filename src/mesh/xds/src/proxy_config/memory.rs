@@ -38,7 +38,7 @@ impl ProxyConfig {
         (needed > available / 100 * WARNING_PERCENT).then(|| {
             format!(
                 "the configuration needs about {} MiB and the proxy has {} MiB, so it may run out of memory: limit the \
-                 reachable services with a MeshScope (docs/large-meshes.md), or give the proxy more memory",
+                 reachable services with a MeshScope (docs/operate/large-meshes.md), or give the proxy more memory",
                 (needed >> 20).next_multiple_of(STEP_MIB),
                 available >> 20
             )

@@ -1,5 +1,5 @@
 //! Every user can listen on a redirect port while kuma-dp is stopped, and would then get the calls of all other users, those of root too.
-//! These rules keep him from the outbound port. With SYN cookies he can still use the inbound port, see `docs/security.md`.
+//! These rules keep him from the outbound port. With SYN cookies he can still use the inbound port, see `docs/security/known-issues.md`.
 
 use super::Maker;
 

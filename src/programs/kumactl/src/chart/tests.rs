@@ -205,7 +205,7 @@ fn the_docs_list_all_images() {
             needed.extend(images(&json!(model::yaml::read_all(&text).unwrap())));
         }
     }
-    let docs = fs::read_to_string(root.join("docs/kubernetes.md")).unwrap();
+    let docs = fs::read_to_string(root.join("docs/install/kubernetes.md")).unwrap();
     let section = docs.split("\n## ").find(|section| section.starts_with("Images")).unwrap();
     let listed =
         section.lines().filter_map(|line| Some(format!("ours/{}", line.strip_prefix("| `")?.split_once('`')?.0)));

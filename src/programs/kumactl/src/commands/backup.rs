@@ -60,7 +60,7 @@ pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) ->
     for mesh in names("changedAuthorities") {
         eprintln!(
             "Warning: the certificate authorities of mesh {mesh:?}, or their MeshIdentities, were changed since the backup. Check \
-             its MeshTrusts and MeshIdentities now. If one has an authority that is stolen or not yours, see docs/incidents.md."
+             its MeshTrusts and MeshIdentities now. If one has an authority that is stolen or not yours, see docs/operate/incidents.md."
         );
     }
     Ok(())

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use anyhow::{Context, Result, bail};
+use model::version::RELEASE;
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
@@ -11,7 +12,6 @@ use crate::client::{ApiError, Client, ClusterAddress};
 use crate::commands::unapplied::{SETTLE_TIME, list, split_connections, summary};
 use crate::commands::wait::{lines, offline_meshes, unheard};
 use crate::config::ApiServer;
-use crate::version::VERSION;
 
 /// Group of users without a token.
 const UNAUTHENTICATED: &str = "mesh-system:unauthenticated";
@@ -130,11 +130,11 @@ fn warning(what: impl Into<String>, remedy: &'static str) -> Option<Finding> {
 }
 
 fn version(facts: &Facts) -> Option<Finding> {
-    let version = facts.index["version"].as_str().unwrap_or("unknown");
-    if version == VERSION {
-        return Some(Finding::Fine(format!("the control plane and kumactl have the same version, {version}")));
+    let version = crate::version::of_server(&facts.index);
+    if facts.index["release"] == RELEASE {
+        return Some(Finding::Fine(format!("the control plane and kumactl have the same version, {RELEASE}")));
     }
-    let what = format!("the control plane has version {version}, this kumactl {VERSION}");
+    let what = format!("the control plane has version {version}, this kumactl {RELEASE}");
     warning(what, "use a kumactl of the same version")
 }
 
@@ -327,7 +327,7 @@ fn connection_items(facts: &Facts, field: &str) -> Option<String> {
     (!items.is_empty()).then(|| format!("connections and credentials:\n{}", summary(&items)))
 }
 
-const DETAILS: &str = "/faults of the API has the whole list, and docs/incidents.md a remedy for each reason";
+const DETAILS: &str = "/faults of the API has the whole list, and docs/reference/reasons.md a remedy for each reason";
 
 #[cfg(test)]
 mod tests {

@@ -32,7 +32,9 @@ pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
         RaftCommand::RotateJoinToken => {
             change(client, "rotate-join-token", None).await?;
             println!("new join token: see `kumactl raft join-token`");
-            println!("whoever has used the former token still has the keys of the group, see docs/incidents.md.");
+            println!(
+                "whoever has used the former token still has the keys of the group, see docs/operate/incidents.md."
+            );
         }
         RaftCommand::RotateAuthority => {
             change(client, "rotate-authority", None).await?;

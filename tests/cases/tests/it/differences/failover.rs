@@ -1,4 +1,4 @@
-//! By default, traffic leaves endpoints that have gone silent (`docs/policies.md`).
+//! By default, traffic leaves endpoints that have gone silent (`docs/tasks/failover.md`).
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! How whole proxies are protected from callers and servers (`docs/security.md`).
+//! How whole proxies are protected from callers and servers (`docs/security/access.md`).
 
 use std::collections::BTreeMap;
 

@@ -26,7 +26,7 @@ impl ClusterUser {
         Self::new(Some(json!({"exec": exec}))).await
     }
 
-    /// An account with the Role of docs/kubernetes.md.
+    /// An account with the Role of docs/install/kubernetes.md.
     pub(super) async fn reader(ns: &Namespace) -> Result<Self> {
         let (user, name) = (Self::account(ns, "reader").await?, &ns.name);
         let create = "kubectl -n kuma-system create";

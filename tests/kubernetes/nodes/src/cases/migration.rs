@@ -1,4 +1,4 @@
-//! The steps of docs/kubernetes/migration.md, under continuous calls.
+//! The steps of docs/tasks/kubernetes/migration.md, under continuous calls.
 
 use anyhow::Result;
 use futures::future::try_join_all;

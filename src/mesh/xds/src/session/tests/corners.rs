@@ -1,4 +1,4 @@
-//! Corners of the protocol that broke others. `docs/xds.md` lists them all.
+//! Corners of the protocol that broke others. `docs/develop/xds.md` lists them all.
 
 use super::*;
 
