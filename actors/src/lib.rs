@@ -25,13 +25,17 @@ mod settings;
 mod token_status;
 mod when_woken;
 
-pub use admission::{AdmissionError, Authentication, RegistrationError, ReviewError, ReviewedAccount, TokenReviewer};
+pub use admission::{
+    AdmissionError, Authentication, RegistrationError, ReviewError, ReviewedAccount, TokenReviewer,
+    check_inline_dataplane,
+};
 pub use ads::AdsService;
 pub use arbiters::{Arbiters, RuntimeError};
 pub use control_plane::ControlPlane;
 pub use dns_resolver::{DnsResolver, SystemResolver};
 pub use health::HealthService;
 pub use ingress_replica::{GroupDialer, IngressReplica, IngressReplicaError};
+pub use mesh::addresses::name_of as host_name_of;
 pub use propagation::commit_latency::PropagationLatency;
 pub use propagation::{ConnectedProxy, PendingProxy, Propagation, RejectedResource, RejectingProxy};
 pub use proxy_id::{ProxyId, ProxyIdError};

@@ -51,6 +51,10 @@ impl ZoneAnswers for Answers {
         async { Err("not asked".to_owned()) }.boxed()
     }
 
+    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+        self.faults()
+    }
+
     fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         async { Err("not asked".to_owned()) }.boxed()
     }

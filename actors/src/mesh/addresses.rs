@@ -131,7 +131,7 @@ impl ResolvedNames {
 }
 
 /// The host name in the address of a resource; `None` when it is an IP address.
-fn name_of(resource: &Resource) -> Option<&str> {
+pub fn name_of(resource: &Resource) -> Option<&str> {
     let address = match resource.key.kind {
         kind if kind == registry::DATAPLANE => &resource.spec::<Dataplane>()?.networking.as_ref()?.address,
         kind if kind == registry::MESH_ZONE_ADDRESS => &resource.spec::<MeshZoneAddress>()?.address,

@@ -1,7 +1,7 @@
 //! The actor of a mesh, its supervisor, and the publisher of its views.
 
 mod actor;
-mod addresses;
+pub(crate) mod addresses;
 mod lookups;
 pub(crate) mod publisher;
 pub(crate) mod registration_burst;

@@ -13,6 +13,7 @@ use xds::ViewSettings;
 use xds::view::Mode;
 
 use crate::control_plane::{EnvoyAdmin, ExpirySource, JoinServer, RunningControlPlane, UnappliedSource};
+use crate::preview::settings::PreviewSettings;
 use crate::replicas::replica_admin::{Group, ReplicaPeers};
 use crate::request::queues::Queues;
 use crate::zones::zone_question::ZoneConnections;
@@ -71,7 +72,6 @@ pub struct Settings {
     /// `hostname-xxxx`, shown by `/`.
     pub instance_id: String,
     pub hostname: String,
-    pub version: String,
 }
 
 impl Default for Settings {
@@ -99,7 +99,6 @@ impl Default for Settings {
             config: Value::Object(serde_json::Map::new()),
             instance_id: String::new(),
             hostname: String::new(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
         }
     }
 }
@@ -141,6 +140,8 @@ pub struct ApiState {
     pub group: Option<Arc<dyn Group>>,
     /// The other replicas of this control plane; `None` if the store cannot be shared.
     pub peers: Option<Arc<dyn ReplicaPeers>>,
+    /// What previews need to repeat the work of other components.
+    pub preview: PreviewSettings,
     /// Further components that know of resources that are not in effect.
     pub unapplied_sources: Vec<UnappliedSource>,
     /// Components whose tokens or certificates expire.
@@ -173,6 +174,7 @@ impl ApiState {
             zones: None,
             group: None,
             peers: None,
+            preview: PreviewSettings::default(),
             unapplied_sources: Vec::new(),
             expiry_sources: Vec::new(),
             trust_waits: tokio::sync::watch::Sender::default(),

@@ -35,7 +35,7 @@ pub struct GlobalSettings {
 
 impl GlobalSettings {
     /// A zone of this project, with the settings that decide what it is sent.
-    pub(super) fn peer(&self, zone: &str) -> ZonePeer {
+    pub fn peer(&self, zone: &str) -> ZonePeer {
         let skipped_labels = Arc::clone(&self.skipped_labels);
         ZonePeer { skipped_labels, gets_all_secrets: self.sends_all_secrets, ..ZonePeer::new(zone) }
     }

@@ -7,6 +7,7 @@ mod inbox;
 mod message;
 mod outbox;
 mod position;
+mod proposed_copies;
 mod quota;
 mod receiver;
 mod refused_resource;
@@ -21,6 +22,7 @@ pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResourc
 pub use outbox::Outbox;
 pub(crate) use position::{Caller, is_same_store};
 pub use position::{Position, PositionError, refused_by_zone, store_id};
+pub use proposed_copies::ProposedCopies;
 pub use receiver::Receiver;
 pub use refused_resource::RefusedResource;
 pub use sender::Sender;

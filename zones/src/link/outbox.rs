@@ -57,14 +57,14 @@ impl FullSync {
 
 /// What the receiver must do with one resource.
 #[derive(Default)]
-struct Step {
-    gone: Option<Key>,
-    put: Option<ResourceCopy>,
+pub(super) struct Step {
+    pub(super) gone: Option<Key>,
+    pub(super) put: Option<ResourceCopy>,
 }
 
 impl Step {
     /// What leads from one copy to the next.
-    fn between(before: Option<ResourceCopy>, after: Option<ResourceCopy>) -> Self {
+    pub(super) fn between(before: Option<ResourceCopy>, after: Option<ResourceCopy>) -> Self {
         if before == after {
             return Self::default();
         }
@@ -146,7 +146,7 @@ impl Outbox {
     }
 
     fn send(&mut self, batch: &ChangeBatch) {
-        let former = self.receiver.clone();
+        let (former, started) = (self.receiver.clone(), std::time::Instant::now());
         self.receiver.follow(batch);
         let changed = batch.changes.iter().map(|change| {
             let of = |resource: &Option<Arc<Resource>>, receiver: &Receiver| receiver.copy(resource.as_ref()?);
@@ -174,6 +174,7 @@ impl Outbox {
             }
         }
         let is_quiet = self.ready.is_empty() && message.puts.is_empty() && message.deletes.is_empty();
+        self.receiver.record_generation(started, !is_quiet);
         let concern = match (is_quiet, self.ready.is_empty()) {
             (true, _) => Concern::Nothing,
             (false, true) => Concern::Something,
@@ -231,6 +232,6 @@ impl Outbox {
 }
 
 /// Keys can also stand in a resource itself.
-fn has_secret(copy: &ResourceCopy) -> bool {
+pub(super) fn has_secret(copy: &ResourceCopy) -> bool {
     is_secret(copy.key.kind) || source_fields(&copy.spec).iter().any(|field| field.source.insecure_inline.is_some())
 }

@@ -25,6 +25,9 @@ pub trait ZoneAnswers: Send + Sync + 'static {
     /// The configuration that a proxy should run, as JSON.
     fn config(&self, question: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, String>>;
 
+    /// Answers a question that the REST API has encoded as JSON.
+    fn query(&self, query: String) -> BoxFuture<'static, Result<Vec<u8>, String>>;
+
     /// What could not be applied to the proxies of the zone, and what their Envoys rejected, as JSON.
     fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>>;
 

@@ -46,7 +46,7 @@ pub(super) async fn reply(
     let found = async {
         let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| "the zone has too many open questions");
         let (key, turn) = match &question {
-            Some(Question::Admin(_) | Question::Config(_)) => ("pages", turn_for_page().await?),
+            Some(Question::Admin(_) | Question::Config(_) | Question::Query(_)) => ("pages", turn_for_page().await?),
             Some(Question::Propagation(asked)) if asked.wait_ms > 0 => ("lists", place(&OPEN_WAITS)?),
             Some(Question::Propagation(_) | Question::Faults(_)) | None => ("lists", place(&OPEN_LISTS)?),
         };
@@ -88,6 +88,7 @@ async fn find(
             answers.propagation(own, u64::try_from(left.as_millis()).unwrap_or(u64::MAX)).await
         }
         Some(Question::Config(question)) => answers.config(question).await,
+        Some(Question::Query(query)) => answers.query(query).await,
         Some(Question::Faults(_)) => answers.faults().await,
         Some(Question::Admin(_)) | None => Err("this zone does not know the question: it is older".to_owned()),
     }

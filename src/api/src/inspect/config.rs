@@ -8,6 +8,7 @@ use model::go::boolean;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::{Key, registry};
 use policy::Shadow;
+use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 use store::State;
 use xds::bootstrap::ProxyMetadata;
@@ -43,6 +44,22 @@ pub(crate) async fn config(call: Call) -> Answer {
     Ok(json::document(&config))
 }
 
+/// The schema of a [`ConfigDocument`], which is written piece by piece.
+pub(super) fn schema(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"type": "object", "required": ["xds"], "properties": {
+        "xds": {
+            "description": "The Envoy resources, by type URL and name.",
+            "type": "object",
+            "additionalProperties": {"type": "object", "additionalProperties": true},
+        },
+        "diff": {"description": "What shadow policies change, as a JSON Patch.", "type": "array", "items": {
+            "type": "object",
+            "required": ["op", "path"],
+            "properties": {"op": {"type": "string"}, "path": {"type": "string"}, "value": true},
+        }},
+    }})
+}
+
 async fn in_zone(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
     let dataplane = state.get(key).ok_or_else(|| Problem::not_found(NOT_FOUND))?;
     let ProxyInZone { zone, mesh, dataplane } = ProxyInZone::of(state, dataplane);
@@ -51,16 +68,22 @@ async fn in_zone(api: &ApiState, state: &State, key: &Key, options: ConfigOption
     answer.map_err(|why| Problem::malformed(format!("zone {zone}: {why}")))
 }
 
+/// The node metadata that the proxy of a Dataplane has last reported.
+pub(crate) fn metadata_of(state: &State, key: &Key) -> Result<Arc<ProxyMetadata>, Problem> {
+    let insight = state.get(&Key { kind: registry::DATAPLANE_INSIGHT, ..key.clone() });
+    let insight = insight.ok_or_else(|| Problem::not_found("Failed to fetch dataplane insight"))?;
+    let said = insight.spec::<DataplaneInsight>().and_then(|insight| insight.metadata.as_deref().cloned());
+    ProxyMetadata::parse(&said.map_or(Value::Null, Value::Object)).map(Arc::new).map_err(failed)
+}
+
+fn failed(error: impl std::fmt::Display) -> Problem {
+    Problem::internal("Could not generate the configuration", error)
+}
+
 /// The configuration of a proxy of this zone, as JSON. Call it on a blocking thread.
 pub(crate) fn generate(api: &ApiState, state: &State, key: &Key, options: ConfigOptions) -> Result<String, Problem> {
     let view = DataplaneView::find(api, state, key, NOT_FOUND)?;
-    let insight = state.get(&Key { kind: registry::DATAPLANE_INSIGHT, ..key.clone() });
-    let insight = insight.ok_or_else(|| Problem::not_found("Failed to fetch dataplane insight"))?;
-    let failed = |error: &dyn std::fmt::Display| Problem::internal("Could not generate the configuration", error);
-    let said = insight.spec::<DataplaneInsight>().and_then(|insight| insight.metadata.clone());
-    let metadata = ProxyMetadata::parse(&said.map_or(Value::Null, |said| Value::Object((*said).clone())))
-        .map_err(|e| failed(&e))?;
-    let metadata = Arc::new(metadata);
+    let metadata = metadata_of(state, key)?;
     let secrets = view.mesh.redactor();
     let configured =
         |shadow| inspect::config(&view.mesh, &key.name, &metadata, shadow).ok_or_else(|| Problem::not_found(NOT_FOUND));

@@ -60,15 +60,23 @@ impl DataplaneView {
     }
 }
 
-/// The view of a mesh: the one that proxies are served from if it matches this state, otherwise a new one. The first lacks a
-/// dataplane whose host name is not resolved.
-fn view(api: &ApiState, state: &State, Key { mesh, name, .. }: &Key) -> Arc<MeshView> {
-    let running = api.running.as_ref().and_then(|running| running.view(mesh));
-    match running {
-        Some((view, revision)) if revision >= state.revision() && view.dataplane(name).is_some() => view,
-        _ => {
-            let of_mesh = state.iter().filter(|resource| MeshView::holds(mesh, &resource.key));
-            Arc::new(MeshView::build(mesh, of_mesh, &api.view_settings))
-        }
-    }
+/// The view with a dataplane. The one that proxies are served from lacks a dataplane whose host name is not resolved.
+pub(crate) fn view(api: &ApiState, state: &State, Key { mesh, name, .. }: &Key) -> Arc<MeshView> {
+    let view = mesh_view(api, state, mesh);
+    if view.dataplane(name).is_some() { view } else { new_view(api, state, mesh) }
+}
+
+/// The view of a mesh: the one that proxies are served from, with the changes that it lacks of this state; otherwise a new one.
+pub(crate) fn mesh_view(api: &ApiState, state: &State, mesh: &str) -> Arc<MeshView> {
+    let served = api.running.as_ref().and_then(|running| running.view(mesh));
+    let current = served.and_then(|(view, revision)| {
+        let missed = state.since(revision.min(state.revision()))?;
+        Some(missed.fold(view, |view, batch| Arc::new(view.fold(&batch.changes).0)))
+    });
+    current.unwrap_or_else(|| new_view(api, state, mesh))
+}
+
+fn new_view(api: &ApiState, state: &State, mesh: &str) -> Arc<MeshView> {
+    let of_mesh = state.iter().filter(|resource| MeshView::holds(mesh, &resource.key));
+    Arc::new(MeshView::build(mesh, of_mesh, &api.view_settings))
 }

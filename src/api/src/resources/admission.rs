@@ -24,15 +24,18 @@ pub(crate) async fn admit(call: &Call, kind: Kind) -> Result<Submission, Problem
     call.compute(move || parse(kind, &body)).await?
 }
 
-fn parse(kind: Kind, body: &[u8]) -> Result<Submission, Problem> {
-    let malformed = |why: String| Problem::malformed(format!("invalid {kind} object: {why:?}"));
-    /// The memory for a parsed body, in bytes.
+/// Refuses JSON that needs too much memory when it is parsed.
+pub(crate) fn check_parsed_size(body: &[u8]) -> Result<(), String> {
     const PARSED_BYTES_MAX: usize = 64 << 20;
     if model::parsed_json_len(body) > PARSED_BYTES_MAX {
-        return Err(malformed(format!(
-            "expected fewer fields and items: they need more than {PARSED_BYTES_MAX} bytes"
-        )));
+        return Err(format!("expected fewer fields and items: they need more than {PARSED_BYTES_MAX} bytes"));
     }
+    Ok(())
+}
+
+fn parse(kind: Kind, body: &[u8]) -> Result<Submission, Problem> {
+    let malformed = |why: String| Problem::malformed(format!("invalid {kind} object: {why:?}"));
+    check_parsed_size(body).map_err(malformed)?;
     let body = str::from_utf8(body).map_err(|e| malformed(e.to_string()))?;
     let submission = Submission::read_json(kind, body).map_err(|error| match error {
         DecodeError::Malformed(why) => malformed(why),

@@ -23,7 +23,8 @@ pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     Ok(with_revision(meta::done(&[]), revision))
 }
 
-fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, Problem> {
+/// Checks a deletion against a state, and makes its transaction.
+pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, Problem> {
     if !call.param("mesh").is_empty() {
         call.mesh(state)?;
     }

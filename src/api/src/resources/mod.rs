@@ -10,4 +10,4 @@ pub(crate) mod read;
 pub(crate) mod rules;
 pub(crate) mod sources;
 pub(crate) mod writable;
-mod write;
+pub(crate) mod write;

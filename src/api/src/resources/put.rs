@@ -38,7 +38,8 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     Ok(with_revision(response, revision))
 }
 
-async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> Result<Checked, Problem> {
+/// Checks a body against a state, and makes its transaction.
+pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> Result<Checked, Problem> {
     let stored = state.get(key).map(|stored| &**stored);
     let site = &call.settings().site;
     let mut labels = compute_labels(key, body, site)?;
@@ -71,7 +72,7 @@ async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> 
 }
 
 /// Warns of a policy that has no effect on its mesh.
-fn policy_warnings(state: &State, key: &Key, labels: &Labels, spec: &Spec) -> Vec<String> {
+pub(crate) fn policy_warnings(state: &State, key: &Key, labels: &Labels, spec: &Spec) -> Vec<String> {
     if !key.kind.is_policy {
         return Vec::new();
     }

@@ -10,13 +10,13 @@ use crate::response::errors::Problem;
 const ATTEMPTS_MAX: usize = 4;
 
 /// A write that may be made in the state in which it was checked.
-pub(super) struct Checked {
-    pub(super) txn: Txn,
+pub(crate) struct Checked {
+    pub(crate) txn: Txn,
     /// The title of its errors.
-    pub(super) title: &'static str,
-    pub(super) warnings: Vec<String>,
+    pub(crate) title: &'static str,
+    pub(crate) warnings: Vec<String>,
     /// Whether the resource exists already.
-    pub(super) existed: bool,
+    pub(crate) existed: bool,
 }
 
 /// Has `check` make the write of a resource from the newest state, and commits it.
@@ -28,9 +28,7 @@ pub(super) async fn commit<F>(
 where
     F: Future<Output = Result<Checked, Problem>>,
 {
-    if model::kinds::secret::is_internal(key) {
-        return Err(Problem::read_only("only the control plane itself changes this GlobalSecret"));
-    }
+    check_not_internal(key)?;
     let (mut state, expected) = (call.api.store.snapshot(), call.expected_revision()?);
     // This replica may be behind, and not know yet what the client has read from another one.
     if expected.is_some_and(|revision| revision > state.revision().0) {
@@ -56,6 +54,14 @@ where
             Err(error) => return Err(Problem::from_commit(checked.title, key, &error).of_precondition(expected)),
         }
     }
+}
+
+/// Refuses to write what belongs to the control plane.
+pub(crate) fn check_not_internal(key: &Key) -> Result<(), Problem> {
+    if model::kinds::secret::is_internal(key) {
+        return Err(Problem::read_only("only the control plane itself changes this GlobalSecret"));
+    }
+    Ok(())
 }
 
 /// Whether another resource has changed, which decides about the rights of the user.

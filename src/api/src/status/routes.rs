@@ -17,9 +17,8 @@ use crate::request::call::Call;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
-use crate::response::silent::Silent;
 use crate::settings::ApiState;
-use crate::zones::ask_zone::{NoAnswer, ask};
+use crate::zones::ask_zone::ask;
 use crate::zones::zone_question::ZoneQuestion;
 
 /// How long a zone may take to answer.
@@ -27,11 +26,18 @@ const ZONE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Adds the routes for these kinds.
 pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
-    routes.get("/faults", |call| answer(call, None));
+    routes
+        .get("/faults", |call| answer(call, None))
+        .summary("List everything that is not in effect, and why")
+        .returns::<UnappliedList>();
     let others = [DATAPLANE, MESH_IDENTITY, MESH_TRUST];
     for kind in kinds.filter(|kind| kind.is_policy || kind.is_destination || others.contains(kind)) {
         let path = format!("/meshes/{{mesh}}/{}/{{name}}/_faults", kind.path);
-        routes.get(&path, move |call| answer(call, Some(kind)));
+        routes
+            .get(&path, move |call| answer(call, Some(kind)))
+            .summary("List the faults of a Dataplane, policy, service, MeshIdentity or MeshTrust")
+            .returns::<UnappliedList>()
+            .of_kind(kind);
     }
 }
 
@@ -60,7 +66,7 @@ async fn answer(call: Call, kind: Option<Kind>) -> Answer {
 }
 
 /// Whether an item names the proxy, or is about a policy that selects it.
-fn is_on_proxy(state: &State, dataplane: &Key, item: &UnappliedStatus) -> bool {
+pub(crate) fn is_on_proxy(state: &State, dataplane: &Key, item: &UnappliedStatus) -> bool {
     let selects = || {
         let key = item.origins.first()?.key().filter(|key| key.kind.is_policy)?;
         let (policy, subject) = (Policy::read(state.get(&key)?).ok()?, ProxySubject::read(state.get(dataplane)?).ok()?);
@@ -82,11 +88,7 @@ async fn of_zone(api: &ApiState, zone: &str) -> UnappliedList {
     let mut list = UnappliedList::default();
     match ask::<UnappliedList>(api, zone, ZoneQuestion::Faults, ZONE_TIMEOUT).await {
         Ok(answer) => list = answer.unwrap_or_default(),
-        Err(why) => list.unknown.push(Silent::Zone {
-            zone: zone.to_owned(),
-            why: why.to_string(),
-            unsupported: matches!(why, NoAnswer::Unsupported(_)),
-        }),
+        Err(why) => list.unknown.push(why.of_zone(zone)),
     }
     // The global control plane lists these itself.
     list.retain(|item| item.reason != UnappliedReason::RefusedByZoneSync);

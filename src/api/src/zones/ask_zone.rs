@@ -10,6 +10,7 @@ use store::State;
 use tokio::time::timeout;
 
 use crate::replicas::replica_question::ReplicaQuestion;
+use crate::response::silent::Silent;
 use crate::settings::ApiState;
 use crate::zones::response_size::{ask_here, parse};
 use crate::zones::zone_question::{ZoneQuestion, ZoneReply};
@@ -26,6 +27,13 @@ pub(crate) enum NoAnswer {
     /// It is connected, but runs Kuma, whose protocol does not have the question.
     #[error("{0}")]
     Unsupported(String),
+}
+
+impl NoAnswer {
+    /// The same as responses list it.
+    pub(crate) fn of_zone(&self, zone: &str) -> Silent {
+        Silent::Zone { zone: zone.to_owned(), why: self.to_string(), unsupported: matches!(self, Self::Unsupported(_)) }
+    }
 }
 
 /// Asks a zone for a list. `None` if the question is about a revision that has nothing for the zone.

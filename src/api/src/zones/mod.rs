@@ -5,5 +5,6 @@ pub(crate) mod ask_zone;
 pub(crate) mod propagation;
 pub(crate) mod response_size;
 pub mod zone_answers;
+pub mod zone_query;
 pub mod zone_question;
 pub(crate) mod zone_vitals;

@@ -88,13 +88,13 @@ pub async fn propagation(
 }
 
 /// Replaces names of the zone by those at the global control plane. Resources that were deleted meanwhile keep theirs.
-struct GlobalNames<'a> {
-    state: &'a State,
-    name_at_global: &'a NameAtGlobal,
+pub(crate) struct GlobalNames<'a> {
+    pub(crate) state: &'a State,
+    pub(crate) name_at_global: &'a NameAtGlobal,
 }
 
 impl GlobalNames<'_> {
-    fn replace_item(&self, mut item: UnappliedStatus) -> UnappliedStatus {
+    pub(crate) fn replace_item(&self, mut item: UnappliedStatus) -> UnappliedStatus {
         self.replace_proxy(&item.mesh, &mut item.dataplane);
         item.origins.iter_mut().for_each(|origin| self.replace_origin(origin));
         item
@@ -126,7 +126,7 @@ pub async fn is_settled(api: &ApiState, wait: Duration) -> bool {
 
 /// The number of replicas, and of proxies connected to them.
 pub fn facts(api: &ApiState) -> (usize, usize) {
-    let replicas = api.peers.as_ref().map_or(1, |peers| peers.count());
+    let replicas = api.peers.as_ref().map_or(1, |peers| peers.members().len().max(1));
     let state = api.store.snapshot();
     let insights = state.of_kind(registry::DATAPLANE_INSIGHT).filter_map(|insight| insight.spec::<DataplaneInsight>());
     (replicas, insights.filter(|insight| insight.is_online()).count())

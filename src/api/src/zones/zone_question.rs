@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use futures::future::BoxFuture;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::control_plane::{AdminRequest, NamedResource};
@@ -40,6 +41,8 @@ pub enum ZoneQuestion {
     },
     /// What could not be applied to the proxies of the zone, and what their Envoys rejected.
     Faults,
+    /// The JSON of a question for [`crate::zone_query::answer`].
+    Query(String),
     /// Which proxies of the zone run a revision of the global control plane.
     Propagation {
         revision: u64,
@@ -74,7 +77,7 @@ pub enum ZoneReply {
 }
 
 /// How a connected zone does. Revisions are those of the global control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ZoneVitals {
     /// Version of its control plane.
@@ -101,7 +104,7 @@ pub struct ZoneVitals {
 }
 
 /// A resource that was not taken. The receiver keeps its former copy, if it has one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneRefusal {
     /// The resource.
     #[serde(flatten)]

@@ -48,6 +48,7 @@ fn reply(question: &ZoneQuestion) -> ZoneReply {
         ZoneQuestion::Propagation { revision: 3, .. } => format!(r#"{{"x":[{}0]}}"#, "[[[[]]]],".repeat(200_000)),
         ZoneQuestion::Admin { mesh, dataplane, request } => format!("{mesh}/{dataplane}{}", request.path()),
         ZoneQuestion::Config { mesh, dataplane, shadow, diff } => json!([mesh, dataplane, shadow, diff]).to_string(),
+        ZoneQuestion::Query(_) => return ZoneReply::Unsupported("it runs Kuma".to_owned()),
         ZoneQuestion::Faults => {
             let fault = json!({"mesh": "default", "dataplane": "web-1", "origins": [], "message": "no"});
             json!({"total": 1, "items": [fault]}).to_string()
@@ -200,4 +201,11 @@ async fn a_zone_confirms_no_guess_of_a_secret_that_it_is_not_sent() {
         let dump = server.local("GET /meshes/default/dataplanes/guesses-1/xds", None).await;
         assert_eq!((dump.status, dump.text.contains("MTIzNA==")), (200, true), "{}", dump.text);
     }
+}
+
+#[tokio::test]
+async fn a_preview_is_partial_without_a_zone_of_kuma_or_one_that_is_offline() {
+    let report = global().await.local("POST /preview", Some(json!({}))).await.json();
+    assert_eq!(report["unknown"][0], json!({"zone": "east", "why": "it runs Kuma", "unsupported": true}));
+    assert!(report["unknown"][1]["zone"] == "west" && report["complete"] == false, "{report}");
 }

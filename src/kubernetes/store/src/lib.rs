@@ -2,6 +2,7 @@
 
 mod access;
 mod commit;
+mod conversion;
 mod document;
 mod known;
 mod lease;
@@ -12,6 +13,7 @@ mod progress;
 mod store;
 
 pub use access::KubernetesStoreError;
+pub use conversion::{ObjectConversion, ObjectConversionError};
 pub use lease::{ElectionSettings, while_leading};
 pub use location::ObjectNameError;
 pub use store::KubernetesStore;

@@ -2,6 +2,7 @@
 //! their deadlines.
 
 mod commit;
+pub(crate) mod forecast;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -245,6 +246,7 @@ impl Leader {
             Ok(computed) => computed,
             Err(error) => {
                 tracing::error!(%error, "the controllers panicked");
+                metrics::counter!("actor_panics_total", "actor" => "controllers").increment(1);
                 return (PassOutcome::Unavailable, None);
             }
         };

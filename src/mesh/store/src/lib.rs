@@ -5,6 +5,7 @@
 //! differ in how they order and keep transactions, not in what a transaction means. [`MemoryStore`] is the
 //! backend in memory; the crate `raft` has the replicated one.
 
+mod draft;
 mod feed;
 mod history;
 mod memory;
@@ -16,6 +17,7 @@ mod txn;
 
 use async_trait::async_trait;
 
+pub use draft::DraftState;
 pub use feed::{ChangeBatch, Event, Feed, KindFilter, Watch};
 pub use history::memory_of;
 pub use memory::MemoryStore;

@@ -7,12 +7,15 @@ use actors::ControlPlane;
 use anyhow::{Context, Result, bail};
 use api::{ApiState, DirectAdmin};
 use futures::FutureExt;
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use logging::ServiceState;
+use metric_catalog::{MetricRegistry, MetricSource};
+use model::version::VERSION;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use zones::zone::GlobalStatus;
 
 use crate::log_levels::LogLevels;
+use crate::metrics::timed_store::TimedStore;
 use crate::readiness::Part;
 use crate::replica::store::OpenStore;
 use crate::replica::{gossip_payload, group_settings, replica_admin};
@@ -21,13 +24,9 @@ use crate::server::client_limits::{SharedLimits, raise_descriptors};
 use crate::server::context::ServerContext;
 use crate::server::startup::StartupServer;
 use crate::settings::{Loaded, Mode, Settings};
-use crate::version::VERSION;
 use crate::zones::gone_instances::close_gone;
 use crate::zones::{connections, zone_connection};
-use crate::{defaults, kubernetes, metrics, peers, server};
-
-/// Bounds of the buckets of all histograms, in seconds.
-const BUCKETS: &[f64] = &[0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+use crate::{defaults, kubernetes, peers, server};
 
 /// What the process does after the control plane has shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,25 +47,26 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let settings = Arc::new(loaded.settings);
     let limits = SharedLimits::new(settings.client_limits, raise_descriptors());
     tracing::info!(version = VERSION, "opening the store");
-    let recorder = install_metrics()?;
+    let recorder = MetricRegistry::install(MetricSource::ControlPlane)?;
     let keys = if crate::replica::store::is_new(&settings.store) {
         defaults::Keys::ahead()
     } else {
         defaults::Keys::default()
     };
     let (mut signals, startup) = (StopSignals::listen()?, StartupServer::start(&settings, &limits).await);
-    let open = signals.interrupt(Box::pin(crate::replica::store::open(settings, &limits, &startup.cluster))).await?;
+    let mut open =
+        signals.interrupt(Box::pin(crate::replica::store::open(settings, &limits, &startup.cluster))).await?;
+    open.store = Arc::new(TimedStore(open.store));
     let settings = Arc::clone(&open.settings);
     log_settings(&settings);
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
     if let Some(cluster) = &open.cluster {
         context.serve_webhooks(signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?, &settings)?;
     }
-    context.tasks.spawn(metrics::keep_histograms(recorder.clone(), context.drain.clone()));
     let default_resources = context.readiness.register("default resources");
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
     let global_status = watch::Sender::new(GlobalStatus::default());
-    let api = api_state(&settings, &open, proxies.as_ref(), &context, global_status.subscribe());
+    let api = api_state(&settings, &open, proxies.as_ref(), &context, global_status.subscribe())?;
     let api = start_status(&settings, &open, api, &mut context);
     signals.interrupt(Box::pin(context.start_group_certificate(&api, &settings))).await?;
     let mut servers = server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
@@ -116,6 +116,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
 ///
 /// The store need not be closed first: acknowledged writes are on disk, and the kernel releases its locks.
 fn restart() -> Result<()> {
+    ServiceState::Restarting.report("Restarting with the new settings of the group");
     let mut arguments = std::env::args_os();
     let program = arguments.next().context("could not restart: the name of the program is unknown")?;
     Err(std::process::Command::new(program).args(arguments).exec()).context("could not restart")
@@ -138,11 +139,15 @@ fn api_state(
     proxies: Option<&ControlPlane>,
     context: &ServerContext,
     global_status: watch::Receiver<GlobalStatus>,
-) -> ApiState {
+) -> Result<ApiState> {
     let store = &open.store;
     let mut state = ApiState::new(Arc::clone(store), settings.api(&context.instance_id, &hostname()));
     if let Some(cluster) = &open.cluster {
         cluster.report_to(&mut state);
+        state.preview.objects = Some(Arc::new(kubernetes::DraftAdmission::new(settings)?));
+    }
+    if let Some(postgres) = &open.postgres {
+        crate::replica::postgres::report_to(Arc::clone(postgres), &mut state);
     }
     if let Some(group) = &open.group {
         state.group = Some(group.clone());
@@ -157,12 +162,14 @@ fn api_state(
         let (store, zones) = (Arc::clone(store), context.zones.clone());
         let connections = Arc::new(connections::Connections { store, zones: zones.clone() });
         state.zones = Some(connections.clone());
+        state.preview.global = Some(Arc::new(settings.of_global(&context.instance_id)));
         state.unapplied_sources.push(Arc::new(move || connections.zones.lockouts(&connections.store.snapshot())));
         state
             .expiry_sources
             .push(Arc::new(move || zones.status().into_values().filter_map(|zone| zone.token).collect()));
     }
     context.certificate_status.report_to(&mut state);
+    state.preview.controllers = Some(settings.controllers()?);
     state.view_settings = Arc::new(settings.view(&state.view_settings));
     if let Some(proxies) = proxies {
         let (refusing, serving) = (proxies.clone(), proxies.clone());
@@ -173,10 +180,10 @@ fn api_state(
         state.running = Some(Arc::new(proxies.clone()));
         state.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));
     }
-    state
+    Ok(state)
 }
 
-/// Starts what reports unapplied resources: the gauge, the waits of new CAs, and on Kubernetes the link between replicas and events.
+/// Starts what reports unapplied resources: the waits of new CAs, the link between replicas without Raft, and Kubernetes events.
 fn start_status(
     settings: &Arc<Settings>,
     open: &OpenStore,
@@ -190,9 +197,9 @@ fn start_status(
             context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(events));
             api
         }
+        None if open.postgres.is_some() => peers::start(settings, api, context),
         None => Arc::new(api),
     };
-    context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(metrics::count_unapplied(Arc::clone(&api))));
     let state = Arc::clone(&api);
     context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(async move {
         tokio::join!(
@@ -213,7 +220,7 @@ fn start_proxies(settings: &Settings, open: &OpenStore, instance_id: &str) -> Re
     proxies.map(Some).context("could not start the actors of proxies")
 }
 
-/// Starts what a control plane does besides serving: default resources, metrics, and the controllers of the leader.
+/// Starts what a control plane does besides serving: default resources and the controllers of the leader.
 fn start_controllers(
     settings: &Arc<Settings>,
     open: &OpenStore,
@@ -228,13 +235,12 @@ fn start_controllers(
         context.tasks.spawn(close_gone(Arc::clone(store), instances, idle_timeout, stop.clone()));
     }
     context.tasks.spawn(defaults::run(Arc::clone(store), Arc::clone(settings), keys, ready, stop.clone()));
-    if open.group.is_some() {
+    if open.group.is_some() || open.postgres.is_some() {
         let servers = [context.of_proxies.clone(), context.of_zones.clone()];
         context
             .tasks
             .spawn(stop.clone().run_until_cancelled_owned(context.quorum.clone().run(Arc::clone(store), servers)));
     }
-    context.tasks.spawn(metrics::run(Arc::clone(store), context.instance_id.clone(), stop.clone()));
     context.tasks.spawn(stop.clone().run_until_cancelled_owned(api::joining::collect_expired(Arc::clone(store))));
     context.tasks.spawn(controllers::run(Arc::clone(store), settings.controllers()?, stop));
     Ok(())
@@ -274,6 +280,7 @@ async fn until_the_end(open: &OpenStore, signals: &mut StopSignals) -> Result<Ne
     tokio::select! {
         name = signals.next() => {
             tracing::info!("{name}: draining");
+            ServiceState::Stopping.report("Draining");
             Ok(Next::Exit)
         }
         () = group_settings::until_changed(&*open.store, &open.settings.tree), if open.group.is_some() => {
@@ -288,8 +295,4 @@ async fn until_the_end(open: &OpenStore, signals: &mut StopSignals) -> Result<Ne
 fn instance_id() -> String {
     let random = uuid::Uuid::new_v4().simple().to_string();
     format!("{}-{}", hostname(), &random[..4])
-}
-
-fn install_metrics() -> Result<PrometheusHandle> {
-    PrometheusBuilder::new().set_buckets(BUCKETS)?.install_recorder().context("metrics were started twice")
 }

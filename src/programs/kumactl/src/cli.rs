@@ -2,6 +2,7 @@
 
 mod config;
 mod convert;
+mod explain;
 mod generate;
 mod joining;
 mod raft;
@@ -12,14 +13,18 @@ mod values;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
+use command_docs::{DocsCommand, Documented};
 use jiff::Timestamp;
 
 pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand};
 pub(crate) use convert::ConvertFlags;
+pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
-pub(crate) use resources::{ApplyFlags, DeleteFlags, ExportFlags, GetFlags, InspectFlags, WaitFlags};
+pub(crate) use resources::{
+    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, GetFlags, InspectFlags, WaitFlags,
+};
 pub(crate) use rotate::{RotateCommand, RotateFlags};
 pub(crate) use values::Format;
 
@@ -33,6 +38,10 @@ pub(crate) struct Cli {
     pub(crate) global: GlobalFlags,
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Documented for Cli {
+    const EXAMPLES: &'static str = include_str!("../examples.txt");
 }
 
 /// Flags of all commands.
@@ -64,11 +73,6 @@ pub(crate) enum Command {
     Apply(ApplyFlags),
     /// Check the connection to the control plane, your permissions, and unsafe settings
     Check,
-    /// Output shell completion code for bash, fish or zsh
-    Completion {
-        /// the shell
-        shell: clap_complete::Shell,
-    },
     /// Manage kumactl config
     Config {
         #[command(subcommand)]
@@ -81,12 +85,22 @@ pub(crate) enum Command {
         namespace: String,
     },
     /// Convert resources or Helm values of Kuma 2.x
+    ///
+    /// Convert all resources of a mesh together. The result never allows a call that was denied. What cannot be converted
+    /// is refused with exit code 1, and then nothing is printed.
     Convert(ConvertFlags),
     /// Delete Kuma resources
     Delete(DeleteFlags),
+    /// Show what applying or deleting resources would change (exit code 0: nothing; 1: something; 2: error)
+    Diff(DiffFlags),
+    /// Explain the values of a proxy, or what happens to a request
+    Explain {
+        #[command(subcommand)]
+        command: ExplainCommand,
+    },
     /// Export Kuma resources
     Export(ExportFlags),
-    /// Generate resources, tokens, etc
+    /// Generate tokens, keys and certificates
     Generate {
         #[command(subcommand)]
         command: GenerateCommand,
@@ -94,7 +108,7 @@ pub(crate) enum Command {
     /// Show Kuma resources
     #[command(arg_required_else_help = true, after_help = types())]
     Get(GetFlags),
-    /// Inspect Kuma resources
+    /// Show the state of proxies, zones and meshes, and where policies apply
     #[command(arg_required_else_help = true)]
     Inspect(InspectFlags),
     /// Install parts of Kuma on this machine, or print manifests for Kubernetes
@@ -125,7 +139,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: RevokeCommand,
     },
-    /// Save all resources
+    /// Create or restore a backup of all resources
     Backup {
         #[command(subcommand)]
         command: BackupCommand,
@@ -141,6 +155,8 @@ pub(crate) enum Command {
     /// Wait until all connected proxies that a change affects run it (exit code 2: a proxy rejected it; 3:
     /// timeout)
     Wait(WaitFlags),
+    #[command(flatten)]
+    Docs(DocsCommand),
 }
 
 /// The resource types, for the help of `get`.
@@ -150,4 +166,20 @@ fn types() -> String {
         text.push_str(&format!("  {} | {}\n", kind.kumactl_arg, kind.kumactl_list_arg));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cli_reference_is_current() {
+        let page = expect_test::expect_file!["../../../../docs/reference/cli/kumactl.md"];
+        page.assert_eq(&command_docs::reference_page::<Cli>());
+    }
+
+    #[test]
+    fn every_command_has_valid_examples() {
+        assert_eq!(command_docs::problems::<Cli>(), [""; 0]);
+    }
 }

@@ -22,7 +22,7 @@ mod version;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use clap::{CommandFactory, Parser};
+use command_docs::Documented;
 use jiff::Timestamp;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -33,7 +33,7 @@ use crate::config::ConfigFile;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     end_with_the_reader();
-    let cli = match Cli::try_parse() {
+    let cli = match Cli::from_command_line() {
         Ok(cli) => cli,
         Err(error) => {
             let Some(described) = usage::describe(&error) else {
@@ -42,20 +42,27 @@ async fn main() -> ExitCode {
                 return ExitCode::SUCCESS;
             };
             eprintln!("Error: {described}");
-            return ExitCode::FAILURE;
+            return failure();
         }
     };
     match execute(cli).await {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.is::<commands::write::diff::HasDifferences>() => ExitCode::FAILURE,
         Err(error) => {
             match error.downcast_ref::<client::ApiError>() {
                 Some(api) => eprintln!("Error: {api}"),
                 None => eprintln!("Error: {error:#}"),
             }
             let not_everywhere = error.downcast_ref::<commands::wait::NotEverywhere>();
-            not_everywhere.map_or(ExitCode::FAILURE, |why| ExitCode::from(why.exit_code()))
+            not_everywhere.map_or_else(failure, |why| ExitCode::from(why.exit_code()))
         }
     }
+}
+
+/// The exit code for an error, also in the arguments. For `diff`, 1 means that there are differences.
+fn failure() -> ExitCode {
+    let matches = <Cli as clap::CommandFactory>::command().ignore_errors(true).try_get_matches();
+    if matches.is_ok_and(|it| it.subcommand_name() == Some("diff")) { ExitCode::from(2) } else { ExitCode::FAILURE }
 }
 
 async fn execute(cli: Cli) -> Result<()> {
@@ -63,10 +70,7 @@ async fn execute(cli: Cli) -> Result<()> {
     start_log(&global.log_level)?;
     // Commands that need no control plane do not read or create the configuration.
     match &command {
-        Command::Completion { shell } => {
-            clap_complete::generate(*shell, &mut Cli::command(), "kumactl", &mut std::io::stdout());
-            return Ok(());
-        }
+        Command::Docs(command) => return Ok(command.run::<Cli>()?),
         Command::Convert(flags) => return commands::convert::run(flags).await,
         Command::Install { command } => return install::install(command, &global.config_file).await,
         Command::Pause => {
@@ -80,7 +84,7 @@ async fn execute(cli: Cli) -> Result<()> {
     let now = global.now.unwrap_or_else(Timestamp::now);
     let client = || connect(&file, &global);
     match command {
-        Command::Completion { .. }
+        Command::Docs(_)
         | Command::Convert(_)
         | Command::Pause
         | Command::Install { .. }
@@ -95,7 +99,8 @@ async fn execute(cli: Cli) -> Result<()> {
             let server = &file.config.active(&global.context)?.coordinates.api_server;
             commands::check::run(server, &client()?).await
         }
-        Command::Apply(flags) => commands::apply::run(&flags, client()).await,
+        Command::Apply(flags) => commands::write::apply::run(&flags, client()).await,
+        Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,
         Command::Wait(flags) => commands::wait::run(&flags, &client()?).await,
         Command::Rotate { command } => {
             let server = &file.config.active(&global.context)?.coordinates.api_server;
@@ -117,8 +122,9 @@ async fn execute(cli: Cli) -> Result<()> {
             commands::generate::run(command, client).await
         }
         Command::Revoke { command } => commands::joining::revoke(command, &client()?).await,
+        Command::Explain { command } => commands::explain::run(&command, &client()?).await,
         Command::Export(flags) => commands::export::run(&flags, &client()?).await,
-        Command::Delete(flags) => commands::delete::run(&flags, &checked(client()?).await).await,
+        Command::Delete(flags) => commands::write::delete::run(&flags, &checked(client()?).await).await,
         Command::Get(flags) => commands::get::run(&flags, &checked(client()?).await, now).await,
         Command::Inspect(flags) => commands::inspect::run(&flags, &checked(client()?).await, now).await,
     }

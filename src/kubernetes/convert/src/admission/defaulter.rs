@@ -25,7 +25,15 @@ fn keep(field: &str, object: &mut Value, old: &Value) {
 /// # Errors
 /// Why the object is refused.
 pub fn add_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) -> Result<Allowance, Refusal> {
-    let Some(resource) = ResourceObject::read(request)? else { return Ok(Allowance::default()) };
+    Ok(Allowance { patch: difference(&request.object, &with_defaults(request, settings)?), warnings: Vec::new() })
+}
+
+/// The object after [`add_defaults`].
+///
+/// # Errors
+/// Why it is refused.
+pub fn with_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) -> Result<Value, Refusal> {
+    let Some(resource) = ResourceObject::read(request)? else { return Ok(request.object.clone()) };
     writers::check(request, &resource, settings)?;
     // The API server checks the schema before it calls the validator, and its errors name no successor.
     super::fields::check(request)?;
@@ -54,5 +62,5 @@ pub fn add_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) ->
             keep("identities", spec, &request.old_object["spec"]);
         }
     }
-    Ok(Allowance { patch: difference(&request.object, &object), warnings: Vec::new() })
+    Ok(object)
 }

@@ -15,7 +15,7 @@ mod tests;
 mod validator;
 mod writers;
 
-pub use defaulter::add_defaults;
+pub use defaulter::{add_defaults, with_defaults};
 pub use owner_reference::add_owner;
 pub use patch::difference;
 pub use pod::check_pod;

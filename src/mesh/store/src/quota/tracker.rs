@@ -18,10 +18,12 @@ pub struct QuotaTracker {
     token: Quota,
     /// Whether this is a global control plane. That decides which resources are copies.
     is_global: bool,
+    /// Whether its writes are not real. Then refusals are not counted.
+    is_for_draft: bool,
     counted: Arc<Mutex<Counted>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Counted {
     revision: Option<Revision>,
     usage: BTreeMap<Tenant, QuotaUsage>,
@@ -30,7 +32,15 @@ struct Counted {
 impl QuotaTracker {
     /// A tracker with these quotas for each namespace and each token.
     pub fn new(site: &Site, namespace: Quota, token: Quota) -> Self {
-        Self { namespace, token, is_global: matches!(site, Site::Global), counted: Arc::default() }
+        Self { namespace, token, is_global: matches!(site, Site::Global), is_for_draft: false, counted: Arc::default() }
+    }
+
+    /// A tracker for a draft of this state. It has its own counts, because the store will have other changes in these revisions.
+    #[must_use]
+    pub fn for_draft(&self, base: &State) -> Self {
+        let counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let counted = if counted.revision <= Some(base.revision()) { counted } else { Counted::default() };
+        Self { is_for_draft: true, counted: Arc::new(Mutex::new(counted)), ..self.clone() }
     }
 
     /// Whether it limits nothing.
@@ -58,7 +68,11 @@ impl QuotaTracker {
             let freed = replaced.map(QuotaUsage::of_stored).unwrap_or_default();
             let growth = QuotaUsage::of(&put.labels, &put.spec, status).minus(freed);
             let quota = if matches!(tenant, Tenant::Token(_)) { &self.token } else { &self.namespace };
-            quota.check(&tenant, self.usage(state, &tenant), growth).inspect_err(QuotaExceeded::record)?;
+            quota.check(&tenant, self.usage(state, &tenant), growth).inspect_err(|refusal| {
+                if !self.is_for_draft {
+                    refusal.record();
+                }
+            })?;
         }
         Ok(())
     }

@@ -78,6 +78,11 @@ impl Body {
         }
     }
 
+    /// The bytes that proxies share, and those of one proxy.
+    pub fn parts(&self) -> (&[u8], &[u8]) {
+        (&self.shared, &self.own)
+    }
+
     /// The number of bytes that [`Self::write`] writes.
     pub fn len(&self, values: &ProxyValues) -> usize {
         self.template.as_ref().map_or(self.shared.len(), |template| template.remaining_lens(values)[0]) + self.own.len()

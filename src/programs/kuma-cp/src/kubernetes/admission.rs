@@ -29,6 +29,6 @@ pub(super) async fn bind(
 }
 
 /// What only Envoy's own definitions can tell of a spec.
-fn rules_of_envoy(spec: &Spec) -> Violations {
+pub(super) fn rules_of_envoy(spec: &Spec) -> Violations {
     spec.get::<MeshProxyPatch>().map(mesh_proxy_patch::faults).unwrap_or_default()
 }

@@ -2,9 +2,11 @@
 
 mod admission;
 mod cluster;
+mod draft_admission;
 pub(crate) mod events;
 mod mesh_defaults;
 mod sidecars;
 mod token_review;
 
 pub(crate) use cluster::Cluster;
+pub(crate) use draft_admission::DraftAdmission;

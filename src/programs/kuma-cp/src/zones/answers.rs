@@ -46,6 +46,11 @@ impl ZoneAnswers for ApiAnswers {
         async move { zone_answers::config(&api, &mesh, &dataplane, shadow, diff).await }.boxed()
     }
 
+    fn query(&self, query: String) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+        let (api, name_at_global) = (Arc::clone(&self.api), self.name_at_global());
+        async move { api::zone_query::answer(&api, &query, &name_at_global).await }.boxed()
+    }
+
     fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         let (api, name_at_global) = (Arc::clone(&self.api), self.name_at_global());
         async move { zone_answers::faults(&api, &name_at_global).await }.boxed()

@@ -38,6 +38,7 @@ impl ZoneConnections for Connections {
                     let question = ConfigQuestion { mesh, dataplane, shadow, diff };
                     zones.ask(&zone, Question::Config(question)).await.map(Some)
                 }
+                ZoneQuestion::Query(query) => zones.ask(&zone, Question::Query(query)).await.map(Some),
                 ZoneQuestion::Faults => zones.ask(&zone, Question::Faults(FaultsQuestion {})).await.map(Some),
             };
             match answer {

@@ -15,9 +15,49 @@ pub(crate) struct ApplyFlags {
     /// Variable to replace in configuration
     #[arg(short = 'v', long = "var", action = ArgAction::Append)]
     pub(crate) vars: Vec<String>,
-    /// Resolve variables and print the resources without applying them
-    #[arg(long)]
-    pub(crate) dry_run: bool,
+    /// write nothing
+    #[arg(long, default_value = "none", num_args = 0..=1, require_equals = true, default_missing_value = "client")]
+    pub(crate) dry_run: DryRun,
+    /// wait until the resources are in effect, with the exit codes of `kumactl wait`
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(crate) wait: bool,
+    /// maximum time for --wait
+    #[arg(long, default_value = "1m0s", value_parser = duration, requires = "wait")]
+    pub(crate) timeout: Duration,
+}
+
+/// The values of `apply --dry-run`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum DryRun {
+    /// Apply the resources
+    #[value(alias = "false")]
+    None,
+    /// Resolve variables and print the resources
+    #[value(alias = "true")]
+    Client,
+    /// Let the control plane check the resources, and show what they would change
+    Server,
+}
+
+/// `diff`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("what").required(true).multiple(true).args(["file", "delete"]))]
+pub(crate) struct DiffFlags {
+    /// file, directory or URL with resources to apply; `-` reads from stdin
+    #[arg(short = 'f', long)]
+    pub(crate) file: Option<String>,
+    /// file, directory or URL with resources to delete
+    #[arg(long, value_name = "FILE")]
+    pub(crate) delete: Option<String>,
+    /// variable to replace in the files, as key=value
+    #[arg(short = 'v', long = "var", action = ArgAction::Append)]
+    pub(crate) vars: Vec<String>,
+    /// on Kubernetes, the namespace of objects that name none
+    #[arg(short = 'n', long)]
+    pub(crate) namespace: Option<String>,
+    /// output format
+    #[arg(short = 'o', long, default_value = "table")]
+    pub(crate) output: Format,
 }
 
 /// `delete`.
@@ -31,12 +71,15 @@ pub(crate) struct DeleteFlags {
     /// mesh to use
     #[arg(short = 'm', long, default_value = "default")]
     pub(crate) mesh: String,
+    /// delete nothing, and show what the deletion would change
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "server", value_parser = ["server"])]
+    pub(crate) dry_run: Option<String>,
 }
 
 /// `export`.
 #[derive(Debug, Args)]
 pub(crate) struct ExportFlags {
-    /// what to export: federation, federation-with-policies, all or no-dataplanes
+    /// what to export: federation, federation-with-policies, all, no-dataplanes, or from-global (what a zone has from its global control plane)
     #[arg(short = 'p', long, default_value = "federation")]
     pub(crate) profile: String,
     /// format of the output: universal or kubernetes

@@ -1,10 +1,9 @@
 //! The commands, one file each.
 
-pub(crate) mod apply;
 pub(crate) mod backup;
 pub(crate) mod check;
 pub(crate) mod convert;
-pub(crate) mod delete;
+pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod generate;
 pub(crate) mod get;
@@ -14,4 +13,5 @@ pub(crate) mod raft;
 pub(crate) mod rotate;
 mod unapplied;
 pub(crate) mod wait;
+pub(crate) mod write;
 pub(crate) mod zones;

@@ -20,10 +20,18 @@ pub(super) fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
 /// Splits items into those about connections and credentials, and those about resources.
 pub(super) fn split_connections(items: &[Value]) -> (Vec<Value>, Vec<Value>) {
     use UnappliedReason::{
-        ClientRefused, CredentialExpired, CredentialExpiring, KubernetesUnavailable, LockedOut, ZoneDisconnected,
+        ClientRefused, CredentialExpired, CredentialExpiring, DatabaseUnavailable, KubernetesUnavailable, LockedOut,
+        ZoneDisconnected,
     };
-    let reasons =
-        [ClientRefused, CredentialExpired, CredentialExpiring, KubernetesUnavailable, LockedOut, ZoneDisconnected];
+    let reasons = [
+        ClientRefused,
+        CredentialExpired,
+        CredentialExpiring,
+        DatabaseUnavailable,
+        KubernetesUnavailable,
+        LockedOut,
+        ZoneDisconnected,
+    ];
     items.iter().cloned().partition(|item| reasons.iter().any(|reason| item["reason"] == reason.name()))
 }
 
@@ -52,11 +60,11 @@ pub(super) fn first_lines(lines: impl ExactSizeIterator<Item = String>) -> Strin
     lines.take(LINES_MAX).chain(more).collect::<Vec<_>>().join("\n")
 }
 
-fn qualified(value: &Value, field: &str) -> String {
+pub(super) fn qualified(value: &Value, field: &str) -> String {
     format!("{}/{}", text(value, "mesh"), text(value, field)).trim_start_matches('/').to_owned()
 }
 
 /// Proxies and zones write these texts, so they are shortened and lose their control characters.
-fn text(value: &Value, field: &str) -> String {
+pub(super) fn text(value: &Value, field: &str) -> String {
     format!("{:.500}", value[field].as_str().unwrap_or_default()).replace(char::is_control, " ")
 }

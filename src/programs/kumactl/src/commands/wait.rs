@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use model::UnappliedReason;
+use model::{Key, UnappliedReason};
 use reqwest::StatusCode;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -46,9 +46,18 @@ impl NotEverywhere {
 pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
     let queries = match (&flags.revision, &flags.file) {
         (Some(revision), _) => vec![format!("revision={revision}")],
-        (None, Some(file)) => queries_of(file, client).await?,
+        (None, Some(file)) => queries_of(&crate::manifests::stored_keys(file, client).await?)?,
         (None, None) => bail!("either --revision or --file is required"),
     };
+    for_all(queries, flags, client).await
+}
+
+/// The same for the last write of each of these resources.
+pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
+    for_all(queries_of(keys)?, &WaitFlags { revision: None, file: None, timeout }, client).await
+}
+
+async fn for_all(queries: Vec<String>, flags: &WaitFlags, client: &Client) -> Result<()> {
     let deadline = Instant::now() + flags.timeout;
     for query in queries {
         println!("{}", until_everywhere(&query, deadline, flags, client).await?);
@@ -203,9 +212,9 @@ fn text<'a>(value: &'a Value, field: &str) -> &'a str {
 }
 
 /// The query for each resource of a file. It names no revision, because on Kubernetes each replica counts its own.
-async fn queries_of(file: &str, client: &Client) -> Result<Vec<String>> {
+fn queries_of(keys: &[Key]) -> Result<Vec<String>> {
     let mut queries = Vec::new();
-    for key in crate::manifests::stored_keys(file, client).await? {
+    for key in keys {
         let mut url = reqwest::Url::parse("query:")?;
         url.query_pairs_mut().extend_pairs([("type", key.kind.name), ("mesh", &*key.mesh), ("name", &*key.name)]);
         queries.extend(url.query().map(str::to_owned));

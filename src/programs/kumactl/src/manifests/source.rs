@@ -43,7 +43,12 @@ fn read_directory(path: &Path) -> Result<String> {
         std::fs::read_dir(path).with_context(|| format!("error while reading provided file: {}", path.display()))?;
     let mut files: Vec<_> = entries
         .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|file| file.is_file())
+        .filter(|file| {
+            if file.is_dir() && file.file_name().is_some_and(|name| !name.to_string_lossy().starts_with('.')) {
+                eprintln!("Warning: the subdirectory {} is not read", file.display());
+            }
+            file.is_file()
+        })
         .filter(|file| {
             let extension = file.extension().and_then(|e| e.to_str()).unwrap_or_default().to_ascii_lowercase();
             matches!(extension.as_str(), "yaml" | "yml" | "json")

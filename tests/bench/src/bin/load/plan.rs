@@ -31,6 +31,9 @@ pub(crate) struct Plan {
     /// Store the Dataplanes before the proxies connect, as on Kubernetes [default: each proxy registers its own]
     #[arg(long)]
     pub(crate) stored: bool,
+    /// Also measure the preview of each change
+    #[arg(long)]
+    pub(crate) preview: bool,
     /// Repetitions of each change, and three times as many of `endpoint` and `permission`. Figures are medians
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
     pub(crate) rounds: u8,

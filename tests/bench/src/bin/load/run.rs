@@ -59,12 +59,12 @@ async fn run_scenario(target: &mut Target, fleet: &mut Fleet, plan: &Plan, scena
             Ok(figures)
         }
         Scenario::Idle => connect::idle(target, plan.seconds).await,
-        Scenario::Endpoint => rounds::repeat(target, fleet, changes::endpoint, 3 * count).await,
-        Scenario::Permission => rounds::repeat(target, fleet, changes::permission, 3 * count).await,
-        Scenario::Timeout => rounds::repeat(target, fleet, changes::timeout, count).await,
+        Scenario::Endpoint => rounds::repeat(target, fleet, plan, changes::endpoint, 3 * count).await,
+        Scenario::Permission => rounds::repeat(target, fleet, plan, changes::permission, 3 * count).await,
+        Scenario::Timeout => rounds::repeat(target, fleet, plan, changes::timeout, count).await,
         Scenario::Overlap => rounds::overlap(target, fleet, count).await,
-        Scenario::Service => rounds::repeat(target, fleet, changes::service, count).await,
-        Scenario::PermissionOne => rounds::repeat(target, fleet, changes::permission_of_one, count).await,
+        Scenario::Service => rounds::repeat(target, fleet, plan, changes::service, count).await,
+        Scenario::PermissionOne => rounds::repeat(target, fleet, plan, changes::permission_of_one, count).await,
         Scenario::Rotation => rounds::rotation(target, fleet).await,
         Scenario::Reconnect => connect::reconnect(target, fleet).await,
         Scenario::Rolling => rolling::rolling(target, fleet, plan).await,

@@ -64,6 +64,10 @@ impl ZoneAnswers for NoProxies {
         async { Err("this zone is simulated".to_owned()) }.boxed()
     }
 
+    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+        self.faults()
+    }
+
     fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         async { Err("this zone is simulated".to_owned()) }.boxed()
     }
@@ -178,7 +182,7 @@ impl SimulatedZone {
             trust: GlobalTrust::File(CredentialFile::authorities(global.ca_file())),
             token: None,
             instance_id: format!("{name}-0"),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: model::version::VERSION.to_owned(),
             config: "{}".to_owned(),
             skipped_labels: Arc::new([]),
             message_len_max: 10 << 20,

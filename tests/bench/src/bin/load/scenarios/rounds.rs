@@ -10,6 +10,7 @@ use super::changes::{self, Change};
 use super::stopwatch::Stopwatch;
 use crate::figures::{Figures, ms};
 use crate::mesh::{MESH, Mesh, address};
+use crate::plan::Plan;
 use crate::proxies::{Fleet, Goal, Subject};
 use crate::target::Target;
 
@@ -30,12 +31,21 @@ pub(crate) async fn add_moving_pod(target: &Target, fleet: &mut Fleet) -> Result
 pub(crate) async fn repeat(
     target: &Target,
     fleet: &Fleet,
+    plan: &Plan,
     change: fn(Mesh, usize) -> Change,
     rounds: usize,
 ) -> Result<Figures> {
     let mut figures = Figures::default();
     for round in 0..rounds {
         let change = change(target.mesh, round);
+        if plan.preview {
+            let before = target.usage()?;
+            let report =
+                target.control_plane.post("/preview", &serde_json::json!({"apply": [change.resource]})).await?;
+            figures.add(&format!("{}: CPU of the preview, ms", change.name), ms(target.usage()?.cpu_since(&before)));
+            let changed = report["meshes"][0]["changedProxies"].as_array().map_or(0, Vec::len);
+            figures.add(&format!("{}: proxies in the preview", change.name), changed as f64);
+        }
         let (name, stopwatch) = (change.name, Stopwatch::start(target, fleet)?);
         write(target, fleet, change).await?.await?;
         let traffic = stopwatch.stop(target, fleet, name, &mut figures).await?;

@@ -1,6 +1,6 @@
 //! `kumactl apply`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, anyhow, bail};
 use model::document::render;
@@ -9,7 +9,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::cli::ApplyFlags;
+use crate::cli::{ApplyFlags, DryRun};
 use crate::client::{ApiError, Client};
 use crate::key_values;
 use crate::manifests::{self, Manifest};
@@ -21,9 +21,8 @@ use crate::resources::item_path;
 /// # Errors
 /// If a resource cannot be read, is invalid, or is refused by the control plane.
 pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()> {
-    let text = manifests::read(&flags.file).await?;
-    let resources = to_apply(manifests::parse_all(&text, &key_values::parse(&flags.vars)?)?)?;
-    if flags.dry_run {
+    let resources = read(&flags.file, &key_values::parse(&flags.vars)?).await?;
+    if flags.dry_run == DryRun::Client {
         for resource in &resources {
             let Resource { key, meta, spec, .. } = resource;
             for warning in
@@ -38,6 +37,9 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     }
     let client = client?;
     crate::version::check(&client).await;
+    if flags.dry_run == DryRun::Server {
+        return super::diff::dry_run_apply(&resources, &client).await;
+    }
     for (i, resource) in resources.iter().enumerate() {
         let outcome = apply(resource, &client).await;
         let described = describe(resource);
@@ -56,7 +58,21 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
             }
         }
     }
+    if flags.wait {
+        let keys: Vec<_> = resources.into_iter().map(|resource| resource.key).collect();
+        crate::commands::wait::for_resources(&keys, flags.timeout, &client).await?;
+    }
     Ok(())
+}
+
+/// The resources of a file or directory, in the order in which they are written.
+pub(super) async fn read(source: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Resource>> {
+    let mut resources = to_apply(manifests::parse_all(&manifests::read(source).await?, variables)?)?;
+    // A mesh must exist before its resources, whatever their files are called.
+    if std::path::Path::new(source).is_dir() {
+        resources.sort_by_key(|resource| resource.key.kind != model::registry::MESH);
+    }
+    Ok(resources)
 }
 
 /// The resources to write. The REST API has no namespaces, so a policy must not depend on its namespace.

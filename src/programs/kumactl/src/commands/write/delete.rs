@@ -20,6 +20,9 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     if kind.read_only {
         bail!("TYPE: {} is readOnly, can't use it for write action", flags.kind);
     }
+    if flags.dry_run.is_some() {
+        return super::diff::dry_run_delete(&model::Key::new(kind, &flags.mesh, &flags.name), client).await;
+    }
     let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {

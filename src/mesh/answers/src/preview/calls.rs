@@ -1,0 +1,167 @@
+//! Finds the calls for which MeshTrafficPermission and MeshTLS decide differently in two views.
+//!
+//! Each distinct caller is checked once against each distinct set of rules. Pairs are in the order before and after.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::kinds::dataplane::ListenerType;
+use model::kinds::matches::{Match, SpiffeMatchType};
+use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
+use model::labels::{NAMESPACE, WORKLOAD};
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::{Change, Kri, sni};
+use xds::generators::dataplane::zone_listeners;
+use xds::view::{DataplaneEntry, Details};
+use xds::{MeshView, Touched};
+
+use super::{CallChange, Excerpt, wording};
+use crate::access::{AccessDecision, CallerIdentity, InboundAccess, identity_of};
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Caller {
+    /// Whether it is not a proxy of this zone.
+    is_foreign: bool,
+    name: String,
+    ids: [Option<String>; 2],
+}
+
+/// Inbounds that decide alike.
+struct Servers {
+    access: [InboundAccess; 2],
+    server_name: Option<String>,
+    names: BTreeSet<String>,
+}
+
+/// The calls that become denied, and those that become allowed.
+pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> [Excerpt<CallChange>; 2] {
+    let has = |kinds: [model::Kind; 2]| changes.iter().any(|change| kinds.contains(&change.key.kind));
+    let may_change_ids = has([MESH_IDENTITY, DATAPLANE]);
+    if !may_change_ids && !has([MESH_TLS, MESH_TRAFFIC_PERMISSION]) {
+        return [Excerpt::of([]), Excerpt::of([])];
+    }
+    let callers = callers(views, may_change_ids);
+    let has_new_id = callers.iter().any(|caller| caller.ids[0] != caller.ids[1]);
+    let mut found = BTreeMap::<_, BTreeSet<String>>::new();
+    for servers in servers(views, if has_new_id { &Touched::All } else { touched }) {
+        for (decision, callers) in servers.new_decisions(&callers) {
+            found.entry((callers, decision)).or_default().extend(servers.names.iter().cloned());
+        }
+    }
+    let (allowed, denied): (Vec<_>, Vec<_>) = found.into_iter().partition(|((_, decision), _)| decision.allowed);
+    [denied, allowed].map(|list| {
+        Excerpt::of(list.into_iter().map(|((callers, decision), servers)| CallChange {
+            callers: Excerpt::of(callers.into_iter().map(|(_, name)| name.to_owned())),
+            servers: Excerpt::of(servers),
+            message: decision.to_string(),
+            decision,
+        }))
+    })
+}
+
+impl Servers {
+    fn new_decisions<'a>(&self, callers: &'a BTreeSet<Caller>) -> BTreeMap<AccessDecision, BTreeSet<(bool, &'a str)>> {
+        let mut found = BTreeMap::<_, BTreeSet<_>>::new();
+        // Without mTLS on one side, callers with certificates from elsewhere have nothing to compare.
+        let has_mtls = self.access.iter().all(|access| access.class().0);
+        for caller in callers.iter().filter(|caller| has_mtls || !caller.is_foreign || caller.ids[0].is_none()) {
+            let server_name = self.server_name.as_deref();
+            let [old, new] = caller.ids.each_ref().map(|id| CallerIdentity { spiffe_id: id.as_deref(), server_name });
+            if self.access[0].allows(old) != self.access[1].allows(new) {
+                found.entry(self.access[1].decide(new)).or_default().insert((caller.is_foreign, caller.name.as_str()));
+            }
+        }
+        found
+    }
+}
+
+/// The workloads of the zone, the services of other zones, the identities in permissions, and clients without a proxy.
+fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> BTreeSet<Caller> {
+    let mut callers = BTreeSet::new();
+    for old in before.dataplanes().filter(|entry| !is_zone_proxy(entry)) {
+        let Some(new) = after.dataplane(old.name()) else { continue };
+        let id = identity_of(after, new);
+        let former = if may_change_ids { identity_of(before, old) } else { id.clone() };
+        callers.insert(Caller { is_foreign: false, name: workload(new), ids: [former, id] });
+    }
+    let mut others = BTreeSet::new();
+    for service in after.destinations().filter(|service| !service.is_local) {
+        if let Details::Service { spiffe_ids, .. } = &service.details {
+            others.extend(spiffe_ids.iter().cloned());
+        }
+    }
+    for id in matches([before, after]).flat_map(|wanted| &wanted.spiffe_id) {
+        others.insert(if id.kind == SpiffeMatchType::Prefix { format!("{}*", id.value) } else { id.value.clone() });
+    }
+    for id in callers.iter().flat_map(|caller| &caller.ids).flatten() {
+        others.remove(id);
+    }
+    callers.extend(others.into_iter().map(|id| Caller {
+        is_foreign: true,
+        ids: [Some(id.clone()), Some(id.clone())],
+        name: id,
+    }));
+    callers.insert(Caller { is_foreign: true, name: "clients without a proxy".to_owned(), ids: [None, None] });
+    callers
+}
+
+fn is_zone_proxy(entry: &DataplaneEntry) -> bool {
+    let types = [ListenerType::ZoneIngress, ListenerType::ZoneEgress];
+    entry.spec.inbounds().is_empty() && types.into_iter().any(|ty| entry.spec.has_listener(ty))
+}
+
+fn matches(views: [&MeshView; 2]) -> impl Iterator<Item = &Match> {
+    let permissions = views.into_iter().flat_map(|view| view.of_kind(MESH_TRAFFIC_PERMISSION));
+    let rules = permissions.filter_map(|it| it.spec::<MeshTrafficPermission>()).flat_map(|spec| &spec.rules);
+    rules.flat_map(|it| [&it.default.deny, &it.default.allow, &it.default.allow_with_shadow_deny]).flatten().flatten()
+}
+
+/// The inbounds and egress listeners that these proxies have in both views.
+fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Servers> {
+    let external = after.destinations().filter(|it| it.key.kind == MESH_EXTERNAL_SERVICE);
+    let external: Vec<_> = external.flat_map(|it| it.ports.iter().map(|port| Some(it.port_kri(port)))).collect();
+    let (by_inbound, mut classes) = (services_by_inbound(views), BTreeMap::new());
+    for old in before.dataplanes().filter(|entry| touched.contains(entry.name())) {
+        let Some(new) = after.dataplane(old.name()) else { continue };
+        let (former, egresses) = (InboundAccess::all(before, old), zone_listeners(&new.spec, ListenerType::ZoneEgress));
+        for (inbound, access) in InboundAccess::all(after, new) {
+            let moved = || former.iter().find(|(key, _)| key.port == inbound.port).map(|(_, access)| access);
+            let Some(former) = former.get(&inbound).or_else(moved) else { continue };
+            let is_egress = egresses.iter().any(|egress| u32::from(egress.port) == inbound.port);
+            let services = if is_egress { Some(&external) } else { by_inbound.get(&(&**new.name(), inbound.port)) };
+            for service in services.map_or(&[None][..], Vec::as_slice) {
+                let server_name = service.as_ref().and_then(|kri| sni::server_name(kri).ok());
+                let through =
+                    service.as_ref().map(|kri| format!("{} through ", wording::service(kri))).unwrap_or_default();
+                let class = classes.entry((former.class(), access.class(), server_name.clone()));
+                let first =
+                    || Servers { access: [former.clone(), access.clone()], server_name, names: BTreeSet::new() };
+                class.or_insert_with(first).names.insert(format!("{through}{}:{}", workload(new), inbound.port));
+            }
+        }
+    }
+    classes.into_values().collect()
+}
+
+/// The ports of services, by Dataplane and inbound port; empty unless a permission tells them apart.
+fn services_by_inbound(views @ [_, view]: [&MeshView; 2]) -> BTreeMap<(&str, u32), Vec<Option<Kri>>> {
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    if matches(views).flat_map(|wanted| &wanted.sni).any(|name| !sni::is_external(&name.value)) {
+        for (service, port) in view.destinations().flat_map(|it| it.ports.iter().map(move |port| (it, port))) {
+            for (entry, endpoint) in view.instances_of(service, port) {
+                found
+                    .entry((&**entry.name(), u32::from(endpoint.port)))
+                    .or_default()
+                    .push(Some(service.port_kri(port)));
+            }
+        }
+    }
+    found
+}
+
+fn workload(entry: &DataplaneEntry) -> String {
+    match (entry.labels.get(WORKLOAD), entry.labels.get(NAMESPACE)) {
+        (Some(workload), Some(namespace)) => format!("{workload}.{namespace}"),
+        (Some(workload), None) => workload.clone(),
+        (None, _) => entry.name().to_string(),
+    }
+}

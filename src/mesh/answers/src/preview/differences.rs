@@ -1,0 +1,149 @@
+//! Collects the differences between two configurations of each proxy, and groups the proxies by them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use serde_json::{Map, Value, json};
+use xds::json::JsonError;
+use xds::{ProxyConfig, ProxyResource, ProxyValues, Redactor, ResourceType};
+
+use super::{ConfigDifference, Excerpt, FieldChange, ProxyGroup, field_changes, wording};
+
+/// Where one difference occurs.
+#[derive(Default)]
+struct Occurrences {
+    /// In ascending order.
+    proxies: Vec<usize>,
+    subjects: BTreeSet<String>,
+}
+
+/// The differences so far. Proxies are numbered, and added in that order.
+pub(super) struct Differences<'a> {
+    secrets: &'a [Redactor],
+    /// Stands for the values of every proxy.
+    placeholders: ProxyValues,
+    /// The position in `occurrences`, by setting and change.
+    positions: BTreeMap<(String, FieldChange), usize>,
+    occurrences: Vec<Occurrences>,
+    /// The positions for each pair of shared resources, by their addresses and name. The configurations outlive it.
+    compared: BTreeMap<([usize; 2], &'a str), Rc<[usize]>>,
+}
+
+impl<'a> Differences<'a> {
+    pub(super) fn new(secrets: &'a [Redactor]) -> Self {
+        let placeholders = ProxyValues::new(|variable| format!("<{variable:?}>"));
+        Self { secrets, placeholders, positions: BTreeMap::new(), occurrences: Vec::new(), compared: BTreeMap::new() }
+    }
+
+    /// Adds a difference that is in no resource.
+    pub(super) fn add(&mut self, proxy: usize, setting: &str, [before, after]: [Option<String>; 2]) {
+        let position =
+            self.position((setting.to_owned(), FieldChange { field: String::new(), before, after }), "the proxy");
+        self.occurrences[position].proxies.push(proxy);
+    }
+
+    /// Adds those of all resources that the proxy would be sent, or that would be removed.
+    pub(super) fn add_configs(&mut self, proxy: usize, configs: [&'a ProxyConfig; 2]) -> Result<(), JsonError> {
+        for ty in ResourceType::ALL {
+            let [before, after] = configs.map(|config| config.of(ty));
+            let has_same_values = before.values() == after.values();
+            for name in before.differences(after) {
+                let pair = [before.get(name), after.get(name)];
+                let [old, new] = pair.map(|it| it.map(|it| it.resource.body.parts()));
+                let is_shared = has_same_values && old.zip(new).is_none_or(|(old, new)| old.1 == new.1);
+                let key = ([old, new].map(|parts| parts.map_or(0, |(shared, _)| shared.as_ptr().addr())), &**name);
+                let positions = if let Some(known) = self.compared.get(&key).filter(|_| is_shared) {
+                    Rc::clone(known)
+                } else {
+                    let (found, subject) = (self.describe(ty, pair, is_shared)?, wording::subject(name));
+                    let positions: Rc<[_]> = found.into_iter().map(|it| self.position(it, &subject)).collect();
+                    self.compared.extend(is_shared.then(|| (key, Rc::clone(&positions))));
+                    positions
+                };
+                for position in &*positions {
+                    let proxies = &mut self.occurrences[*position].proxies;
+                    proxies.extend((proxies.last() != Some(&proxy)).then_some(proxy));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// At least one difference for two versions of a resource.
+    fn describe(
+        &self,
+        ty: ResourceType,
+        pair: [Option<ProxyResource<'_>>; 2],
+        is_shared: bool,
+    ) -> Result<Vec<(String, FieldChange)>, JsonError> {
+        let whole = |suffix: &str| Ok(vec![(format!("{}{suffix}", wording::noun(ty)), FieldChange::default())]);
+        let (before, after) = match pair {
+            _ if matches!(ty, ResourceType::Secret | ResourceType::ExtensionConfig) => return whole(" changed"),
+            [Some(before), Some(after)] => (before, after),
+            [None, _] => return whole(" added"),
+            [_, None] => return whole(" removed"),
+        };
+        let document = |resource: ProxyResource<'_>| {
+            let mut bytes = Vec::new();
+            if is_shared {
+                resource.resource.body.write(&self.placeholders, &mut bytes);
+            } else {
+                bytes = resource.bytes().into_owned();
+            }
+            let json = xds::json::bytes_to_json(ty.type_url().rsplit('/').next().unwrap_or_default(), &bytes)?;
+            Ok::<_, JsonError>(if ty == ResourceType::Endpoint { by_address(&json) } else { json })
+        };
+        let changes = field_changes(&document(before)?, &document(after)?, self.secrets);
+        if changes.is_empty() {
+            whole(" changed")
+        } else {
+            Ok(changes.into_iter().map(|it| wording::setting(ty, it)).collect())
+        }
+    }
+
+    fn position(&mut self, difference: (String, FieldChange), subject: &str) -> usize {
+        let position = *self.positions.entry(difference).or_insert(self.occurrences.len());
+        self.occurrences.resize_with(self.positions.len(), Occurrences::default);
+        self.occurrences[position].subjects.insert(subject.to_owned());
+        position
+    }
+
+    /// The proxies with any difference, and the groups. `names` are those of all proxies by number.
+    pub(super) fn finish(self, names: &[&str]) -> (Vec<String>, Excerpt<ProxyGroup>) {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (difference, position) in self.positions {
+            let Occurrences { proxies, subjects } = &self.occurrences[position];
+            groups.entry((Reverse(proxies.len()), proxies)).or_default().push((difference, subjects));
+        }
+        let name = |proxy: &usize| names[*proxy].to_owned();
+        let changed: BTreeSet<_> = groups.keys().flat_map(|(_, proxies)| *proxies).collect();
+        let groups =
+            groups.into_iter().map(|((_, proxies), differences)| ProxyGroup {
+                proxies: Excerpt::of(proxies.iter().map(name)),
+                differences: Excerpt::of(differences.into_iter().map(|((setting, change), subjects)| {
+                    ConfigDifference { setting, subjects: Excerpt::of(subjects.iter().cloned()), change }
+                })),
+            });
+        (changed.into_iter().map(name).collect(), Excerpt::of(groups))
+    }
+}
+
+/// The priority and weights of each endpoint, by its address and port.
+fn by_address(assignment: &Value) -> Value {
+    let mut all = Map::new();
+    for group in assignment["endpoints"].as_array().into_iter().flatten() {
+        for endpoint in group["lbEndpoints"].as_array().into_iter().flatten() {
+            let socket = &endpoint["endpoint"]["address"]["socketAddress"];
+            let [weight, of_group] = [endpoint, group].map(|it| it["loadBalancingWeight"].as_u64().unwrap_or(1));
+            let mut text =
+                format!("priority {}, weight {}", group["priority"].as_u64().unwrap_or(0), weight * of_group);
+            text.extend(endpoint["healthStatus"].as_str().map(|health| format!(", {}", health.to_lowercase())));
+            all.insert(
+                format!("{}:{}", socket["address"].as_str().unwrap_or_default(), socket["portValue"]),
+                json!(text),
+            );
+        }
+    }
+    Value::Object(all)
+}

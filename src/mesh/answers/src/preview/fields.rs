@@ -1,0 +1,113 @@
+//! The fields in which two JSON documents differ, for people. Unlike a JSON Patch, it pairs the items of lists by their names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::envoy::quotes::REDACTED;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use xds::Redactor;
+
+/// A whole filter chain has many kilobytes. Longer values are cut, and end in `...`.
+const VALUE_CHARS_MAX: usize = 200;
+
+/// Fields of Envoy and of resources that hold keys, passwords or certificates.
+const HIDDEN: [&str; 5] = ["privateKey", "password", "inlineBytes", "insecureInline", "pem"];
+
+/// A field with its old and new value. Values are text or JSON of at most 200 characters, with secrets redacted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FieldChange {
+    /// Its path, such as `spec.to[0].default`; empty if the change is not about one field.
+    pub field: String,
+    /// Absent if the field is added.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
+    /// Absent if the field is removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+}
+
+/// The differences of two documents. Secrets are compared, but not shown.
+pub fn field_changes(before: &Value, after: &Value, secrets: &[Redactor]) -> Vec<FieldChange> {
+    let mut comparison = Comparison { secrets, found: Vec::new() };
+    comparison.compare("", Some(before), Some(after));
+    comparison.found
+}
+
+struct Comparison<'a> {
+    secrets: &'a [Redactor],
+    found: Vec<FieldChange>,
+}
+
+impl Comparison<'_> {
+    fn compare(&mut self, path: &str, before: Option<&Value>, after: Option<&Value>) {
+        let is_hidden = path.rsplit('.').next().is_some_and(|name| HIDDEN.contains(&name));
+        match (before, after) {
+            _ if before == after => {}
+            (Some(Value::Object(old)), Some(Value::Object(new))) if !is_hidden => {
+                for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+                    self.compare(&format!("{path}.{name}"), old.get(name), new.get(name));
+                }
+            }
+            (Some(Value::Array(old)), Some(Value::Array(new))) if !is_hidden => self.compare_lists(path, old, new),
+            _ => {
+                let show = |value| if is_hidden { REDACTED.to_owned() } else { self.show(value) };
+                let field = path.trim_start_matches('.').to_owned();
+                self.found.push(FieldChange { field, before: before.map(show), after: after.map(show) });
+            }
+        }
+    }
+
+    fn compare_lists(&mut self, path: &str, old: &[Value], new: &[Value]) {
+        if let Some((old_filters, new_filters)) = filters(old).zip(filters(new)) {
+            let known = self.found.len();
+            for name in old_filters.keys().chain(new_filters.keys()).collect::<BTreeSet<_>>() {
+                self.compare(
+                    &format!("{path}[{name}]"),
+                    old_filters.get(name).copied(),
+                    new_filters.get(name).copied(),
+                );
+            }
+            // Otherwise only their order differs.
+            if self.found.len() > known {
+                return;
+            }
+        }
+        // An inserted item does not change those after it.
+        let same_end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
+        let (old, new) = (&old[..old.len() - same_end], &new[..new.len() - same_end]);
+        for at in 0..old.len().max(new.len()) {
+            self.compare(&format!("{path}[{at}]"), old.get(at), new.get(at));
+        }
+    }
+
+    fn show(&self, value: &Value) -> String {
+        let mut value = value.clone();
+        hide_fields(&mut value);
+        self.secrets.iter().chain([&Redactor::default()]).for_each(|secrets| secrets.mask(&mut value));
+        let text = if let Value::String(text) = value { text } else { value.to_string() };
+        if text.chars().count() > VALUE_CHARS_MAX { format!("{text:.VALUE_CHARS_MAX$}...") } else { text }
+    }
+}
+
+/// The items by their short names, if they are distinct filters of Envoy.
+fn filters(items: &[Value]) -> Option<BTreeMap<&str, &Value>> {
+    let named = items
+        .iter()
+        .map(|item| Some((item["name"].as_str()?.strip_prefix("envoy.filters.")?.rsplit('.').next()?, item)));
+    named.collect::<Option<BTreeMap<_, _>>>().filter(|named| named.len() == items.len())
+}
+
+fn hide_fields(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.remove("@type");
+            for (name, field) in fields {
+                if HIDDEN.contains(&name.as_str()) { *field = REDACTED.into() } else { hide_fields(field) }
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(hide_fields),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}

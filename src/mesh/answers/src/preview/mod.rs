@@ -1,0 +1,15 @@
+//! What changes of resources would do to the proxies of a mesh.
+//!
+//! The changes are folded into the view, and the configuration of each affected proxy is generated from both views. Resources
+//! that proxies share are compared once.
+
+mod calls;
+mod differences;
+mod effect;
+mod fields;
+mod proxies;
+mod wording;
+
+pub use effect::{CallChange, ConfigDifference, Excerpt, MeshEffect, ProxyGroup};
+pub use fields::{FieldChange, field_changes};
+pub use proxies::{MeshComparison, compare};

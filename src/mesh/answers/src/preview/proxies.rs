@@ -1,0 +1,153 @@
+//! Generates the configuration of the affected proxies before and after changes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::kinds::mesh_identity::MeshIdentity;
+use model::kinds::references::source_fields;
+use model::registry::MESH_EXTERNAL_SERVICE;
+use model::{Change, Unapplied};
+use xds::bootstrap::ProxyMetadata;
+use xds::json::JsonError;
+use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, Redactor, WorkloadIdentity, generate};
+
+use super::differences::Differences;
+use super::{MeshEffect, calls};
+
+/// A mesh before and after changes.
+#[derive(Debug)]
+pub struct MeshComparison {
+    /// What changes for its proxies.
+    pub effect: MeshEffect,
+    /// What is not in effect afterwards: new problems, and all of the changed resources. Each has the first proxy that it occurs on,
+    /// if it depends on one.
+    pub unapplied: Vec<(Unapplied, Option<String>)>,
+    /// The trust domains that lose a CA.
+    pub distrusted: Vec<String>,
+}
+
+/// One proxy, with each pair in the order before and after.
+struct ComparedProxy {
+    inputs: ProxyInputs,
+    /// Keeps the parts that other proxies share.
+    cache: ProxyCache,
+    identities: [Option<Arc<WorkloadIdentity>>; 2],
+    configs: [Option<Arc<ProxyConfig>>; 2],
+}
+
+impl ComparedProxy {
+    fn generate(&mut self, side: usize, view: &MeshView) {
+        let entry = view.dataplane(&self.inputs.dataplane).filter(|entry| view.gets_certificate(entry));
+        match entry.map(|entry| WorkloadIdentity::named(view, entry)) {
+            None => self.inputs.identity = None,
+            Some(Some(new)) if self.inputs.identity.as_deref() != Some(&new) => {
+                self.inputs.identity = Some(Arc::new(new))
+            }
+            // A proxy also keeps its certificate while its MeshIdentity is not ready.
+            Some(_) => {}
+        }
+        self.identities[side].clone_from(&self.inputs.identity);
+        self.configs[side] = generate(view, &self.inputs, &mut self.cache);
+    }
+
+    fn compare<'a>(&'a self, number: usize, views: [&MeshView; 2], all: &mut Differences<'a>) -> Result<(), JsonError> {
+        let [Some(before), Some(after)] = &self.configs else {
+            all.add(
+                number,
+                if self.configs[0].is_none() { "Dataplane created" } else { "Dataplane deleted" },
+                [None, None],
+            );
+            return Ok(());
+        };
+        let ids = self.identities.each_ref().map(|identity| identity.as_ref().map(|it| &it.spiffe_id));
+        let [old, new] = views.map(|view| {
+            view.identity_of(view.dataplane(&self.inputs.dataplane)?)?.spec::<MeshIdentity>()?.provider.as_ref()
+        });
+        if ids[0] != ids[1] {
+            all.add(number, "SPIFFE ID", ids.map(|id| id.cloned()));
+        } else if old != new {
+            all.add(number, "certificate settings changed", [None, None]);
+        }
+        all.add_configs(number, [before, after])
+    }
+}
+
+/// Compares a mesh with itself after these changes. `metadata` returns the node metadata for the name of a Dataplane.
+///
+/// # Errors
+/// If a generated resource cannot be decoded.
+pub fn compare(
+    before: &MeshView,
+    changes: &[Change],
+    metadata: impl Fn(&str) -> Arc<ProxyMetadata>,
+) -> Result<MeshComparison, JsonError> {
+    let (after, touched) = before.fold(changes);
+    let views = [before, &after];
+    let all: BTreeSet<&str> = views.into_iter().flat_map(MeshView::dataplanes).map(|entry| &**entry.name()).collect();
+    let names: Vec<_> = all.iter().copied().filter(|name| touched.contains(name)).collect();
+    let proxy = |name: &&str| ComparedProxy {
+        inputs: ProxyInputs::new(name, metadata(name)),
+        cache: ProxyCache::default(),
+        identities: [None, None],
+        configs: [None, None],
+    };
+    let mut proxies: Vec<_> = names.iter().map(proxy).collect();
+    // One view after the other: a shared part is dropped with its last user.
+    for (side, view) in views.into_iter().enumerate() {
+        proxies.iter_mut().for_each(|proxy| proxy.generate(side, view));
+    }
+    let secrets = views.map(secrets_of);
+    let mut differences = Differences::new(&secrets);
+    for (number, proxy) in proxies.iter().enumerate() {
+        proxy.compare(number, views, &mut differences)?;
+    }
+    let (changed_proxies, groups) = differences.finish(&names);
+    let [denied_calls, allowed_calls] = calls::compare(views, changes, &touched);
+    let mut unapplied = new_problems(views, changes, &proxies);
+    for (item, _) in &mut unapplied {
+        item.message = secrets[1].mask_text(&item.message);
+    }
+    let distrusted = before.trusted_cas().iter().filter(|(domain, old)| {
+        after.trusted_cas().get(*domain).is_none_or(|new| old.iter().any(|ca| !new.contains(ca)))
+    });
+    Ok(MeshComparison {
+        effect: MeshEffect { total_proxies: all.len(), changed_proxies, groups, denied_calls, allowed_calls },
+        unapplied,
+        distrusted: distrusted.map(|(domain, _)| domain.clone()).collect(),
+    })
+}
+
+/// Includes inline values, because a MeshProxyPatch can copy them into any field.
+fn secrets_of(view: &MeshView) -> Redactor {
+    let mut secrets = view.redactor();
+    for field in view.of_kind(MESH_EXTERNAL_SERVICE).flat_map(|service| source_fields(&service.spec)) {
+        let Some(inline) = &field.source.insecure_inline else { continue };
+        secrets.hide(inline.value.as_bytes());
+        secrets.hide(field.takes.take(inline.value.as_bytes()).unwrap_or_default().as_bytes());
+    }
+    secrets
+}
+
+fn new_problems(
+    [before, after]: [&MeshView; 2],
+    changes: &[Change],
+    proxies: &[ComparedProxy],
+) -> Vec<(Unapplied, Option<String>)> {
+    let changed: BTreeSet<_> = changes.iter().map(|change| &change.key).collect();
+    let mut of_mesh = after.unapplied();
+    if of_mesh.iter().any(|item| !changed.contains(&item.key)) {
+        let known = before.unapplied();
+        of_mesh.retain(|item| changed.contains(&item.key) || known.binary_search(item).is_err());
+    }
+    let mut listed: BTreeSet<_> = of_mesh.iter().map(|item| (item.key.clone(), item.reason)).collect();
+    let mut found: Vec<_> = of_mesh.into_iter().map(|item| (item, None)).collect();
+    for proxy in proxies {
+        let [known, all] = proxy.configs.each_ref().map(|config| config.as_ref().map_or(&[][..], |it| &it.unapplied));
+        for item in all.iter().filter(|item| changed.contains(&item.key) || !known.contains(item)) {
+            if listed.insert((item.key.clone(), item.reason)) {
+                found.push((item.clone(), Some(proxy.inputs.dataplane.to_string())));
+            }
+        }
+    }
+    found
+}

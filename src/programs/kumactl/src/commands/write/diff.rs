@@ -1,0 +1,95 @@
+//! `kumactl diff`, and `--dry-run=server` of `apply` and `delete`.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use model::document::render;
+use model::{Key, Resource};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{apply, preview_text};
+use crate::cli::{DiffFlags, Format};
+use crate::client::Client;
+use crate::commands::unapplied::list;
+use crate::commands::wait::unheard;
+use crate::{key_values, manifests, output};
+
+/// The writes would change something. As in `kubectl diff`, that is exit code 1, and errors have code 2.
+#[derive(Debug, thiserror::Error)]
+#[error("there are differences")]
+pub(crate) struct HasDifferences;
+
+/// Shows what applying and deleting the resources in files would change.
+///
+/// # Errors
+/// [`HasDifferences`]; another error if a write would be refused or a zone does not answer.
+pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
+    let variables = key_values::parse(&flags.vars)?;
+    let is_read_only =
+        list(&client.get_json("/policies").await?, "policies").iter().all(|kind| kind["readOnly"] == true);
+    let mut request = json!({});
+    for (verb, source) in [("apply", &flags.file), ("delete", &flags.delete)] {
+        let Some(source) = source else { continue };
+        request[verb] = if is_read_only {
+            objects(source, &variables, flags.namespace.as_deref()).await?
+        } else {
+            ensure!(flags.namespace.is_none(), "--namespace needs a control plane on Kubernetes");
+            documents(&apply::read(source, &variables).await?)?
+        };
+    }
+    let report = show(&request, flags.output, client).await?;
+    let is_same =
+        list(&report, "resources").iter().all(|it| it["action"] == "unchanged") && report["derived"]["total"] == 0;
+    if is_same && report["complete"] == true { Ok(()) } else { Err(HasDifferences.into()) }
+}
+
+/// Shows what applying these resources would change.
+pub(super) async fn dry_run_apply(resources: &[Resource], client: &Client) -> Result<()> {
+    show(&json!({"apply": documents(resources)?}), Format::Table, client).await.map(drop)
+}
+
+/// Shows what deleting this resource would change.
+pub(super) async fn dry_run_delete(key: &Key, client: &Client) -> Result<()> {
+    let resource = json!({"type": key.kind.name, "mesh": &*key.mesh, "name": &*key.name});
+    show(&json!({"delete": [resource]}), Format::Table, client).await.map(drop)
+}
+
+fn documents(resources: &[Resource]) -> serde_json::Result<Value> {
+    resources.iter().map(|resource| serde_json::from_str::<Value>(&render(resource))).collect()
+}
+
+/// The documents as `kubectl` would send them.
+async fn objects(source: &str, variables: &BTreeMap<String, String>, namespace: Option<&str>) -> Result<Value> {
+    let mut objects = Vec::new();
+    for (i, document) in manifests::documents(&manifests::read(source).await?, variables).into_iter().enumerate() {
+        let mut object = document.map_err(|reason| anyhow!("resource[{i}]: {reason}"))?;
+        if let Some((metadata, namespace)) = object.get_mut("metadata").and_then(Value::as_object_mut).zip(namespace) {
+            metadata.entry("namespace").or_insert_with(|| namespace.into());
+        }
+        objects.push(object);
+    }
+    ensure!(!objects.is_empty(), "{source} has no resources");
+    Ok(objects.into())
+}
+
+/// Prints a preview. Returns it if no write would be refused and all zones have answered.
+async fn show(request: &Value, format: Format, client: &Client) -> Result<Value> {
+    let answer = client.send(Method::POST, "/preview", Some(request.to_string())).await?;
+    if [404, 405].contains(&answer.status.as_u16()) {
+        bail!("this control plane has no previews: it runs Kuma, or an older release");
+    }
+    let report: Value = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
+    match format {
+        Format::Table => println!("{}", preview_text::describe(&report)),
+        Format::Json => println!("{}", output::indent(&report.to_string())),
+        Format::Yaml => print!("{}", model::yaml::to_string(&report)),
+    }
+    let (resources, silent) = (list(&report, "resources"), list(&report, "unknown"));
+    let refused = resources.iter().filter(|it| it["action"] == "refused").count();
+    let refused = (refused > 0).then(|| format!("{refused} of {} writes would be refused", resources.len()));
+    let partial =
+        (!silent.is_empty()).then(|| format!("the preview is partial; these did not answer:\n{}", unheard(silent)));
+    let errors: Vec<_> = refused.into_iter().chain(partial).collect();
+    if errors.is_empty() { Ok(report) } else { Err(anyhow!(errors.join("\n"))) }
+}
