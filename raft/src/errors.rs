@@ -70,6 +70,21 @@ pub enum OpenError {
         path: PathBuf,
         id: u64,
     },
+    /// An import into it did not finish.
+    #[error("data directory {}: an import was interrupted; run `kuma-cp import` again", path.display())]
+    ImportInterrupted {
+        /// The data directory.
+        path: PathBuf,
+    },
+    /// An import would replace data that a control plane has used; nothing was changed.
+    #[error(
+        "data directory {}: a control plane has already run with it; move it away, or set another store.raft.dataDir",
+        path.display()
+    )]
+    Served {
+        /// The data directory.
+        path: PathBuf,
+    },
     /// The settings contradict each other or the directory.
     #[error("raft settings: {0}")]
     Settings(String),

@@ -23,7 +23,7 @@ mod store;
 
 pub use crate::store::RaftStore;
 pub use admin::membership_change::ChangeError;
-pub use admin::offline_recovery::{recover_alone, restore};
+pub use admin::offline_recovery::{import, recover_alone, restore};
 pub use admin::restore::{RestoreError, Restored};
 pub use errors::{BackupError, OpenError};
 pub use format::raft_types::ReplicaId;

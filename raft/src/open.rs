@@ -277,7 +277,7 @@ pub(crate) struct GroupEntry {
 /// Locks the directory. With a new one, decides whether to create a group or to join one.
 async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry), OpenError> {
     let path = settings.data_dir.clone();
-    let dir = blocking(move || DataDir::open(&path)).await?;
+    let dir = blocking(move || DataDir::open(&path)?.into_served()).await?;
     if let Some(id) = dir.id().filter(|_| dir.expelled()) {
         return Err(OpenError::Removed { path: dir.path().to_owned(), id });
     }

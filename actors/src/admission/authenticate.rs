@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use identity::token::{JoinedMember, PublicKeyEntry};
+use identity::token::{JoinedMember, PublicKeyEntry, validity};
 use store::State;
 
 use super::error::AdmissionError;
@@ -66,5 +66,6 @@ fn prove(
     let claims = credential.token.claims(settings, state, &claimant.id.mesh);
     let claims = claims.map_err(|error| AdmissionError::Authentication(error.to_string()))?;
     let is_of_member = JoinedMember::key_of_token(&credential.token.id()).is_some();
-    Ok(claims.map_or(Proof::Unneeded, |claims| Proof::Token(TokenProof { claims, is_of_member })))
+    let issued = validity(&credential.token.text).map(|(issued, _)| issued);
+    Ok(claims.map_or(Proof::Unneeded, |claims| Proof::Token(TokenProof { claims, is_of_member, issued })))
 }

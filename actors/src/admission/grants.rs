@@ -1,5 +1,5 @@
 //! What a proxy may claim about itself. Labels that decide its identity, and roles that others rely on, count only if
-//! they are granted: by its token, or by the user who stored its Dataplane.
+//! they are granted: by its token, by the user who stored its Dataplane, or by the import from Kuma.
 //!
 //! A Dataplane can change while its proxy is connected, and can even become that of another proxy. So streams check it
 //! again.
@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use controllers::identities::mesh_ca;
 use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
-use model::kinds::dataplane::Dataplane;
+use model::kinds::config::Config;
+use model::kinds::dataplane::{Dataplane, ImportedGrant};
 use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType, path_template, selects};
 use model::labels::{self, DISPLAY_NAME, ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, WORKLOAD};
 use model::registry::{DATAPLANE, MESH_IDENTITY};
@@ -96,6 +97,7 @@ pub(crate) struct TokenProof {
     pub(super) claims: Arc<DataplaneClaims>,
     /// Whether it was issued by joining. The machine has then chosen the name in it.
     pub(super) is_of_member: bool,
+    pub(super) issued: Option<Timestamp>,
 }
 
 /// A valid credential.
@@ -363,6 +365,7 @@ fn granted(token: &TokenProof, state: &State, settings: &ActorSettings, claimant
         .iter()
         .filter(|(label, _)| claims.tags.contains_key(*label) || (*label == WORKLOAD && !claims.workload.is_empty()));
     granted.extend(named.map(|(label, value)| (label.clone(), value.clone())));
+    granted.extend(imported(token, state, claimant).unwrap_or_default());
     // The mesh owns inline Dataplanes. A Dataplane that a user stored has no owner.
     let stored = state.get(&claimant.id.dataplane()).filter(|stored| stored.meta.owner.is_none());
     // An inline Dataplane with other labels replaces it. Even fewer labels can select another MeshIdentity.
@@ -372,6 +375,14 @@ fn granted(token: &TokenProof, state: &State, settings: &ActorSettings, claimant
         granted.extend(same.map(|(label, value)| (label.clone(), value.clone())));
     }
     granted
+}
+
+/// The labels that the proxy had with this token under Kuma.
+fn imported(token: &TokenProof, state: &State, claimant: Claimant<'_>) -> Option<Labels> {
+    let stored = state.spec::<Config>(&ImportedGrant::key(&claimant.id.dataplane())).filter(|_| !token.is_of_member)?;
+    let grant: ImportedGrant = serde_json::from_str(&stored.config).ok()?;
+    let DataplaneClaims { name, workload, .. } = &*token.claims;
+    grant.applies(!name.is_empty(), workload, token.issued?, claimant.labels).then_some(grant.labels)
 }
 
 /// The identity that a MeshIdentity gives to a dataplane with these labels. SPIRE determines it by itself.

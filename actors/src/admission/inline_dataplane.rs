@@ -18,6 +18,14 @@ const ENVELOPE: [&str; 7] = ["type", "mesh", "name", "labels", "kri", "creationT
 /// keep these busy for seconds. A user can store a Dataplane with more.
 const INBOUNDS_MAX: usize = 32;
 
+/// Checks the JSON document of a Dataplane as if a proxy registered it.
+///
+/// # Errors
+/// Why the proxy would be refused with any token.
+pub fn check_inline_dataplane(text: &str, settings: &ActorSettings) -> Result<(), RegistrationError> {
+    InlineDataplane::parse(text)?.check_limits(settings)
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct InlineDataplane {
     pub(crate) id: ProxyId,

@@ -20,6 +20,7 @@ pub(crate) use connection_slot::ConnectionSlot;
 pub use error::{AdmissionError, RegistrationError};
 pub(crate) use grants::{Claimant, Grants};
 pub(crate) use header_token::{HeaderToken, count_stream, require_token};
+pub use inline_dataplane::check_inline_dataplane;
 pub(crate) use own_dataplane::{OwnDataplane, is_same_but_for_health};
 pub(crate) use presented_token::PresentedToken;
 pub use service_account::{ReviewError, ReviewedAccount, TokenReviewer};

@@ -1,4 +1,4 @@
-//! Recovery while the group is down: a new group from a backup, or from its last replica.
+//! Recovery while the group is down: a new group from a backup, an import, or its last replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -12,6 +12,7 @@ use crate::format::raft_types::{LogId, Membership, Replica, ReplicaId, SnapshotM
 use crate::format::record::LogIdRecord;
 use crate::format::snapshot_file::SnapshotFile;
 use crate::open::{GroupEntry, OpenedDir, blocking, read_disk};
+use crate::security::trust::Pki;
 use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
 use crate::storage::snapshot;
@@ -42,18 +43,48 @@ pub async fn restore(settings: &RaftSettings, backup: &Path) -> Result<Revision,
         }
         let failed = |error| OpenError::of(&data_dir, &backup, error);
         let file = SnapshotFile::open(&backup).map_err(failed)?;
-        // The identity is written last: it marks the directory as complete.
-        let (keys, id) = (crate::open::read_keys(&dir, &key_path, None)?, random_id());
+        let keys = crate::open::read_keys(&dir, &key_path, None)?;
         let contents = snapshot::read(&file, &keys.current()).map_err(failed)?;
         let revision = Revision(contents.state.revision().0 + REVISIONS_SKIPPED);
         let state = State::restore(revision, contents.state.iter().map(|resource| (**resource).clone()));
-        let mut disk = read_disk(dir, key_file.as_deref(), &GroupEntry::default(), false, Some(id))?;
-        let last = log_id(LogIdRecord { term: 1, replica: id, index: 1 });
-        begin_alone(&mut disk, last, 1, &state)?;
-        disk.dir.initialise(id, false)?;
+        create(dir, key_file.as_deref(), &state)?;
         Ok(revision)
     })
     .await
+}
+
+/// Creates a data directory with this state: a group of one replica, which others or its peers may join. It replaces an
+/// earlier import on which no replica has started. After a crash, none starts until the import is repeated.
+/// Without a state, it only checks the settings and the directory.
+///
+/// # Errors
+/// If a replica has run in the directory, or the settings are those of a replica that joins.
+pub async fn import(settings: RaftSettings, state: Option<State>) -> Result<(), OpenError> {
+    // An import on each machine would create several groups.
+    if settings.peers.as_ref().map_or(settings.join.is_some(), |peers| peers.addresses.first() != Some(&peers.own)) {
+        let what = "import only on the first replica of store.raft.peers, or on one without store.raft.join; the others \
+                    get the data from it";
+        return Err(OpenError::Settings(what.to_owned()));
+    }
+    blocking(move || {
+        settings.peers.as_ref().map(crate::membership::bootstrap::others).transpose()?;
+        let Some(state) = state else { return DataDir::check_unserved(&settings.data_dir) };
+        let dir = DataDir::open_for_import(&settings.data_dir)?;
+        if let Some(peers) = &settings.peers {
+            let pki = Pki::of_shared_secret(peers.secret.trim()).map_err(|e| OpenError::Start(e.to_string()))?;
+            pki.save(&dir.pki()).map_err(|e| OpenError::of(dir.path(), &dir.pki(), e))?;
+        }
+        create(dir, settings.key_file.as_deref(), &state)
+    })
+    .await
+}
+
+/// Fills a new directory. The identity is written last: it marks the directory as complete.
+fn create(dir: DataDir, key_file: Option<&Path>, state: &State) -> Result<(), OpenError> {
+    let id = random_id();
+    let mut disk = read_disk(dir, key_file, &GroupEntry::default(), false, Some(id))?;
+    begin_alone(&mut disk, log_id(LogIdRecord { term: 1, replica: id, index: 1 }), 1, state)?;
+    disk.dir.initialise(id, false)
 }
 
 /// Turns the last replica of a lost group into a group of one, with everything in its log. Do not use it

@@ -7,6 +7,7 @@
 //! cluster.pki     certificate authority and join secret, if there is a replica listener
 //! removed         ids of removed replicas, one per line
 //! expelled        exists if this replica was removed
+//! imported        exists from the beginning of an import until the first start
 //! log/            the log and the vote
 //! snapshots/      the newest snapshot
 //! ```
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::errors::OpenError;
 use crate::format::codec;
 use crate::format::raft_types::ReplicaId;
-use crate::storage::fs::{invalid, write_private};
+use crate::storage::fs::{invalid, sync_dir, write_private};
 
 /// Ids stay below 2^53, so that every JSON parser can represent them.
 const ID_BITS: u32 = 48;
@@ -58,6 +59,59 @@ pub(crate) struct DataDir {
 impl DataDir {
     /// Opens or creates the directory and locks it.
     pub(crate) fn open(path: &Path) -> Result<Self, OpenError> {
+        let dir = Self::lock(path)?;
+        if dir.identity.is_none() && dir.imported().exists() {
+            return Err(OpenError::ImportInterrupted { path: path.to_owned() });
+        }
+        if dir.identity.is_none() && (dir.log().join("db").exists() || has_snapshot(&dir.snapshots())) {
+            return Err(OpenError::Corrupted {
+                path: path.to_owned(),
+                detail: "it contains data, but the file `replica` is missing".to_owned(),
+            });
+        }
+        Ok(dir)
+    }
+
+    /// Opens a new directory, or empties that of an earlier import. No replica starts in it before [`Self::initialise`].
+    pub(crate) fn open_for_import(path: &Path) -> Result<Self, OpenError> {
+        let dir = Self::lock(path)?;
+        Self::check_unserved(path)?;
+        let clear = || {
+            write_private(&dir.imported(), b"")?;
+            // The parent may be unreadable, but then it is not new.
+            path.parent().map(sync_dir);
+            [path.join("replica"), dir.pki(), dir.log(), dir.snapshots()].iter().try_for_each(|entry| dir.remove(entry))
+        };
+        clear().map_err(|error| OpenError::of(path, path, error))?;
+        Ok(Self { identity: None, ..dir })
+    }
+
+    /// Fails if a replica has run in the directory. It writes nothing.
+    pub(crate) fn check_unserved(path: &Path) -> Result<(), OpenError> {
+        let has = |entry| path.join(entry).exists();
+        let is_served = ["replica", "log", "snapshots"].into_iter().any(has) && !has("imported");
+        if is_served { Err(OpenError::Served { path: path.to_owned() }) } else { Ok(()) }
+    }
+
+    /// Stores that a replica starts here, so that no import replaces its data.
+    pub(crate) fn into_served(self) -> Result<Self, OpenError> {
+        self.remove(&self.imported()).map_err(|error| OpenError::of(&self.path, &self.imported(), error))?;
+        Ok(self)
+    }
+
+    /// Durably removes a file or subdirectory, if it exists.
+    fn remove(&self, entry: &Path) -> io::Result<()> {
+        match if entry.is_dir() { std::fs::remove_dir_all(entry) } else { std::fs::remove_file(entry) } {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| sync_dir(&self.path)),
+        }
+    }
+
+    fn imported(&self) -> PathBuf {
+        self.path.join("imported")
+    }
+
+    fn lock(path: &Path) -> Result<Self, OpenError> {
         let fail = |file: &Path| {
             let file = file.to_owned();
             move |error| OpenError::of(path, &file, error)
@@ -75,14 +129,7 @@ impl DataDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(fail(&identity)(error)),
         };
-        let dir = Self { path: path.to_owned(), _lock: lock, identity: known, admitted_now: AtomicBool::new(false) };
-        if dir.identity.is_none() && (dir.log().join("db").exists() || has_snapshot(&dir.snapshots())) {
-            return Err(OpenError::Corrupted {
-                path: path.to_owned(),
-                detail: "it contains data, but the file `replica` is missing".to_owned(),
-            });
-        }
-        Ok(dir)
+        Ok(Self { path: path.to_owned(), _lock: lock, identity: known, admitted_now: AtomicBool::new(false) })
     }
 
     /// The id of the replica; `None` in a new directory.

@@ -16,6 +16,7 @@ use model::input::{Successors, unknown_keys};
 use model::kinds::duration::GoDuration;
 use model::labels::{LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, ZONE};
 use model::{Key, Timestamp, Violations, registry};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use store::{CommitError, KindFilter, Snapshot, State, Txn};
@@ -31,31 +32,43 @@ const INVALID: &str = "Invalid request";
 const TITLE: &str = "Could not issue a token";
 const DISABLED: &str = "issuing tokens using the control plane is disabled.";
 
-#[derive(Deserialize, serde::Serialize)]
+#[derive(Deserialize, serde::Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[derive(Default)]
-struct DataplaneRequest {
+pub(crate) struct DataplaneRequest {
+    /// Restricts the token to the Dataplane with this name.
     name: String,
+    /// The mesh of the proxy.
     mesh: String,
+    /// The values that labels of the Dataplane may have.
     tags: Option<BTreeMap<String, Vec<String>>>,
+    /// `dataplane`, or empty.
     r#type: String,
+    /// The workload whose identity the proxy gets.
     workload: String,
+    /// The lifetime of the token, such as `24h`.
     valid_for: String,
 }
 
-#[derive(Default, Deserialize, serde::Serialize)]
+#[derive(Default, Deserialize, serde::Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-struct ZoneRequest {
+pub(crate) struct ZoneRequest {
+    /// The name of the zone.
     zone: String,
+    /// `cp` for the control plane of the zone.
     scope: Option<Vec<String>>,
+    /// The lifetime of the token, such as `24h`.
     valid_for: String,
 }
 
-#[derive(Default, Deserialize, serde::Serialize)]
+#[derive(Default, Deserialize, serde::Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-struct UserRequest {
+pub(crate) struct UserRequest {
+    /// The name of the user.
     name: String,
+    /// The groups of the user. Administrators are in `mesh-system:admin`.
     groups: Option<Vec<String>>,
+    /// The lifetime of the token, such as `24h`.
     valid_for: String,
 }
 
@@ -111,7 +124,11 @@ pub(crate) async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Proble
     if state.get(&mesh).is_none() || !latest_signing_key(&ring, secrets).is_err_and(|e| e.is_not_found()) {
         return Ok(());
     }
-    let put = mesh_defaults::signing_key(call, &mesh).await.map_err(|e| Problem::internal(TITLE, e))?;
+    let mut put = mesh_defaults::signing_key(call, &mesh).await.map_err(|e| Problem::internal(TITLE, e))?;
+    // The zone may go back to Kuma, which needs the low numbers for the private keys of its global control plane.
+    if state.get(&Key::global(registry::CONFIG, model::kinds::config::IMPORTED_AT)).is_some() {
+        put.key = ring.secret("1001");
+    }
     let key = put.key.clone();
     let txn = Txn::new().require_present(mesh).require_absent(key.clone()).put_with(put);
     match call.api.store.commit(txn).await {

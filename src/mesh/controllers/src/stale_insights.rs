@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::SignedDuration;
+use model::kinds::dataplane::Presence;
 use model::kinds::dataplane_insight::{DataplaneInsight, DiscoverySubscription};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use model::{Key, Resource, Spec, Timestamp};
@@ -104,7 +105,11 @@ pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings) {
         let Some(left) = left_at(&resource) else { continue };
         let end = after(left, settings.dataplane_cleanup_age);
         if end <= pass.now() {
-            pass.delete(&Key::new(DATAPLANE, &resource.key.mesh, &resource.key.name));
+            // There may have been no control plane all that time. The proxy can reconnect until it is marked as offline.
+            let key = Key::new(DATAPLANE, &resource.key.mesh, &resource.key.name);
+            if pass.state().get(&key).is_none_or(|dataplane| Presence::of(dataplane) != Presence::Serving) {
+                pass.delete(&key);
+            }
         } else {
             pass.wake_at(end);
         }

@@ -4,6 +4,8 @@
 
 mod error;
 mod load;
+#[cfg(test)]
+mod reference;
 mod table;
 mod tree;
 mod warnings;
@@ -11,4 +13,4 @@ mod warnings;
 pub use error::SettingsError;
 pub use load::load;
 pub use tree::SettingsTree;
-pub use warnings::unknown_variables;
+pub use warnings::{has_effect, unknown_variables};

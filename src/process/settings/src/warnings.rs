@@ -36,8 +36,9 @@ const NO_POLLING: &str = "changes are processed when they happen";
 
 /// Settings of Kuma 3.0 that are accepted but not read, with the reason.
 #[rustfmt::skip]
-const WITHOUT_EFFECT: Successors = Successors(&[
-    ("store.postgres.*", "there is no Postgres store, see store.raft"),
+pub(crate) const WITHOUT_EFFECT: Successors = Successors(&[
+    ("store.postgres.maxConnection* store.postgres.minOpenConnections store.postgres.maxOpenConnections store.postgres.maxIdleConnections store.postgres.healthCheckInterval store.postgres.driverName", "each replica uses one connection, and checks it every second"),
+    ("store.postgres.readReplica.* store.postgres.maxListQueryElements", "resources are read from memory"),
     ("store.cache.* *marshalingCacheExpirationTime xdsServer.policyMatchingCacheSize", "caches are updated with each change"),
     ("xdsServer.dataplaneConfigurationRefreshInterval dpServer.hds.refreshInterval coreResources.status.* ipam.allocationInterval *.generationInterval metrics.mesh.* eventBus.*", NO_POLLING),
     ("multizone.global.kds.eventBasedWatchdog.* multizone.zone.kds.eventBasedWatchdog.*", NO_POLLING),
@@ -67,6 +68,11 @@ pub(crate) fn key_hint(path: &str) -> String {
     let (section, name) = path.split_at(path.rfind('.').map_or(0, |dot| dot + 1));
     let siblings = keys().filter_map(|entry| entry.path.strip_prefix(section)?.split('.').next());
     input::hint(name, REMOVED.of(path), siblings)
+}
+
+/// Whether a setting is read.
+pub fn has_effect(path: &str) -> bool {
+    keys().any(|entry| entry.path == path) && WITHOUT_EFFECT.of(path).is_none()
 }
 
 /// A warning for each setting that differs from its default, but is not read.

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use command_docs::{DocsCommand, Documented};
 
 /// Universal control plane for a service mesh.
 #[derive(Debug, Parser)]
@@ -12,6 +13,10 @@ pub(crate) struct Cli {
     pub(crate) log: LogFlags,
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Documented for Cli {
+    const EXAMPLES: &'static str = include_str!("../examples.txt");
 }
 
 #[derive(Debug, Args)]
@@ -50,6 +55,8 @@ pub(crate) enum Command {
         #[command(subcommand)]
         direction: Migration,
     },
+    /// Copy everything from Kuma 3.0 into a new store. Use the settings of `run`, before its first start.
+    Import(ImportFlags),
     /// Create a data directory from a backup. Stop the control plane first.
     Restore(RestoreFlags),
     /// Continue with the last replica of a lost group. Stop the control plane first.
@@ -63,6 +70,8 @@ pub(crate) enum Command {
         #[arg(long, short = 'a')]
         detailed: bool,
     },
+    #[command(flatten)]
+    Docs(DocsCommand),
 }
 
 #[derive(Debug, Subcommand)]
@@ -98,6 +107,34 @@ pub(crate) struct IngressReplicaFlags {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("source").required(true))]
+pub(crate) struct ImportFlags {
+    #[command(flatten)]
+    pub(crate) config: ConfigFlag,
+    /// Read the API of a running Kuma, such as `http://localhost:5681`.
+    #[arg(long, group = "source", value_name = "URL")]
+    pub(crate) from_api: Option<String>,
+    /// Read Kuma's PostgreSQL database, with the settings store.postgres.
+    #[arg(long, group = "source")]
+    pub(crate) from_database: bool,
+    /// Read the output of Kuma's `kumactl export --profile all --include-admin`.
+    #[arg(long, group = "source", value_name = "FILE")]
+    pub(crate) from_file: Option<PathBuf>,
+    /// File with the token of an administrator of Kuma's API.
+    #[arg(long, requires = "from_api")]
+    pub(crate) token_file: Option<PathBuf>,
+    /// File with the CA certificate of Kuma's API.
+    #[arg(long, requires = "from_api")]
+    pub(crate) ca_cert_file: Option<PathBuf>,
+    /// Import without Kuma's server certificate. Proxies and zones that verify it then need the new one.
+    #[arg(long)]
+    pub(crate) new_certificate: bool,
+    /// Only report errors and what will behave differently.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct RestoreFlags {
     #[command(flatten)]
     pub(crate) config: ConfigFlag,
@@ -120,4 +157,20 @@ pub(crate) struct ConfigFlag {
     /// Path of the configuration file.
     #[arg(long, short = 'c')]
     pub(crate) config_file: Option<PathBuf>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cli_reference_is_current() {
+        let page = expect_test::expect_file!["../../../../docs/reference/cli/kuma-cp.md"];
+        page.assert_eq(&command_docs::reference_page::<Cli>());
+    }
+
+    #[test]
+    fn every_command_has_valid_examples() {
+        assert_eq!(command_docs::problems::<Cli>(), [""; 0]);
+    }
 }

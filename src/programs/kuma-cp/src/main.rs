@@ -1,9 +1,11 @@
 //! `kuma-cp`, the control plane: configuration, wiring and servers. The logic is in the other crates.
 
+mod adoption;
 mod cli;
 mod defaults;
 mod diagnostics;
 mod dp_server;
+mod import;
 mod kubernetes;
 mod log;
 mod log_levels;
@@ -15,7 +17,6 @@ mod replica;
 mod run;
 mod server;
 mod settings;
-mod version;
 mod zones;
 
 use std::io::Write;
@@ -23,7 +24,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use clap::Parser;
+use command_docs::Documented;
 
 use crate::cli::{Cli, Command, Migration};
 use crate::replica::offline_recovery;
@@ -34,7 +35,7 @@ const FAILED: u8 = 2;
 
 fn main() -> ExitCode {
     ::server::limits::limit_panic_messages();
-    match execute(Cli::parse()) {
+    match execute(Cli::from_command_line().unwrap_or_else(|error| error.exit())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // Standard error may be a file on a full disk.
@@ -54,9 +55,11 @@ fn execute(cli: Cli) -> Result<()> {
         })
     };
     match cli.command {
-        Command::Version { detailed } => version::print(detailed),
-        Command::Migrate { direction: Migration::Up(flag) | Migration::Down(flag) } => {
-            migrate(&load(flag.config_file.as_deref(), &[])?);
+        Command::Docs(command) => command.run::<Cli>()?,
+        Command::Version { detailed } => println!("{}", model::version::output("kuma-cp", detailed)),
+        Command::Migrate { direction } => {
+            let (Migration::Up(flag) | Migration::Down(flag)) = &direction;
+            migrate(&load(flag.config_file.as_deref(), &[])?, &direction)?;
         }
         Command::Run(flags) | Command::Join { flags, .. } => {
             let log_levels = log::start(&cli.log)?;
@@ -69,6 +72,10 @@ fn execute(cli: Cli) -> Result<()> {
         Command::IngressReplica(flags) => {
             log::start(&cli.log)?;
             runtime()?.block_on(replica::ingress::run(flags))?;
+        }
+        Command::Import(flags) => {
+            let loaded = load(flags.config.config_file.as_deref(), &[])?;
+            runtime()?.block_on(import::run(loaded, &flags))?;
         }
         Command::Restore(flags) => {
             let loaded = load(flags.config.config_file.as_deref(), &[])?;
@@ -86,12 +93,21 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().context("could not start the runtime")
 }
 
-/// There is no database: the store upgrades its files when it opens them.
-fn migrate(loaded: &Loaded) {
-    let store = match loaded.settings.store {
+/// Only PostgreSQL has a schema.
+fn migrate(loaded: &Loaded, direction: &Migration) -> Result<()> {
+    let store = match &loaded.settings.store {
+        StoreSettings::Postgres(database) if matches!(direction, Migration::Up(_)) => {
+            let migrated = runtime()?.block_on(postgres_store::migrate(database));
+            let has_changed = migrated.with_context(|| format!("could not migrate the database {database}"))?;
+            let already = if has_changed { "" } else { " already" };
+            println!("DB has{already} been migrated for Kuma {}", model::version::KUMA_VERSION);
+            return Ok(());
+        }
+        StoreSettings::Postgres(_) => "Kuma can use the database as it is",
         StoreSettings::Memory => "the memory store keeps nothing",
         StoreSettings::Raft { .. } => "the store upgrades its files when it opens them",
         StoreSettings::Kubernetes { .. } => "Kubernetes keeps the resources",
     };
-    println!("Nothing to migrate for Kuma {}: {store}.", version::VERSION);
+    println!("Nothing to migrate for Kuma {}: {store}.", model::version::KUMA_VERSION);
+    Ok(())
 }

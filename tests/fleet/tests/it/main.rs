@@ -3,7 +3,9 @@
 mod addresses;
 mod control_plane_ca;
 mod endpoints;
+mod examples;
 mod failover;
+mod from_kuma;
 mod group_settings;
 mod ingress_replica;
 mod lockouts;

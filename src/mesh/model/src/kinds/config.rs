@@ -1,9 +1,13 @@
 //! Config: internal settings of the control plane, as its cluster id.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
+
+/// Name of the Config with the time at which the resources of Kuma were taken over.
+pub const IMPORTED_AT: &str = "imported-from-kuma";
 
 /// Name of the Config that lists the current and the recently replaced `ipam.*.cidr` ranges, separated by spaces.
 pub const VIRTUAL_RANGES: &str = "kuma-virtual-ranges";
@@ -15,7 +19,7 @@ pub const CA_VERSION_FOR_PROXIES: &str = "control-plane-ca-version";
 pub const CA_UPDATE_FOR_ZONES: &str = "global-control-plane-ca";
 
 /// Spec of a Config.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Config {
     /// The content, as its reader defines it.

@@ -9,6 +9,7 @@ use super::proto_json::{self, is_default};
 use super::registered::proto;
 use crate::codec::{Codec, restore};
 
+mod imported;
 mod inbound;
 mod listener;
 mod presence;
@@ -16,17 +17,18 @@ mod registration;
 mod rules;
 mod transparent_proxying;
 
+pub use imported::ImportedGrant;
 pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
 pub use listener::{Listener, ListenerState, ListenerType};
 pub use presence::{Presence, select_endpoints};
 pub use registration::{Registration, registering_token};
 pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
-/// Spec of a Dataplane.
+/// Describes one proxy: its address, the ports that it serves, and the services that it calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Dataplane {
-    /// What it listens on and calls; required.
+    /// The addresses and ports of the proxy. Required.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub networking: Option<Networking>,
 }
@@ -72,22 +74,22 @@ impl Dataplane {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Networking {
-    /// Address of the proxy: an IP address or a name.
+    /// The IP address or DNS name at which other proxies reach this one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// Ports of the workload.
+    /// The ports that the workload serves through the proxy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inbound: Vec<Inbound>,
-    /// Destinations with an address of their own.
+    /// Local ports at which the workload calls services. Not needed with transparent proxying.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub outbound: Vec<Outbound>,
-    /// Redirection of the workload's traffic.
+    /// Set if iptables rules redirect the traffic of the workload to the proxy.
     #[serde(alias = "transparent_proxying", skip_serializing_if = "Option::is_none")]
     pub transparent_proxying: Option<TransparentProxying>,
     /// Envoy's admin API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub admin: Option<EnvoyAdminPort>,
-    /// Listeners of a zone proxy.
+    /// Makes the proxy a zone ingress or a zone egress.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
 }
@@ -120,13 +122,13 @@ impl Networking {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Outbound {
-    /// Address on which the workload reaches it; empty means loopback.
+    /// The local address that the workload calls. Default: `127.0.0.1`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// Port on which the workload reaches it.
+    /// The local port that the workload calls.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub port: u32,
-    /// The destination.
+    /// The service that gets these calls.
     #[serde(alias = "backend_ref", skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OutboundRef>,
 }
@@ -142,16 +144,16 @@ impl Outbound {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OutboundRef {
-    /// Its kind.
+    /// `MeshService`, `MeshExternalService` or `MeshMultiZoneService`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub kind: String,
-    /// Its name.
+    /// The name of the service. Set either this or `labels`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its port.
+    /// The port of the service.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub port: u32,
-    /// Its labels, when it is not named.
+    /// The labels that the service must have.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
 }
@@ -160,7 +162,7 @@ pub struct OutboundRef {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EnvoyAdminPort {
-    /// Its port.
+    /// The port of the admin API. If absent, the setting `bootstrapServer.params.adminPort` applies.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub port: u32,
 }

@@ -33,10 +33,24 @@ pub(crate) async fn recover(store: &StoreSettings) -> Result<()> {
     Ok(())
 }
 
+/// Creates the configured data directory with an imported state. Without one, it only checks that it could.
+///
+/// # Errors
+/// If a control plane has run with the directory, or this replica is to join others.
+pub(crate) async fn import(store: &StoreSettings, state: Option<store::State>) -> Result<()> {
+    let mut settings = offline(store)?;
+    if let StoreSettings::Raft { join, peers, secret_file, advertise, listen, .. } = store {
+        settings.peers = super::store::peer_group(peers, secret_file.as_deref(), advertise.as_deref(), *listen)?;
+        settings.join = (!join.is_empty()).then(|| raft::Join { addresses: join.clone(), token: String::new() });
+    }
+    Ok(raft::import(settings, state).await?)
+}
+
 /// The settings of the replica for offline commands.
 fn offline(store: &StoreSettings) -> Result<raft::RaftSettings> {
     match store {
         StoreSettings::Memory => bail!("store.type is memory: there is no data directory"),
+        StoreSettings::Postgres(_) => bail!("store.type is postgres: use pg_dump and pg_restore instead"),
         StoreSettings::Kubernetes { .. } => {
             bail!("store.type is kubernetes: back up and restore the objects of the cluster instead")
         }

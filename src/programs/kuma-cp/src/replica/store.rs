@@ -6,12 +6,13 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, Result};
 use kubernetes_client::KubernetesApi;
+use postgres_store::PostgresStore;
 use raft::{Join, Peers, RaftStore};
 use store::{MemoryStore, Store};
 
 use crate::kubernetes::Cluster;
 use crate::replica::replica_admin::RaftGroup;
-use crate::replica::{group_settings, zone_join};
+use crate::replica::{group_settings, postgres, zone_join};
 use crate::server::client_limits::{Server, SharedLimits};
 use crate::settings::{Settings, StoreSettings};
 
@@ -23,6 +24,8 @@ pub(crate) struct OpenStore {
     replica: Option<RaftStore>,
     /// The cluster, when it keeps the resources.
     pub(crate) cluster: Option<Cluster>,
+    /// The database, when it keeps the resources.
+    pub(crate) postgres: Option<Arc<PostgresStore>>,
     /// The Raft group, if there is one.
     pub(crate) group: Option<Arc<RaftGroup>>,
 }
@@ -31,7 +34,7 @@ pub(crate) struct OpenStore {
 pub(crate) fn is_new(settings: &StoreSettings) -> bool {
     match settings {
         StoreSettings::Memory => true,
-        StoreSettings::Kubernetes { .. } => false,
+        StoreSettings::Kubernetes { .. } | StoreSettings::Postgres(_) => false,
         StoreSettings::Raft { data_dir, join, peers, .. } => join.is_empty() && peers.is_empty() && !data_dir.exists(),
     }
 }
@@ -49,13 +52,18 @@ pub(crate) async fn open(
     match &settings.store {
         StoreSettings::Memory => {
             tracing::warn!("store.type is memory: everything is lost when the process ends");
-            Ok(OpenStore { store: Arc::new(MemoryStore::new()), settings, replica: None, cluster: None, group: None })
+            Ok(OpenStore::new(Arc::new(MemoryStore::new()), settings))
+        }
+        StoreSettings::Postgres(database) => {
+            let store = postgres::open(database, settings.site()).await?;
+            let settings = zone_join::apply(&*store, settings, zone_token.as_ref()).await?;
+            Ok(OpenStore { postgres: Some(Arc::clone(&store)), ..OpenStore::new(store, settings) })
         }
         StoreSettings::Kubernetes { system_namespace, lease_duration, renew_deadline } => {
             let cluster = Cluster::open(system_namespace, *lease_duration, *renew_deadline, awaited).await?;
             let store = Arc::new(cluster.store.clone());
             let settings = zone_join::apply(&*store, settings, zone_token.as_ref()).await?;
-            Ok(OpenStore { store, settings, replica: None, cluster: Some(cluster), group: None })
+            Ok(OpenStore { cluster: Some(cluster), ..OpenStore::new(store, settings) })
         }
         StoreSettings::Raft {
             data_dir,
@@ -98,17 +106,26 @@ pub(crate) async fn open(
             let replica = open_replica(of_replica)
                 .await
                 .with_context(|| format!("could not open the store in {} (store.raft.dataDir)", data_dir.display()))?;
-            let settings = Arc::new(group_settings::adopt(&replica, &settings.tree).await?);
-            let settings = zone_join::apply(&replica, settings, zone_token.as_ref()).await?;
-            if let Some(token) = replica.join_token() {
-                offer_token(data_dir, &token)?;
-            }
-            let group =
-                RaftGroup { replica: replica.clone(), data_dir: data_dir.clone(), settings: Arc::clone(&settings) };
-            let store = Arc::new(replica.clone());
-            Ok(OpenStore { store, settings, replica: Some(replica), cluster: None, group: Some(Arc::new(group)) })
+            with_group(replica, data_dir, &settings, zone_token.as_ref()).await
         }
     }
+}
+
+/// Takes the settings of the replica's group, and joins the global control plane.
+async fn with_group(
+    replica: RaftStore,
+    data_dir: &Path,
+    settings: &Settings,
+    zone_token: Option<&join::JoinToken>,
+) -> Result<OpenStore> {
+    let settings = Arc::new(group_settings::adopt(&replica, &settings.tree).await?);
+    let settings = zone_join::apply(&replica, settings, zone_token).await?;
+    if let Some(token) = replica.join_token() {
+        offer_token(data_dir, &token)?;
+    }
+    let group = RaftGroup { replica: replica.clone(), data_dir: data_dir.to_owned(), settings: Arc::clone(&settings) };
+    let store = Arc::new(replica.clone());
+    Ok(OpenStore { replica: Some(replica), group: Some(Arc::new(group)), ..OpenStore::new(store, settings) })
 }
 
 /// A replica that can have a group runs on threads of its own. Otherwise a flood at another port would delay its heartbeats,
@@ -140,7 +157,7 @@ fn group(addresses: &[String], token_file: Option<&Path>) -> Result<Option<Join>
 }
 
 /// The peers that found the group together, if they are configured.
-fn peer_group(
+pub(super) fn peer_group(
     addresses: &[String],
     secret_file: Option<&Path>,
     advertise: Option<&str>,
@@ -181,6 +198,10 @@ fn own_address<'a>(
 }
 
 impl OpenStore {
+    fn new(store: Arc<dyn Store>, settings: Arc<Settings>) -> Self {
+        Self { store, settings, replica: None, cluster: None, postgres: None, group: None }
+    }
+
     /// The replica of the store; `None` for other stores.
     pub(crate) fn replica(&self) -> Option<RaftStore> {
         self.replica.clone()
@@ -188,9 +209,10 @@ impl OpenStore {
 
     /// Waits until the store has failed for good, and returns the reason.
     pub(crate) async fn failed(&self) -> String {
-        match &self.replica {
-            None => std::future::pending().await,
-            Some(replica) => replica.failed().await,
+        match (&self.replica, &self.postgres) {
+            (Some(replica), _) => replica.failed().await,
+            (None, Some(postgres)) => postgres.failed().await,
+            (None, None) => std::future::pending().await,
         }
     }
 
@@ -198,6 +220,9 @@ impl OpenStore {
     pub(crate) async fn close(self) {
         if let Some(replica) = self.replica {
             replica.shutdown().await;
+        }
+        if let Some(postgres) = self.postgres {
+            postgres.close().await;
         }
         if let Some(cluster) = self.cluster {
             cluster.store.close().await;

@@ -97,12 +97,12 @@ pub(crate) fn general(settings: &Settings) -> Result<TlsFiles> {
 }
 
 /// The files of a generated certificate.
-pub(super) fn in_work_dir(settings: &Settings) -> TlsFiles {
+pub(crate) fn in_work_dir(settings: &Settings) -> TlsFiles {
     TlsFiles { certificate: settings.work_dir.join("kuma-cp.crt"), key: settings.work_dir.join("kuma-cp.key") }
 }
 
 /// Whether both files exist. It is an error if another user may have put them there.
-pub(super) fn has_pair(files: &TlsFiles) -> Result<bool> {
+pub(crate) fn has_pair(files: &TlsFiles) -> Result<bool> {
     let is_there = |path: &PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0);
     if !is_there(&files.certificate) || !is_there(&files.key) {
         return Ok(false);

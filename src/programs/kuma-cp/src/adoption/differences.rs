@@ -1,0 +1,123 @@
+//! The documented differences from Kuma (`docs/reference/differences`) that particular resources bring about.
+
+use model::registry as kinds;
+use model::{Kind, Resource, Spec, labels};
+use serde_json::Value;
+use store::State;
+
+use super::report::ImportReport;
+
+/// A kind, which of its resources differ, and how.
+type Difference = (Kind, fn(&Resource) -> bool, &'static str);
+
+#[rustfmt::skip]
+const EVERYWHERE: &[Difference] = &[
+    (kinds::MESH_CIRCUIT_BREAKER, |it| is(it, "to.maxRetries", 3),
+        "maxRetries: 3 lets calls fail when an instance loses power. Remove it after the move"),
+    (kinds::MESH_TIMEOUT, |it| is(it, "to.connectionTimeout", "5s"),
+        "connectionTimeout: 5s delays the failover from an instance that loses power. Remove it after the move"),
+    (kinds::MESH_RETRY, |it| is(it, "perTryTimeout", "16s"),
+        "perTryTimeout: 16s repeats requests that a longer MeshTimeout allows. Remove it after the move"),
+    (kinds::MESH_RETRY, |it| lacks(it, "http", "retryOn") || lacks(it, "grpc", "retryOn"),
+        "Without retryOn, a POST or gRPC call that has reached its server is not retried. Set retryOn to retry it"),
+    (kinds::MESH_PROXY_PATCH, |_| true,
+        "Patches apply to another configuration: retries add routes, and endpoints have fewer labels. Check their effect"),
+    (kinds::MESH_HEALTH_CHECK, |it| has(it, "grpc"), "Only the message of a gRPC health check counts, not its grpc-status"),
+    (kinds::MESH_HTTP_ROUTE, |it| has(it, "backendRefs.port"),
+        "Calls to the backends of routes count in the metrics and circuit breakers of the service's own cluster"),
+    (kinds::MESH_HTTP_ROUTE, |it| lacks(it, "requestRedirect", "port"),
+        "A redirect to https without a port leads to port 443, not to the port of the request"),
+    (kinds::MESH_HTTP_ROUTE, |it| has(it, "replacePrefixMatch"), "replacePrefixMatch replaces whole path segments"),
+    (kinds::MESH_HTTP_ROUTE, |it| is(it, "requestHeaderModifier.set.name", "host"), "Setting the header host rewrites the host"),
+    (kinds::MESH_TIMEOUT, targets_route, INHERITS),
+    (kinds::MESH_RETRY, targets_route, INHERITS),
+    (kinds::MESH_ACCESS_LOG, targets_route, INHERITS),
+    (kinds::MESH_LOAD_BALANCING_STRATEGY, targets_route, INHERITS),
+    (kinds::MESH_LOAD_BALANCING_STRATEGY, |it| has(it, "hashPolicies"),
+        "Hash policies also choose among the backends of a route, so a session stays at one backend"),
+    (kinds::MESH_METRIC, |it| is(it, "includeUnused", true), "includeUnused takes effect, so there are more metrics"),
+    (kinds::MESH_METRIC, |it| has(it, "tls.mode") && !is(it, "tls.mode", "Disabled"),
+        "A metrics port that cannot have the requested TLS stays closed, instead of serving plaintext"),
+    (kinds::MESH_FAULT_INJECTION, |_| true, "Injected faults have no statistics by caller"),
+    (kinds::MESH_TLS, |it| is(it, "mode", "Permissive"), "Permissive inbounds pass the application's own TLS through"),
+    (kinds::MESH_EXTERNAL_SERVICE, |it| has(it, "tls.version"), "The TLS version applies in every verification mode"),
+    (kinds::MESH_IDENTITY, |it| !has(it, "provider"), "An identity without a provider no longer turns mTLS off for its proxies"),
+    (kinds::DATAPLANE, |it| !has(it, "inbound") && !has(it, "listeners"),
+        "Policies, such as timeouts and retries, now also apply to Dataplanes without inbounds"),
+];
+
+#[rustfmt::skip]
+const ON_KUBERNETES: &[Difference] = &[
+    (kinds::MESH_TRAFFIC_PERMISSION, |it| !has(it, "targetRef.sectionName") && (has(it, "allow") || has(it, "allowWithShadowDeny")),
+        "A permission without targetRef.sectionName also opens the ports of a Pod that no Service lists. Set it to keep them closed"),
+    (kinds::MESH_HTTP_ROUTE, |it| it.label(labels::HTTP_ROUTE_OWNER).is_some(),
+        "A rule of an HTTPRoute without backends, or with an unsupported field, answers 500. Check the status of the route"),
+    (kinds::DATAPLANE, |it| has(it, "listeners"), "Zone proxies must run in the namespace of the control plane"),
+    (kinds::MESH, |_| true, "Pods without a sidecar are called in plaintext, unless a MeshTLS of the operator says Strict"),
+    (kinds::MESH, |_| true, "Session affinity, traffic policies and topology hints of Services take effect"),
+];
+
+const INHERITS: &str =
+    "A policy for a MeshHTTPRoute takes the fields that it does not set from the policy of the service";
+
+/// Reports the resources that have another effect than in Kuma.
+pub(super) fn check(report: &mut ImportReport, state: &State, on_kubernetes: bool) {
+    for (kind, applies, message) in EVERYWHERE.iter().chain(ON_KUBERNETES.iter().filter(|_| on_kubernetes)) {
+        state.of_kind(*kind).filter(|it| applies(it)).for_each(|it| report.difference(&it.key, *message));
+    }
+    for policy in state.iter().filter(|it| it.key.kind.is_policy) {
+        let role = policy.label(labels::POLICY_ROLE);
+        if role == Some("producer") {
+            let message = "In other zones, a producer policy applies only to calls to its own zone. It stays in its zone if it \
+                           redirects requests, writes logs or checks health";
+            report.difference(&policy.key, message);
+        }
+        if role.is_some_and(|role| role != "system")
+            && policy.key.kind.has_rules
+            && has(policy, "to")
+            && has(policy, "rules")
+        {
+            report.difference(
+                &policy.key,
+                "A policy with both `to` and `rules` applies only to the proxies of its namespace",
+            );
+        }
+    }
+    for dataplane in state.of_kind(kinds::DATAPLANE).filter(|it| it.spec.json().contains("\"reachableBackends\"")) {
+        let message =
+            "Calls to services outside of reachableBackends are refused, instead of passed through in plaintext";
+        report.difference(format!("Mesh/{}", dataplane.key.mesh), message);
+    }
+}
+
+/// The values of a field. In `a.b`, each name may be at any depth below the one before.
+pub(super) fn values_of(spec: &Spec, path: &str) -> Vec<Value> {
+    fn find(value: Value, name: &str) -> Vec<Value> {
+        match value {
+            Value::Array(items) => items.into_iter().flat_map(|item| find(item, name)).collect(),
+            Value::Object(fields) => fields
+                .into_iter()
+                .flat_map(|(key, field)| if key == name { vec![field] } else { find(field, name) })
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+    let root = Vec::from_iter(serde_json::from_str(spec.json()).ok());
+    path.split('.').fold(root, |values, name| values.into_iter().flat_map(|value| find(value, name)).collect())
+}
+
+fn has(resource: &Resource, path: &str) -> bool {
+    !values_of(&resource.spec, path).is_empty()
+}
+
+fn is(resource: &Resource, path: &str, value: impl Into<Value>) -> bool {
+    values_of(&resource.spec, path).contains(&value.into())
+}
+
+fn lacks(resource: &Resource, path: &str, field: &str) -> bool {
+    values_of(&resource.spec, path).iter().any(|section| section.get(field).is_none())
+}
+
+fn targets_route(policy: &Resource) -> bool {
+    is(policy, "to.targetRef.kind", "MeshHTTPRoute")
+}
