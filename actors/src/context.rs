@@ -130,7 +130,7 @@ impl SharedContext {
     /// Counts a difference between incremental and full computation.
     pub(crate) fn found_difference(&self, of: &'static str) {
         self.differences.fetch_add(1, Ordering::Relaxed);
-        metrics::counter!(crate::metrics::VERIFY_DIFFERENCES, "of" => of).increment(1);
+        metrics::counter!("xds_verify_differences_total", "of" => of).increment(1);
     }
 
     /// Number of differences found.

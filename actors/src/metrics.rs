@@ -1,23 +1,25 @@
-//! Metrics about proxies. Those that change with each message are statics, because a lookup by name and labels is slow.
+//! The metrics that change with each message. They are statics, because a lookup by name and labels is slow.
 
 use std::sync::{LazyLock, OnceLock};
+use std::time::Instant;
 
 use metrics::{Counter, Histogram, counter, histogram};
-use xds::ResourceType;
+use server::measure::elapsed_ms;
+use xds::{ProxyConfig, ResourceType};
 
-/// Counters with the label `type_url`. Each appears when it first counts.
-pub(crate) struct ByType {
-    register: fn(&'static str) -> Counter,
-    counters: [OnceLock<Counter>; ResourceType::ALL.len()],
+/// A metric with a series for each type URL. Each appears when it is first used.
+pub(crate) struct ByType<T = Counter> {
+    register: fn(&'static str) -> T,
+    series: [OnceLock<T>; ResourceType::ALL.len()],
 }
 
-impl ByType {
-    const fn new(register: fn(&'static str) -> Counter) -> Self {
-        Self { register, counters: [const { OnceLock::new() }; ResourceType::ALL.len()] }
+impl<T> ByType<T> {
+    const fn new(register: fn(&'static str) -> T) -> Self {
+        Self { register, series: [const { OnceLock::new() }; ResourceType::ALL.len()] }
     }
 
-    pub(crate) fn increment(&self, ty: ResourceType, by: u64) {
-        self.counters[ty as usize].get_or_init(|| (self.register)(ty.type_url())).increment(by);
+    pub(crate) fn of(&self, ty: ResourceType) -> &T {
+        self.series[ty as usize].get_or_init(|| (self.register)(ty.type_url()))
     }
 }
 
@@ -26,45 +28,39 @@ fn requests(type_url: &'static str, confirmation: &'static str) -> Counter {
 }
 
 pub(crate) static RESPONSES_SENT: ByType = ByType::new(|url| counter!("xds_responses_sent", "type_url" => url));
-pub(crate) static RESPONSES_SENT_BYTES: ByType =
-    ByType::new(|url| counter!("xds_responses_sent_bytes", "type_url" => url));
+pub(crate) static RESPONSES_SENT_BYTES: ByType<Histogram> =
+    ByType::new(|url| histogram!("xds_responses_sent_bytes", "type_url" => url));
 pub(crate) static ACKS: ByType = ByType::new(|url| requests(url, "ACK"));
 pub(crate) static NACKS: ByType = ByType::new(|url| requests(url, "NACK"));
 pub(crate) static OTHER_REQUESTS: ByType = ByType::new(|url| requests(url, ""));
-/// Time to generate a configuration, in seconds.
-pub(crate) static GENERATION: LazyLock<Histogram> =
-    LazyLock::new(|| histogram!("xds_generation", "proxy_type" => "dataplane", "result" => "generated"));
-// Steps of `PROPAGATION_HOP`.
-pub(crate) static HOP_WAKE: LazyLock<Histogram> = LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "wake"));
-pub(crate) static HOP_GENERATE: LazyLock<Histogram> =
-    LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "generate"));
-pub(crate) static HOP_SEND: LazyLock<Histogram> = LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "send"));
-pub(crate) static HOP_ACK: LazyLock<Histogram> = LazyLock::new(|| histogram!(PROPAGATION_HOP, "hop" => "ack"));
+static RESOURCES: ByType<Histogram> =
+    ByType::new(|url| histogram!("xds_snapshot_resources", "resource_type" => url.rsplit('.').next().unwrap_or(url)));
+static CHANGED: LazyLock<Histogram> = LazyLock::new(|| generation("changed"));
+static UNCHANGED: LazyLock<Histogram> = LazyLock::new(|| generation("generated"));
+pub(crate) static DELIVERY: LazyLock<Histogram> = LazyLock::new(|| histogram!("xds_delivery"));
+pub(crate) static HOP_WAKE: LazyLock<Histogram> = LazyLock::new(|| hop("wake"));
+pub(crate) static HOP_GENERATE: LazyLock<Histogram> = LazyLock::new(|| hop("generate"));
+pub(crate) static HOP_SEND: LazyLock<Histogram> = LazyLock::new(|| hop("send"));
+pub(crate) static HOP_ACK: LazyLock<Histogram> = LazyLock::new(|| hop("ack"));
 
-/// Open streams.
-pub(crate) const STREAMS_ACTIVE: &str = "xds_streams_active";
-/// Rejected streams. The reason is in the log.
-pub(crate) const STREAMS_REFUSED: &str = "xds_streams_refused";
-/// Failures to issue an identity.
-pub(crate) const GENERATION_ERRORS: &str = "xds_generation_errors";
-/// Time from the commit of a change until the last ACK of a proxy in seconds, by `kind`.
-pub(crate) const PROPAGATION: &str = "xds_propagation_seconds";
-/// The same time by `hop`: `commit` (until the mesh receives it), `fold` (until the view is ready),
-/// `wake` (until the proxy's actor runs), `generate` (until its configuration is ready), `send` (a
-/// response waits for the connection), `ack` (from configuration to last answer).
-pub(crate) const PROPAGATION_HOP: &str = "xds_propagation_hop_seconds";
-/// Resources that connected proxies currently reject, by `type_url` and `cause`: the kind of the resource
-/// that caused it, or `unknown`.
-pub(crate) const REFUSED: &str = "xds_refused_resources";
-/// Differences between incremental and full computation, by `of`: `view`, `configuration`, `touched`.
-/// Counted only if views are verified.
-pub(crate) const VERIFY_DIFFERENCES: &str = "xds_verify_differences_total";
-/// Proxies affected by a change, by `mesh`.
-pub(crate) const REGENERATED: &str = "xds_dataplane_config_regenerated_total";
-/// Actors that panicked, by `actor`.
-pub(crate) const PANICS: &str = "actor_panics_total";
-/// Writes of insights, by `result`: `written`, `equal`, `failed`.
-pub(crate) const INSIGHT_WRITES: &str = "dataplane_insight_writes";
-pub(crate) const IDENTITIES_ISSUED: &str = "xds_identities_issued_total";
-/// Proxies in back-off after a failure to issue their identity.
-pub(crate) const CERT_BACKOFF: &str = "cert_generation_backoff";
+pub(crate) fn hop(name: &'static str) -> Histogram {
+    histogram!("xds_propagation_hop_seconds", "hop" => name)
+}
+
+fn generation(result: &'static str) -> Histogram {
+    histogram!("xds_generation", "proxy_type" => "dataplane", "result" => result)
+}
+
+/// Records a configuration that was generated since `started`, and returns whether it differs from the former one.
+pub(crate) fn record_generation(config: &ProxyConfig, former: Option<&ProxyConfig>, started: Instant) -> bool {
+    let is_same = |former: &ProxyConfig| ResourceType::ALL.iter().all(|ty| config.of(*ty).is_same(former.of(*ty)));
+    if former.is_some_and(is_same) {
+        UNCHANGED.record(elapsed_ms(started));
+        return false;
+    }
+    CHANGED.record(elapsed_ms(started));
+    for ty in ResourceType::ALL {
+        RESOURCES.of(ty).record(config.of(ty).len() as f64);
+    }
+    true
+}

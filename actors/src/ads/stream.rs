@@ -170,7 +170,7 @@ async fn refuse(out: &OutgoingSender, node: &str, error: AdmissionError) {
     if REFUSALS.allows() {
         warn!(proxy, %error, "stream rejected");
     }
-    metrics::counter!(crate::metrics::STREAMS_REFUSED).increment(1);
+    metrics::counter!("xds_streams_refused").increment(1);
     end(out, error.into()).await;
 }
 

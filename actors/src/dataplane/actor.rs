@@ -114,7 +114,7 @@ impl DataplaneActor {
             let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));
             ctx.add_stream(WhenWoken::new(once(futures::future::ready(Ok(first))).chain(requests)));
             ctx.add_stream(WhenWoken::new(WatchStream::new(admitted.slot.offers.clone()).map(Offered)));
-            metrics::gauge!(crate::metrics::STREAMS_ACTIVE).increment(1.0);
+            metrics::gauge!("xds_streams_active").increment(1.0);
             actor_shared.insights.connected(StreamInsight::open(
                 &actor_shared.settings,
                 &admitted,
@@ -180,12 +180,13 @@ impl DataplaneActor {
         let former_identity = std::mem::replace(&mut self.inputs.identity, identity);
         match self.exclusions.generate(&published.view, &self.inputs, &mut self.cache) {
             Some(config) => {
-                crate::metrics::GENERATION.record(started.elapsed().as_secs_f64());
+                let former = self.offered.as_ref().map(|(_, former)| &**former);
+                let is_changed = crate::metrics::record_generation(&config, former, started);
                 if let Some(rebuilt) = published.rebuilt.as_ref().filter(|_| self.exclusions.is_empty()) {
                     let is_same_proxy = former_identity == self.inputs.identity;
                     self.verify(&published, rebuilt, &config, is_same_proxy);
                 }
-                self.propagation_timer.made(&published, started);
+                self.propagation_timer.made(&published, started, is_changed);
                 self.offered = Some((published.number, Arc::clone(&config)));
                 // A revision counts as answered only with the certificate that it needs: the old CA is removed after that.
                 let revision = self.offered_revision().filter(|_| self.identity.waits_for_issuer());
@@ -288,7 +289,7 @@ impl DataplaneActor {
             RequestKind::Nack => &crate::metrics::NACKS,
             RequestKind::Subscription | RequestKind::Stale => &crate::metrics::OTHER_REQUESTS,
         };
-        requests.increment(request.ty, 1);
+        requests.of(request.ty).increment(1);
         if request.ty == ResourceType::Secret {
             self.note_secrets(&request.subscribe, ctx);
         }
@@ -321,9 +322,9 @@ impl Actor for DataplaneActor {
 
 impl Drop for DataplaneActor {
     fn drop(&mut self) {
-        metrics::gauge!(crate::metrics::STREAMS_ACTIVE).decrement(1.0);
+        metrics::gauge!("xds_streams_active").decrement(1.0);
         if std::thread::panicking() {
-            metrics::counter!(crate::metrics::PANICS, "actor" => "dataplane").increment(1);
+            metrics::counter!("actor_panics_total", "actor" => "dataplane").increment(1);
         }
         debug!(proxy = %self.slot.id, stream = self.slot.stream, "disconnected");
     }

@@ -106,7 +106,7 @@ impl Nacks {
         let counted = self.resources.values().map(|refused| (refused.rejection.ty, cause(refused))).collect();
         for (former, step) in [(std::mem::replace(&mut self.counted, counted), -1.0), (self.counted.clone(), 1.0)] {
             for (ty, cause) in former {
-                metrics::gauge!(crate::metrics::REFUSED, "type_url" => ty.type_url(), "cause" => cause).increment(step);
+                metrics::gauge!("xds_refused_resources", "type_url" => ty.type_url(), "cause" => cause).increment(step);
             }
         }
     }

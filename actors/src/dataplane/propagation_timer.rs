@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use model::Timestamp;
 
 use crate::mesh::publisher::PublishedView;
-use crate::metrics::{HOP_ACK, HOP_GENERATE, HOP_WAKE};
+use crate::metrics::{DELIVERY, HOP_ACK, HOP_GENERATE, HOP_WAKE};
 use crate::propagation::commit_latency::CommitLatency;
 
 /// Maximum number of unacknowledged views that are timed.
@@ -17,7 +17,9 @@ const VIEWS_LEN_MAX: usize = 16;
 struct View {
     revision: u64,
     propagation: metrics::Histogram,
-    committed_at: Timestamp,
+    /// `None` for the first view of a stream, which can be much older than the stream.
+    committed_at: Option<Timestamp>,
+    is_changed: bool,
     made_at: Instant,
 }
 
@@ -31,17 +33,20 @@ pub(super) struct PropagationTimer {
 impl PropagationTimer {
     /// Records that the configuration of a view was generated since `started`. A second configuration for
     /// the same view, after a new certificate, is ignored.
-    pub(super) fn made(&mut self, published: &PublishedView, started: Instant) {
+    pub(super) fn made(&mut self, published: &PublishedView, started: Instant, is_changed: bool) {
         if published.revision.0 <= self.newest {
             return;
         }
+        let committed_at = (self.newest > 0).then_some(published.committed_at);
         self.newest = published.revision.0;
         let made_at = Instant::now();
-        HOP_WAKE.record(started.saturating_duration_since(published.folded_at).as_secs_f64());
+        if committed_at.is_some() {
+            HOP_WAKE.record(started.saturating_duration_since(published.folded_at).as_secs_f64());
+        }
         HOP_GENERATE.record(made_at.saturating_duration_since(started).as_secs_f64());
         if self.views.len() < VIEWS_LEN_MAX {
-            let (revision, committed_at) = (published.revision.0, published.committed_at);
-            self.views.push_back(View { revision, propagation: published.propagation.clone(), committed_at, made_at });
+            let (revision, propagation) = (published.revision.0, published.propagation.clone());
+            self.views.push_back(View { revision, propagation, committed_at, is_changed, made_at });
         }
     }
 
@@ -51,7 +56,11 @@ impl PropagationTimer {
         let before = self.views.len();
         while let Some(view) = self.views.pop_front_if(|view| view.revision <= revision) {
             HOP_ACK.record(view.made_at.elapsed().as_secs_f64());
-            let total = Timestamp::now().duration_since(view.committed_at).as_secs_f64().max(0.0);
+            if view.is_changed {
+                DELIVERY.record(server::measure::elapsed_ms(view.made_at));
+            }
+            let Some(committed_at) = view.committed_at else { continue };
+            let total = Timestamp::now().duration_since(committed_at).as_secs_f64().max(0.0);
             view.propagation.record(total);
             latency.record(Duration::from_secs_f64(total));
         }

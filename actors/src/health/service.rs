@@ -144,8 +144,7 @@ async fn serve(
     // The streams of a token with a name are counted already.
     let count = || count_stream(&shared.streams_by_token, &format!("{}/{}", id.mesh, id.name), &token.id());
     let _call = call.map_or_else(count, Ok)?;
-    metrics::gauge!("hds_streams_active").increment(1.0);
-    let _active = Active;
+    let _active = server::measure::GaugeGuard::new(metrics::gauge!("hds_streams_active"));
     tokio::select! {
         end = exchange(shared, &reporter, &metadata, &watcher, requests, out) => end,
         error = stream_token.end(shared) => Err(error.into()),
@@ -186,9 +185,10 @@ async fn exchange(
                     .then_some(entry)
             });
             let dataplane = entry.map_or(dataplane, |entry| &entry.spec);
+            let started = std::time::Instant::now();
             let wanted = specifier(dataplane, metadata, &shared.settings.health.unwrap_or_default());
             if sent.as_ref() != Some(&wanted) {
-                metrics::counter!("hds_generation").increment(1);
+                metrics::histogram!("hds_generation").record(server::measure::elapsed_ms(started));
                 if out.send(Ok(wanted.clone())).await.is_err() {
                     return Ok(());
                 }
@@ -231,15 +231,6 @@ async fn store_report(
     };
     update(shared, reporter, change).await;
     serves
-}
-
-/// Counts an open stream in the metric while it lives.
-struct Active;
-
-impl Drop for Active {
-    fn drop(&mut self) {
-        metrics::gauge!("hds_streams_active").decrement(1.0);
-    }
 }
 
 /// Reads the first message: the proxy's id and metadata.

@@ -111,14 +111,15 @@ impl CertificateIssuer {
             Ok(issued) => {
                 self.succeeded(id);
                 info!(proxy = %id, spiffe_id = issued.workload.spiffe_id, expires_at = %issued.expires_at, "identity issued");
-                metrics::counter!(crate::metrics::IDENTITIES_ISSUED).increment(1);
+                metrics::counter!("xds_identities_issued_total").increment(1);
                 self.keep(id, token, &issued);
                 Some(issued)
             }
             Err(error) => {
                 let pause = self.failed(id);
                 warn!(proxy = %id, %error, ?pause, "could not issue an identity, will retry");
-                metrics::counter!(crate::metrics::GENERATION_ERRORS).increment(1);
+                metrics::counter!("xds_generation_errors").increment(1);
+                let _waiting = server::measure::GaugeGuard::new(metrics::gauge!("cert_generation_backoff"));
                 tokio::time::sleep(pause).await;
                 None
             }
@@ -157,9 +158,7 @@ impl CertificateIssuer {
     }
 
     fn succeeded(&self, id: &ProxyId) {
-        let mut failures = lock(&self.failures);
-        failures.remove(id);
-        metrics::gauge!(crate::metrics::CERT_BACKOFF).set(failures.len() as f64);
+        lock(&self.failures).remove(id);
     }
 
     /// Counts a failure, and returns the back-off time.
@@ -168,7 +167,6 @@ impl CertificateIssuer {
         let count = failures.entry(id.clone()).or_insert(0);
         *count = count.saturating_add(1);
         let doubled = self.backoff_base.saturating_mul(1 << (*count - 1).min(16)).min(self.backoff_max);
-        metrics::gauge!(crate::metrics::CERT_BACKOFF).set(failures.len() as f64);
         doubled.mul_f64(rand::rng().random_range(0.8..1.2))
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn transaction(settings: &ActorSettings, state: &State, batch: &[Stre
         };
         let stored = state.get(&key);
         if stored.is_some_and(|stored| stored.spec == spec) {
-            metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "equal").increment(1);
+            metrics::counter!("dataplane_insight_writes", "result" => "equal").increment(1);
             continue;
         }
         let mut labels = stored.map(|stored| stored.meta.labels.clone()).unwrap_or_default();

@@ -171,11 +171,11 @@ async fn commit(
     }
     match shared.store.commit(txn).await {
         Ok(_) => {
-            metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "written").increment(count as u64);
+            metrics::counter!("dataplane_insight_writes", "result" => "written").increment(count as u64);
             Ok(())
         }
         Err(error) => {
-            metrics::counter!(crate::metrics::INSIGHT_WRITES, "result" => "failed").increment(count as u64);
+            metrics::counter!("dataplane_insight_writes", "result" => "failed").increment(count as u64);
             if batch.len() == 1 {
                 warn!(proxy = %batch[0].id, %error, "could not write an insight");
                 // It would be refused each time, and delay those of all other proxies.

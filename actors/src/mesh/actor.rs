@@ -109,13 +109,13 @@ impl MeshActor {
             folded_at: Instant::now(),
             unapplied: Default::default(),
             expected: None,
-            propagation: metrics::histogram!(crate::metrics::PROPAGATION, "kind" => folded.kind),
+            propagation: metrics::histogram!("xds_propagation_seconds", "kind" => folded.kind),
         });
         let touched = self.publisher.publish(&published, &folded.changes);
-        metrics::histogram!(crate::metrics::PROPAGATION_HOP, "hop" => "commit").record(folded.commit_s);
-        metrics::histogram!(crate::metrics::PROPAGATION_HOP, "hop" => "fold")
-            .record(folded.began_at.elapsed().as_secs_f64());
-        metrics::counter!(crate::metrics::REGENERATED, "mesh" => self.mesh.to_string()).increment(touched as u64);
+        crate::metrics::hop("commit").record(folded.commit_s);
+        crate::metrics::hop("fold").record(folded.began_at.elapsed().as_secs_f64());
+        metrics::counter!("xds_dataplane_config_regenerated_total", "mesh" => self.mesh.to_string())
+            .increment(touched as u64);
         debug!(mesh = %self.mesh, revision = folded.changes.revision.0, touched, "published a view");
     }
 

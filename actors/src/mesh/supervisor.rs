@@ -95,7 +95,7 @@ async fn restart<Stop: FnOnce()>(
         if draining.is_cancelled() {
             return;
         }
-        metrics::counter!(crate::metrics::PANICS, "actor" => "mesh").increment(1);
+        metrics::counter!("actor_panics_total", "actor" => "mesh").increment(1);
         error!(mesh, "the actor of the mesh panicked and is restarted");
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(RESTART_PAUSE_MAX);

@@ -216,10 +216,6 @@ async fn take_resources(
     let own = NodeMetadata::own(&context.settings.instance_id, &context.settings.version, "");
     let send = |request| kds::send(&requests, Ok(request));
     let note = |Answered { kind, refused }| {
-        let labels = [("zone_name", zone.to_owned()), ("resource_type", kind.name.to_owned())];
-        if refused.is_some() {
-            metrics::counter!("kds_nack_total", &labels).increment(1);
-        }
         context.connected.note(zone, |status| replace_refused(&mut status.refused_by_global, kind, refused));
     };
     let why = tokio::select! {

@@ -53,7 +53,6 @@ impl KdsZone {
         })?;
         entry.keep();
         tracing::info!(zone, "zone connected by KDS");
-        metrics::gauge!("kds_zone_active_connections", "zone_name" => zone.to_owned()).increment(1.0);
         Ok(Self { context: Arc::clone(context), slot, questions, subscription })
     }
 
@@ -124,7 +123,6 @@ impl KdsZone {
     /// Writes that the zone is gone.
     pub(super) fn disconnect(self) {
         tracing::info!(zone = %self.slot.zone, "zone disconnected");
-        metrics::gauge!("kds_zone_active_connections", "zone_name" => self.slot.zone.to_string()).decrement(1.0);
         self.context.note_disconnect(&self.slot.zone, self.subscription);
     }
 }

@@ -242,7 +242,6 @@ impl Actor for ZoneActor {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         tracing::info!(zone = %self.slot.zone, "zone connected");
-        metrics::gauge!("kds_zone_active_connections", "zone_name" => self.slot.zone.to_string()).increment(1.0);
         let settings = &self.context.settings;
         ctx.run_interval(settings.insight_flush_interval, Self::write_insight);
         // Shows that this instance lives; see the controller that closes subscriptions without a heartbeat.
@@ -251,7 +250,6 @@ impl Actor for ZoneActor {
 
     fn stopped(&mut self, _: &mut Self::Context) {
         tracing::info!(zone = %self.slot.zone, "zone disconnected");
-        metrics::gauge!("kds_zone_active_connections", "zone_name" => self.slot.zone.to_string()).decrement(1.0);
         self.context.note_disconnect(&self.slot.zone, self.subscription.clone());
     }
 }

@@ -101,8 +101,10 @@ impl Publisher {
 
     /// The store has changed: gives what can be sent at once.
     pub(crate) fn advance(&mut self, state: Snapshot) -> Vec<DeltaDiscoveryResponse> {
+        let started = std::time::Instant::now();
         self.view = self.view.at(state);
         let ready = self.ready();
+        self.view.receiver.record_generation(started, !ready.is_empty());
         for (kind, exchange) in &mut self.exchanges {
             exchange.sent.shrink_if_old(*kind, &self.view);
         }

@@ -15,7 +15,7 @@ use crate::link::Receiver;
 #[derive(Clone, Debug)]
 pub(super) struct View {
     state: Snapshot,
-    receiver: Receiver,
+    pub(super) receiver: Receiver,
 }
 
 /// What a receiver lacks.

@@ -268,6 +268,9 @@ impl Inbox {
     }
 
     fn refuse(&mut self, id: &proto::ResourceId, error: &dyn std::fmt::Display) {
+        let kind = model::registry::by_name(&id.r#type).map_or("unknown", |kind| kind.name);
+        let zone = self.sender.zone().unwrap_or("Global").to_owned();
+        metrics::counter!("kds_nack_total", "zone_name" => zone, "resource_type" => kind).increment(1);
         let refused = &mut self.exchange.refused;
         refused.retain(|refused| !refused.is(id));
         RefusedResource::new(id, error).add_to(refused);
@@ -355,6 +358,7 @@ impl Inbox {
 
     /// Commits a transaction. What was exchanged is written with each, so that of two connections only one goes on.
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
+        let started = std::time::Instant::now();
         let exchange = self.exchange.put(self.sender.zone())?;
         let whole = txn.clone().put_with(exchange);
         let committed = match self.store.commit(whole).await {
@@ -370,6 +374,7 @@ impl Inbox {
             }
             committed => committed?,
         };
+        metrics::histogram!("kds_resources_sync").record(server::measure::elapsed_ms(started));
         self.version = Some(committed.revision.0);
         Ok(())
     }

@@ -29,6 +29,14 @@ impl Receiver {
         }
     }
 
+    /// Records the time since `started`, in which its part of a change was computed.
+    pub(crate) fn record_generation(&self, started: std::time::Instant, is_changed: bool) {
+        let zone = if let Self::Zone(zone) = self { zone.name.to_string() } else { "Global".to_owned() };
+        let result = if is_changed { "changed" } else { "no_changes" };
+        metrics::histogram!("kds_delta_generation", "reason" => "event", "result" => result, "zone_name" => zone)
+            .record(server::measure::elapsed_ms(started));
+    }
+
     /// `false` if it gets no copy. What waits for a zone must not keep that zone's own resources, which it can replace at will.
     pub(crate) fn may_get(&self, resource: &Resource) -> bool {
         if let Self::Zone(zone) = self { zone.admits(resource) } else { true }

@@ -16,6 +16,7 @@ use identity::User;
 use server::http::Connection;
 use server::limits::Client;
 
+use crate::openapi::operation::RestOperation;
 use crate::request::auth;
 use crate::request::body::{self, Takes};
 use crate::request::call::{Call, Query};
@@ -28,10 +29,21 @@ pub(crate) type Answer = Result<Response, Problem>;
 
 /// All routes. A path such as `/meshes/{mesh}` may be added once for each method.
 #[derive(Default)]
-pub(crate) struct Routes(Router<Arc<ApiState>>);
+pub(crate) struct Routes {
+    router: Router<Arc<ApiState>>,
+    pub(crate) operations: Vec<RestOperation>,
+    /// The heading in the documentation for the routes that are added next.
+    pub(crate) section: &'static str,
+}
 
 impl Routes {
-    pub(crate) fn on<F, Fut>(&mut self, method: MethodFilter, path: &str, takes: Takes, handler: F)
+    pub(crate) fn on<F, Fut>(
+        &mut self,
+        method: MethodFilter,
+        path: &str,
+        takes: Takes,
+        handler: F,
+    ) -> &mut RestOperation
     where
         F: Fn(Call) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Answer> + Send + 'static,
@@ -40,28 +52,31 @@ impl Routes {
         let answer = async move |State(api): State<Arc<ApiState>>, request: Request| {
             answer(api, takes, request, &*handler).await
         };
-        self.0 = std::mem::take(&mut self.0).route(path, on(method, answer));
+        self.router = std::mem::take(&mut self.router).route(path, on(method, answer));
+        let mut writes = [Method::PUT, Method::POST, Method::DELETE].into_iter();
+        let method = writes.find(|write| MethodFilter::try_from(write.clone()).is_ok_and(|filter| filter == method));
+        self.operations.push_mut(RestOperation::new(method.unwrap_or_default(), path, self.section))
     }
 
-    pub(crate) fn get<F, Fut>(&mut self, path: &str, handler: F)
+    pub(crate) fn get<F, Fut>(&mut self, path: &str, handler: F) -> &mut RestOperation
     where
         F: Fn(Call) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Answer> + Send + 'static,
     {
-        self.on(MethodFilter::GET, path, Takes::Fields, handler);
+        self.on(MethodFilter::GET, path, Takes::Fields, handler)
     }
 
     /// Adds a `POST` with a small body.
-    pub(crate) fn post<F, Fut>(&mut self, path: &str, handler: F)
+    pub(crate) fn post<F, Fut>(&mut self, path: &str, handler: F) -> &mut RestOperation
     where
         F: Fn(Call) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Answer> + Send + 'static,
     {
-        self.on(MethodFilter::POST, path, Takes::Fields, handler);
+        self.on(MethodFilter::POST, path, Takes::Fields, handler)
     }
 
     pub(crate) fn into_router(self) -> Router<Arc<ApiState>> {
-        self.0
+        self.router
     }
 }
 
@@ -80,10 +95,6 @@ pub(crate) fn template(api: &ApiState, matched: &str) -> Arc<str> {
         path => path.into(),
     }
 }
-
-/// The path of the matched route without the base path: the label `handler` in metrics.
-#[derive(Clone)]
-pub(crate) struct Template(pub(crate) Arc<str>);
 
 /// Runs the handler of a route.
 async fn answer<F, Fut>(api: Arc<ApiState>, takes: Takes, request: Request, handler: &F) -> Response
@@ -110,7 +121,7 @@ where
         }
         Err(refused) => refused,
     };
-    response.extensions_mut().insert(Template(template));
+    response.extensions_mut().insert(server::measure::RouteTemplate(template));
     server::http::count_response(&client, response).await
 }
 

@@ -4,19 +4,19 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::Router;
-use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use http::{HeaderValue, Method, header};
+use http::{HeaderValue, header};
 use identity::User;
 use server::limits::Client;
+use server::measure::{HttpMetrics, method_label};
 use tower_http::compression::predicate::{NotForContentType, Predicate};
 use tower_http::compression::{CompressionLayer, CompressionLevel, DefaultPredicate};
 use tracing::Instrument;
 
 use crate::request::auth;
-use crate::request::routes::{Routes, Template, base_path, template};
+use crate::request::routes::{Routes, base_path, template};
 use crate::response::errors::{Problem, Refusal};
 use crate::server::cors::Cors;
 use crate::server::{gui, kuma_paths};
@@ -60,59 +60,24 @@ fn not_found(path: &str) -> Response {
 
 /// All that comes before and after routing. It is one layer, because each layer copies the inner ones for each request.
 async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: Request, next: Next) -> Response {
-    let (started, method, inflight) = (Instant::now(), method_label(request.method()), Inflight::begin());
-    let mut response = if auth::has_several_hosts(request.headers()) {
-        Refusal::SeveralHosts.into()
-    } else if let Some(page) = gui::page(&api.settings, request.uri().path()) {
-        page
-    } else {
-        let span = tracing::info_span!("request", method, path = request.uri().path());
-        let response = cors.answer(request, |request| kuma_paths::route(request, next)).instrument(span.clone()).await;
-        tracing::debug!(parent: &span, status = response.status().as_u16(), elapsed = ?started.elapsed(), "answered");
-        response
+    let (started, method) = (Instant::now(), method_label(request.method()));
+    let answer = async move {
+        if auth::has_several_hosts(request.headers()) {
+            Refusal::SeveralHosts.into()
+        } else if let Some(page) = gui::page(&api.settings, request.uri().path()) {
+            page
+        } else {
+            let span = tracing::info_span!("request", method, path = request.uri().path());
+            let response =
+                cors.answer(request, |request| kuma_paths::route(request, next)).instrument(span.clone()).await;
+            tracing::debug!(parent: &span, status = response.status().as_u16(), elapsed = ?started.elapsed(), "answered");
+            response
+        }
     };
+    let mut response = HttpMetrics::API.measure(method, answer).await;
     // Proxies, zones and users have written parts of many answers. A browser must not run them as scripts.
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    measure(method, started, &response);
-    drop(inflight);
     response
-}
-
-fn measure(method: &str, started: Instant, response: &Response) {
-    let labels = [
-        ("service", String::new()),
-        ("handler", response.extensions().get::<Template>().map(|route| route.0.to_string()).unwrap_or_default()),
-        ("method", method.to_owned()),
-        ("code", response.status().as_u16().to_string()),
-    ];
-    metrics::histogram!("api_server_http_request_duration_seconds", &labels).record(started.elapsed().as_secs_f64());
-    if let Some(bytes) = response.body().size_hint().exact() {
-        metrics::histogram!("api_server_http_response_size_bytes", &labels).record(bytes as f64);
-    }
-}
-
-/// The method as a label of metrics. Clients may send any word, so unknown ones share a label.
-fn method_label(method: &Method) -> &'static str {
-    let known = [Method::GET, Method::PUT, Method::POST, Method::DELETE, Method::HEAD, Method::OPTIONS, Method::PATCH];
-    let names = ["GET", "PUT", "POST", "DELETE", "HEAD", "OPTIONS", "PATCH"];
-    known.iter().zip(names).find(|(known, _)| *known == method).map_or("other", |(_, name)| name)
-}
-
-/// Counts a request until it is answered or its client disconnects.
-struct Inflight(metrics::Gauge);
-
-impl Inflight {
-    fn begin() -> Self {
-        let gauge = metrics::gauge!("api_server_http_requests_inflight", "service" => "", "handler" => "");
-        gauge.increment(1.0);
-        Self(gauge)
-    }
-}
-
-impl Drop for Inflight {
-    fn drop(&mut self) {
-        self.0.decrement(1.0);
-    }
 }
 
 /// Finds the user of a request. The index needs no credential, so that clients can discover the server.

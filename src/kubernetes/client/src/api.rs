@@ -304,7 +304,11 @@ impl KubernetesApi {
 
     /// Sends a request, and returns the body of a successful answer.
     pub(crate) async fn open(&self, request: Request<Vec<u8>>) -> Result<impl AsyncBufRead + Unpin + use<>, ApiError> {
-        let (head, body) = self.client.send(request.map(Into::into)).await.map_err(classify)?.into_parts();
+        let method = request.method().to_string();
+        let answer = self.client.send(request.map(Into::into)).await;
+        let code = answer.as_ref().map_or_else(|_| "<error>".to_owned(), |answer| answer.status().as_str().to_owned());
+        metrics::counter!("rest_client_requests_total", "code" => code, "method" => method).increment(1);
+        let (head, body) = answer.map_err(classify)?.into_parts();
         if head.status.as_u16() >= 400 {
             return Err(refusal(&head, &body.collect_bytes().await.unwrap_or_default()));
         }

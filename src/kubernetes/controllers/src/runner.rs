@@ -27,7 +27,7 @@ use crate::events::SentWarnings;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::plan::service_warnings::uses_mtls;
 use crate::plan::{Plan, Planner, is_generated};
-use crate::task::{Outcome, TaskContext};
+use crate::task::{Outcome, TaskContext, measured};
 use crate::view::ClusterView;
 use crate::work::{Work, source_of};
 use crate::{gateway_api, network_definitions};
@@ -139,7 +139,12 @@ impl Drop for Runner<'_> {
     /// The next leader reports its own errors.
     fn drop(&mut self) {
         self.settings.errors.clear();
+        report_queue_len(0);
     }
+}
+
+fn report_queue_len(len: usize) {
+    metrics::gauge!("workqueue_depth", "name" => "cluster").set(len as f64);
 }
 
 impl Runner<'_> {
@@ -155,6 +160,7 @@ impl Runner<'_> {
         let mut changes = Vec::new();
         let mut events_expire = tokio::time::interval(SentWarnings::INTERVAL);
         loop {
+            report_queue_len(self.queue.len());
             let due = self.later.values().map(|(at, _)| *at).min();
             let concurrency = self.settings.concurrency;
             let has_next =
@@ -187,7 +193,7 @@ impl Runner<'_> {
             };
             let begun = without_blocking_others(|| self.begin(&work));
             if let Some((task, progress)) = begun {
-                let (task, abort) = abortable(self.context.clone().perform(task));
+                let (task, abort) = abortable(measured(work.controller(), self.context.clone().perform(task)));
                 self.running.0.insert(work.clone(), RunningTask { priority, progress, abort });
                 // Aborted work is planned again.
                 tasks.push(async move { (work, task.await.unwrap_or(Outcome::Done)) });

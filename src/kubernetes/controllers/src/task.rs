@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kubernetes_client::KubernetesApi;
 use kubernetes_convert::controllers::ObjectWarning;
+use metrics::{counter, histogram};
 use model::Kind;
 use model::registry::{DATAPLANE, MESH_SERVICE, MESH_ZONE_ADDRESS};
 use serde_json::Value;
@@ -29,6 +30,18 @@ pub(crate) struct TaskContext {
     pub(crate) sidecars: Arc<dyn Sidecars>,
     /// Names this process in events.
     pub(crate) instance: String,
+}
+
+/// Records the time and the outcome of a task.
+pub(crate) async fn measured(controller: &'static str, task: impl Future<Output = Outcome>) -> Outcome {
+    let started = std::time::Instant::now();
+    let outcome = task.await;
+    let has_failed = matches!(outcome, Outcome::Failed(_));
+    let result = if has_failed { "error" } else { "success" };
+    counter!("controller_runtime_reconcile_total", "controller" => controller, "result" => result).increment(1);
+    counter!("controller_runtime_reconcile_errors_total", "controller" => controller).increment(has_failed.into());
+    histogram!("controller_runtime_reconcile_time_seconds", "controller" => controller).record(started.elapsed());
+    outcome
 }
 
 impl TaskContext {

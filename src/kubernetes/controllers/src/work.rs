@@ -34,6 +34,17 @@ pub(crate) enum Work {
 }
 
 impl Work {
+    /// The label `controller` in metrics.
+    pub(crate) fn controller(&self) -> &'static str {
+        match self {
+            Self::Pod { .. } => "pod",
+            Self::Service { .. } => "service",
+            Self::Workload { .. } => "workload",
+            Self::Search { .. } => "search",
+            Self::Node { .. } => "node",
+        }
+    }
+
     pub(crate) fn pod(namespace: &str, name: &str) -> Self {
         Self::Pod { namespace: namespace.to_owned(), name: name.to_owned() }
     }

@@ -96,7 +96,7 @@ async fn answer(webhooks: &Webhooks, webhook: Webhook, request: &AdmissionReques
             "refused"
         }
     };
-    metrics::histogram!("admission_review_duration_seconds", "path" => webhook.path(), "result" => result)
+    metrics::histogram!("controller_runtime_webhook_latency_seconds", "webhook" => webhook.path(), "result" => result)
         .record(started.elapsed().as_secs_f64());
     Json(admission::answer(&request.uid, &outcome)).into_response()
 }

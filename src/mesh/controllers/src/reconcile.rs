@@ -56,14 +56,20 @@ pub fn reconcile_all(
     let ReconcileState { waiting_for_authorities, expiry_of_authorities, .. } = reconcile_state;
     identities::reconcile(pass, timed, settings, waiting_for_authorities, expiry_of_authorities);
     if !settings.kubernetes {
-        mesh_services::reconcile(pass, settings);
-        workloads::reconcile(pass, settings);
+        measure("component_meshservice_generator", || mesh_services::reconcile(pass, settings));
+        measure("component_workload_generator", || workloads::reconcile(pass, settings));
         zone_addresses::reconcile(pass, settings);
     }
-    vips::reconcile(pass, settings, &mut reconcile_state.last_allocated);
-    multi_zone_services::reconcile(pass);
-    hostnames::reconcile(pass);
-    service_status::reconcile(pass, settings);
-    workloads::reconcile_status(pass);
-    backend_refs::reconcile(pass);
+    measure("component_vip_allocator", || vips::reconcile(pass, settings, &mut reconcile_state.last_allocated));
+    measure("component_mzms_status_updater", || multi_zone_services::reconcile(pass));
+    measure("component_hostname_generator", || hostnames::reconcile(pass));
+    measure("component_ms_status_updater", || service_status::reconcile(pass, settings));
+    measure("component_workload_status_updater", || workloads::reconcile_status(pass));
+    measure("component_motb_status_updater", || backend_refs::reconcile(pass));
+}
+
+fn measure(histogram: &'static str, controller: impl FnOnce()) {
+    let started = std::time::Instant::now();
+    controller();
+    metrics::histogram!(histogram).record(server::measure::elapsed_ms(started));
 }

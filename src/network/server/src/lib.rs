@@ -2,4 +2,5 @@
 
 pub mod http;
 pub mod limits;
+pub mod measure;
 pub mod tls_files;

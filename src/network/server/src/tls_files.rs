@@ -130,7 +130,10 @@ impl ServedCertificate {
             if modified(&self.files) == self.current.load().modified {
                 continue;
             }
-            match read(&self.files) {
+            let loaded = read(&self.files);
+            metrics::counter!("certwatcher_read_certificate_total").increment(1);
+            metrics::counter!("certwatcher_read_certificate_errors_total").increment(loaded.is_err().into());
+            match loaded {
                 Ok(loaded) => {
                     self.current.store(Arc::new(loaded));
                     tracing::info!(certificate = %self.files.certificate.display(), "reloaded the certificate");

@@ -10,7 +10,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get};
 use axum::{Router, middleware};
-use metrics_exporter_prometheus::PrometheusHandle;
+use metric_catalog::MetricRegistry;
 use serde_json::{Value, json};
 use server::http::Json;
 use server::limits::BlockingPool;
@@ -25,7 +25,7 @@ const BODY_LEN_MAX: usize = 4096;
 #[derive(Clone)]
 pub(crate) struct Diagnostics {
     pub(crate) readiness: Arc<Readiness>,
-    pub(crate) metrics: PrometheusHandle,
+    pub(crate) metrics: MetricRegistry,
     /// The label `zone` of all metrics.
     pub(crate) zone: Arc<str>,
     pub(crate) log_levels: Arc<LogLevels>,
@@ -36,13 +36,14 @@ pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
     let guarded = Router::new()
         .route("/logging", get(levels).put(set_level).delete(reset_levels))
         .route("/logging/{component}", delete(reset_level))
-        .route_layer(middleware::from_fn_with_state(api, api::administrators_only));
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&api), api::administrators_only));
     Router::new()
         .route("/healthy", get(async || StatusCode::OK))
         .route("/ready", get(ready))
         .route(
             "/metrics",
-            get(scrape).layer(middleware::from_fn_with_state(BlockingPool::new("metrics"), server::http::run_in_pool)),
+            get(move |State(diagnostics): State<Diagnostics>| async move { scrape(&diagnostics, &api) })
+                .layer(middleware::from_fn_with_state(BlockingPool::new("metrics"), server::http::run_in_pool)),
         )
         .merge(guarded)
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"))
@@ -58,25 +59,11 @@ async fn ready(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
     (StatusCode::SERVICE_UNAVAILABLE, format!("not serving: {}\n", missing.join(", ")))
 }
 
-async fn scrape(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
-    let text = with_zone(&diagnostics.metrics.render(), &diagnostics.zone);
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
-}
-
-/// Adds the label `zone` to the samples that have none. The recorder cannot: it starts before the store, which knows the zone.
-fn with_zone(metrics: &str, zone: &str) -> String {
-    let mut text = String::with_capacity(metrics.len());
-    for line in metrics.split_inclusive('\n') {
-        let is_complete = line.starts_with('#') || line.contains("{zone=\"") || line.contains("\",zone=\"");
-        match line.find(['{', ' ']).filter(|_| !is_complete).map(|at| line.split_at(at)) {
-            Some((name, rest)) => match rest.strip_prefix('{') {
-                Some(labels) => text.extend([name, "{zone=\"", zone, "\",", labels]),
-                None => text.extend([name, "{zone=\"", zone, "\"}", rest]),
-            },
-            None => text.push_str(line),
-        }
-    }
-    text
+fn scrape(diagnostics: &Diagnostics, api: &ApiState) -> Response {
+    let mut scrape = diagnostics.metrics.scrape();
+    crate::metrics::state::add(&mut scrape, api);
+    let text = scrape.render(&[("zone", &*diagnostics.zone)]);
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
 fn components(levels: BTreeMap<String, String>) -> Response {
@@ -112,7 +99,6 @@ async fn reset_level(State(diagnostics): State<Diagnostics>, Path(component): Pa
 mod tests {
     use axum::body::Body;
     use axum::http::{Method, Request};
-    use metrics_exporter_prometheus::PrometheusBuilder;
     use store::MemoryStore;
     use tower::ServiceExt;
     use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -125,7 +111,7 @@ mod tests {
         let (_filter, handle) = reload::Layer::new(base.clone());
         let diagnostics = Diagnostics {
             readiness: Arc::default(),
-            metrics: PrometheusBuilder::new().build_recorder().handle(),
+            metrics: MetricRegistry::new(metric_catalog::MetricSource::ControlPlane),
             zone: "east".into(),
             log_levels: Arc::new(LogLevels::new(handle, base)),
         };
@@ -135,13 +121,6 @@ mod tests {
             Request::builder().method(method).uri(path).header("host", "localhost:5680").extension(connection);
         let request = request.body(Body::from(r#"{"component": "raft", "level": "off"}"#)).unwrap();
         router(diagnostics, Arc::new(api)).oneshot(request).await.unwrap().status()
-    }
-
-    #[test]
-    fn every_sample_has_one_zone() {
-        let unchanged = "# TYPE a gauge\n\na{zone=\"west\"} 1\na{b=\"c\",zone=\"west\"} 1\n";
-        assert_eq!(with_zone(unchanged, "east"), unchanged);
-        assert_eq!(with_zone("a 1\na{b=\"c d\"} 2\n", "east"), "a{zone=\"east\"} 1\na{zone=\"east\",b=\"c d\"} 2\n");
     }
 
     #[tokio::test]

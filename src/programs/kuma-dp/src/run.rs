@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use model::kinds::references::without_private_keys;
+use model::version::{RELEASE, VERSION};
 use serde_json::{Map, json};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::access_log;
 use crate::bootstrap::{self, Bootstrap, Request};
 use crate::control_plane::{
     AdsEndpoints, AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, ads_cluster,
@@ -32,7 +34,6 @@ use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
-use crate::{access_log, version};
 
 /// How long Envoy's admin interface may take.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -273,7 +274,7 @@ async fn request(
         dataplane_token: credentials.token().await?.unwrap_or_default(),
         dataplane_token_path: token_path.unwrap_or_default(),
         dataplane_resource: resource.map(|r| r.json.clone()).unwrap_or_default(),
-        version: json!({"kumaDp": version::build_info(), "envoy": envoy_version}),
+        version: json!({"kumaDp": {"version": VERSION, "gitTag": format!("v{RELEASE}")}, "envoy": envoy_version}),
         ca_cert: credentials.ca_cert().await?,
         dynamic_metadata,
         otel_env: Some(json!({"pipeEnabled": true})),
@@ -401,12 +402,11 @@ impl Proxy {
     ) -> Result<()> {
         let envoy = admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?;
         let address = &self.bootstrap.dataplane_address;
-        let scraper = Scraper::new(envoy, address, self.is_redirected, config, version::VERSION)?;
+        let scraper = Scraper::new(envoy, address, self.is_redirected, config, VERSION)?;
         let scraper = Arc::new(scraper.with_own(self.own_metrics.clone()));
         let stem = format!("kuma-mh-{}-{}", self.name, self.mesh);
         let socket = PathBuf::from(socket_path(&self.work_dir.path().display().to_string(), &stem));
         let stop = components.stop_token();
-        components.add("own-metrics", self.own_metrics.clone().run(stop.clone()));
         components.add("otel-pipe", otel::run(telemetry, Arc::clone(&scraper), stop.clone()));
         components.add("metrics-hijacker", async move { metrics::hijacker::serve(scraper, &socket, stop).await });
         Ok(())

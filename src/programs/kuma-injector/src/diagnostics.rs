@@ -3,34 +3,19 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
 use kubernetes_client::KubernetesApi;
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use metric_catalog::MetricRegistry;
 use webhooks::WebhookServer;
-
-/// Starts counting.
-pub(crate) fn install_metrics() -> Result<PrometheusHandle> {
-    PrometheusBuilder::new().install_recorder().context("metrics were started twice")
-}
-
-/// Adds samples to their histograms, for ever. Otherwise they would use memory until somebody requests the metrics.
-pub(crate) async fn keep_histograms(metrics: PrometheusHandle) {
-    let mut tick = tokio::time::interval(Duration::from_secs(10));
-    loop {
-        tick.tick().await;
-        metrics.run_upkeep();
-    }
-}
 
 /// A server of plain HTTP. It is ready once `is_serving` is set.
 pub(crate) async fn bind(
     address: SocketAddr,
-    metrics: PrometheusHandle,
+    metrics: MetricRegistry,
     api: KubernetesApi,
     is_serving: Arc<AtomicBool>,
 ) -> Result<WebhookServer> {
@@ -43,6 +28,6 @@ pub(crate) async fn bind(
     let router = Router::new()
         .route("/healthy", get(async || ""))
         .route("/ready", get(ready))
-        .route("/metrics", get(async move || metrics.render()));
+        .route("/metrics", get(async move || metrics.scrape().render(&[])));
     Ok(WebhookServer::bind_plain(address, router).await?)
 }

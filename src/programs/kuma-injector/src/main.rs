@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     server::limits::limit_panic_messages();
     let outcome = match Cli::parse().command {
         Command::Version => {
-            println!("Kuma: {}", env!("CARGO_PKG_VERSION"));
+            println!("{}", model::version::output("kuma-injector", false));
             Ok(())
         }
         Command::Run(flags) => start(&flags),
@@ -74,8 +74,7 @@ fn start(flags: &RunFlags) -> Result<()> {
 }
 
 async fn run(config: InjectorConfig) -> Result<()> {
-    let metrics = diagnostics::install_metrics()?;
-    tokio::spawn(diagnostics::keep_histograms(metrics.clone()));
+    let metrics = metric_catalog::MetricRegistry::install(metric_catalog::MetricSource::Injector)?;
     let api = kubernetes_client::connect(None).await?;
     let (stop, is_serving) = (stop_on_signal()?, Arc::<AtomicBool>::default());
     let diagnostics = diagnostics::bind(config.diagnostics, metrics, api.clone(), Arc::clone(&is_serving)).await?;

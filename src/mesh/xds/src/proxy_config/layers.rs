@@ -167,6 +167,11 @@ impl TypeConfig {
         Self { layers, values: self.values }
     }
 
+    /// The number of resources. One that several parts need counts for each.
+    pub fn len(&self) -> usize {
+        self.layers.iter().map(|layer| layer.entries().len()).sum()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.layers.iter().all(|layer| layer.entries().is_empty())
     }

@@ -6,9 +6,10 @@ use std::time::Duration;
 use actors::ControlPlane;
 use anyhow::{Result, bail};
 use api::ApiState;
-use metrics_exporter_prometheus::PrometheusHandle;
+use metric_catalog::MetricRegistry;
 use server::http::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
 use server::limits::ReceiveBuffers;
+use server::measure::{HttpMetrics, count_grpc_calls};
 use store::Store;
 
 use crate::diagnostics::{self, Diagnostics};
@@ -121,7 +122,7 @@ async fn monitoring(
         fetch_timeout: conf.fetch_timeout,
         refresh_interval: conf.refresh_interval,
     };
-    Ok(Some(context.serve(bound, mads::router(mads))))
+    Ok(Some(context.serve(bound, HttpMetrics::MADS.measure_all(mads::router(mads)))))
 }
 
 /// Binds the server for zones.
@@ -143,8 +144,8 @@ async fn zones(
     let bound = bind(&conf.listener, http).await?;
     let of_global = settings.of_global(&context.instance_id);
     let (zones, instances, drain) = (context.zones.clone(), Arc::clone(&context.instances), context.drain.clone());
-    let router = global_server::router(Arc::clone(store), of_global, zones, instances, drain)?.merge(joining);
-    Ok(context.serve(bound, router))
+    let router = global_server::router(Arc::clone(store), of_global, zones, instances, drain)?;
+    Ok(context.serve(bound, count_grpc_calls(router).merge(joining)))
 }
 
 /// Binds the server for proxies.
@@ -183,16 +184,18 @@ async fn dataplanes(
     if let Some(health) = proxies.health() {
         grpc = grpc.add_service(health);
     }
-    let router =
-        dp_server::router(Arc::new(bootstrap), dp_server::of_proxies(proxies.clone(), grpc.into_axum_router()));
+    let router = dp_server::router(
+        Arc::new(bootstrap),
+        dp_server::of_proxies(proxies.clone(), count_grpc_calls(grpc.into_axum_router())),
+    );
     let router = router.merge(joining).merge(dp_server::ca_update::router(Arc::clone(store), proxies.clone()));
-    Ok(context.serve(bound, router))
+    Ok(context.serve(bound, HttpMetrics::PROXIES.measure_all(router)))
 }
 
 /// Binds the diagnostics server. Its readiness covers all parts registered so far.
 pub(crate) async fn diagnostics(
     settings: &Settings,
-    metrics: PrometheusHandle,
+    metrics: MetricRegistry,
     log_levels: LogLevels,
     api: Arc<ApiState>,
     context: &mut ServerContext,
@@ -205,6 +208,8 @@ pub(crate) async fn diagnostics(
     let bound = bind(&conf.listener, http).await?;
     let own = context.readiness.register(bound.name());
     let readiness = Arc::new(std::mem::take(&mut context.readiness));
+    let reports = Arc::clone(&readiness).report_to_systemd(Arc::clone(&api.store));
+    context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(reports));
     let zone = settings.zone_of_metrics().into();
     let diagnostics = Diagnostics { readiness, metrics, zone, log_levels: Arc::new(log_levels) };
     Ok(Box::pin(serve(bound, diagnostics::router(diagnostics, api), own, context.drain.clone())))

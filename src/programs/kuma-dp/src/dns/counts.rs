@@ -6,9 +6,6 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use metrics::{counter, gauge, histogram};
 
-/// Seconds between the start and the first table.
-pub(crate) const FIRST_TABLE: &str = "dns_config_ready_wait_seconds";
-
 /// Where an answer comes from.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Source {
@@ -44,7 +41,6 @@ pub(super) fn answered(query: &Message, source: Source, answer: &[u8], begun: In
 /// Another resolver answered, or none did.
 pub(super) fn forwarded(is_answered: bool, begun: Instant) {
     histogram!("dns_upstream_request_duration_seconds").record(begun.elapsed());
-    // Present from the first query on, so that an alarm on it works.
     counter!("dns_upstream_request_failure_count").increment(u64::from(!is_answered));
 }
 
@@ -61,5 +57,5 @@ pub(super) fn names(count: usize) {
 
 /// The first table came.
 pub(super) fn configured(begun: Instant) {
-    histogram!(FIRST_TABLE).record(begun.elapsed());
+    histogram!("dns_config_ready_wait_seconds").record(begun.elapsed());
 }

@@ -10,7 +10,6 @@ mod server;
 mod upstream;
 
 pub use answer::answer_from;
-pub(crate) use counts::FIRST_TABLE;
 pub(crate) use records::{DnsHandler, SharedRecords};
 pub(crate) use server::{DnsServer, listen_addresses};
 pub(crate) use upstream::Upstreams;

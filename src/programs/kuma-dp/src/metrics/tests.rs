@@ -170,7 +170,7 @@ async fn envoy_and_workloads_are_told_together() {
     let address = AdminAddress::Socket(admin.display().to_string());
     let client = AdminClient::new(&address, std::time::Duration::from_secs(20)).unwrap();
     let (own, _guard) = OwnMetrics::of_this_thread();
-    metrics::counter!("things").increment(3);
+    metrics::counter!("dns_queries_refused_total").increment(3);
     let scraper = Scraper::new(Some(client), "127.0.0.1", false, config, "3.0.0").unwrap();
     let scraper = Arc::new(scraper.with_own(own));
 
@@ -199,7 +199,7 @@ async fn envoy_and_workloads_are_told_together() {
     for left_out in ["system_ads", "long", "lines", "labels", "listener=", "worker="] {
         assert!(!text.contains(left_out), "{left_out}: {text}");
     }
-    assert!(text.contains("kuma_dp_things{mesh=\"default\"} 3\n"), "{text}");
+    assert!(text.contains("kuma_dp_dns_queries_refused_total{mesh=\"default\"} 3\n"), "{text}");
     assert_eq!(*asked.borrow(), "format=prometheus&text_readouts=&usedonly=");
 
     let all = http.get("http://localhost/?filter=x").send().await.unwrap().text().await.unwrap();

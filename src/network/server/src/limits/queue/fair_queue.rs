@@ -46,6 +46,11 @@ impl<T> Default for FairQueue<T> {
 }
 
 impl<T: QueueItem> FairQueue<T> {
+    /// The number of queued items.
+    pub fn len(&self) -> usize {
+        self.positions.len()
+    }
+
     /// Whether no item is queued.
     pub fn is_empty(&self) -> bool {
         self.positions.is_empty()

@@ -1,0 +1,4 @@
+//! Metrics of the control plane as a whole.
+
+pub(crate) mod state;
+pub(crate) mod timed_store;

@@ -1,0 +1,100 @@
+//! Gauges that are read for each scrape, so that none outlives its mesh, its zone or the leadership of this replica.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{ApiState, UnappliedList};
+use metric_catalog::MetricScrape;
+use model::kinds::config::Config;
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::zone::Zone;
+use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, KINDS, MESH, ZONE};
+use model::version::VERSION;
+use model::{Key, UnappliedReason};
+use store::State;
+
+use crate::defaults::CLUSTER_ID;
+
+/// Adds the state of this replica. It reads only memory, so it also works while the store is unavailable.
+pub(crate) fn add(scrape: &mut MetricScrape, api: &ApiState) {
+    let (state, instance_id) = (api.store.snapshot(), api.settings.instance_id.as_str());
+    let cluster_id = state.spec::<Config>(&Key::global(CONFIG, CLUSTER_ID)).map_or("", |id| id.config.as_str());
+    scrape.sample("cp_info", &["Kuma", VERSION, instance_id, cluster_id], 1.0);
+    scrape.sample("leader", &[], api.store.leadership().borrow().leads.into());
+    for kind in KINDS {
+        scrape.sample("resources_count", &[kind.name], state.count(*kind) as f64);
+    }
+    add_proxies(scrape, &state, instance_id);
+    add_zones(scrape, &state, api);
+    add_group(scrape, api);
+    add_unapplied(scrape, api);
+    add_expiries(scrape, api);
+}
+
+fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
+    let mut versions = BTreeMap::new();
+    for mesh in state.of_kind(MESH).map(|mesh| &*mesh.key.name) {
+        let (mut online, mut expiries) = (0_usize, Vec::new());
+        for insight in state.in_mesh(DATAPLANE_INSIGHT, mesh).filter_map(|stored| stored.spec::<DataplaneInsight>()) {
+            let Some(stream) = insight.subscriptions.iter().rfind(|stream| stream.is_online()) else { continue };
+            online += 1;
+            if stream.control_plane_instance_id == instance_id {
+                let agent = stream.version.as_ref().and_then(|version| version.kuma_dp.as_ref());
+                *versions.entry(agent.map_or("", |agent| agent.version.as_str())).or_insert(0.0) += 1.0;
+                expiries.extend(insight.mtls.as_ref().and_then(|mtls| mtls.certificate_expiration_time));
+            }
+        }
+        let offline = state.in_mesh(DATAPLANE, mesh).count().saturating_sub(online);
+        scrape.sample("mesh_dataplanes", &[mesh, "online"], online as f64);
+        scrape.sample("mesh_dataplanes", &[mesh, "offline"], offline as f64);
+        if let Some(first) = expiries.iter().map(|time| time.0.as_second()).min() {
+            scrape.sample("xds_cert_expiration_timestamp_seconds", &[mesh], first as f64);
+        }
+    }
+    for (version, count) in versions {
+        scrape.sample("xds_client_versions", &[version], count);
+    }
+}
+
+fn add_zones(scrape: &mut MetricScrape, state: &State, api: &ApiState) {
+    let Some(zones) = &api.zones else { return };
+    for zone in state.of_kind(ZONE).filter(|zone| zone.spec::<Zone>().is_none_or(Zone::is_enabled)) {
+        scrape.sample("kds_zone_active_connections", &[&zone.key.name], 0.0);
+    }
+    for (zone, vitals) in zones.vitals() {
+        scrape.sample("kds_zone_active_connections", &[&zone], 1.0);
+        scrape.sample("kds_zone_revisions_behind", &[&zone], vitals.behind as f64);
+    }
+}
+
+fn add_group(scrape: &mut MetricScrape, api: &ApiState) {
+    let Some(group) = api.group.as_ref().map(|group| group.status()) else { return };
+    scrape.sample("raft_has_leader", &[], group.leader.is_some().into());
+    scrape.sample("raft_term", &[], group.term as f64);
+    scrape.sample("raft_voters", &[], group.replicas.iter().filter(|replica| replica.role != "learner").count() as f64);
+    for replica in group.replicas.iter().filter(|replica| group.leader == Some(group.id) && replica.id != group.id) {
+        let lag = group.last_log_index.saturating_sub(replica.replicated_index.unwrap_or(0));
+        scrape.sample("raft_replica_lag_entries", &[&replica.address], lag as f64);
+    }
+}
+
+/// A resource counts once for each reason, however many proxies lack it.
+fn add_unapplied(scrape: &mut MetricScrape, api: &ApiState) {
+    let list = UnappliedList::of_this_replica(api);
+    for reason in UnappliedReason::ALL {
+        let items = list.items.iter().chain(&list.warnings).filter(|item| item.reason == *reason);
+        let resources: BTreeSet<_> = items.map(|item| &item.origins).collect();
+        let severity = if reason.is_warning() { "warning" } else { "error" };
+        scrape.sample("unapplied_resources", &[reason.name(), severity], resources.len() as f64);
+    }
+}
+
+fn add_expiries(scrape: &mut MetricScrape, api: &ApiState) {
+    let mut earliest = BTreeMap::new();
+    for expiry in api.expiry_sources.iter().flat_map(|source| source()) {
+        let first = earliest.entry(expiry.credential).or_insert(expiry.expires);
+        *first = expiry.expires.min(*first);
+    }
+    for (credential, time) in earliest {
+        scrape.sample("credential_expiry_timestamp_seconds", &[credential], time.as_second() as f64);
+    }
+}
